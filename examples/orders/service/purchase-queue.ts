@@ -17,8 +17,9 @@ const unfinishedMax = 1_024
 const waitMsMax = 10_000
 const waitingMax = 5_000
 const waitingBytesMax = 64 * 1024 * 1024
-/** How long new connections may keep purchases from free places. */
-const acceptMsMax = 500
+/** New connections keep purchases from free places until so many are accepted, or for so long. */
+const acceptedMax = 256
+const acceptMsMax = 3_000
 
 /** Ends a purchase's turn, once it is stored or its write has failed. Further calls do nothing. */
 type EndTurn = () => void
@@ -34,7 +35,7 @@ export class PurchaseQueue {
   /** Whether the urgent places have failed to serve everybody, since the queue was last empty. */
   #isOverloaded = false
   /** Set while each turn of the event loop accepts a connection. */
-  #acceptingSince: number | undefined
+  #accepting: { readonly since: number; count: number } | undefined
   #endOfAccepting: NodeJS.Immediate | undefined
 
   /** Waits for a purchase's turn. Returns undefined if the queue is full, the wait too long, or the caller gone. */
@@ -78,11 +79,12 @@ export class PurchaseQueue {
    * long. So they pause until a turn accepts none: a request that waits in the kernel cannot even be refused.
    */
   yieldToConnections(): void {
-    this.#acceptingSince ??= performance.now()
+    this.#accepting ??= { since: performance.now(), count: 0 }
+    this.#accepting.count++
     clearImmediate(this.#endOfAccepting)
     this.#endOfAccepting = setImmediate(() => {
       this.#endOfAccepting = setImmediate(() => {
-        this.#acceptingSince = undefined
+        this.#accepting = undefined
         this.#admitWaiting()
       })
     })
@@ -90,9 +92,10 @@ export class PurchaseQueue {
   }
 
   #admitWaiting(): void {
-    if (this.#acceptingSince !== undefined) {
-      if (performance.now() - this.#acceptingSince < acceptMsMax) return
-      this.#acceptingSince = performance.now()
+    if (this.#accepting) {
+      const { since, count } = this.#accepting
+      if (count < acceptedMax && performance.now() - since < acceptMsMax) return
+      this.#accepting = { since: performance.now(), count: 0 }
     }
     for (const [admit, arrivedAt] of this.#waiting) {
       const places = isUrgent(arrivedAt) && !this.#isOverloaded ? urgentPlaces : usualPlaces

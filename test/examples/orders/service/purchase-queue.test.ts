@@ -86,10 +86,10 @@ test('the queue is full with 5,000 purchases, or with 64 MiB', async t => {
   assert.deepEqual(refused.slice(257), [callers.length - 1])
 })
 
-test('new connections are accepted first, but for at most half a second', async t => {
+test('new connections are accepted first, but for at most 3 s or 256 of them', async t => {
   const { queue, admitted, arrive } = createQueue(t)
   const sizes: number[] = []
-  for (const now of [0, 200, 400, 600, 800]) {
+  for (const now of [0, 1_000, 2_000, 3_000, 3_001]) {
     t.mock.timers.setTime(now)
     queue.yieldToConnections()
     await arrive(1)
@@ -97,6 +97,12 @@ test('new connections are accepted first, but for at most half a second', async 
   }
   await nextTurn()
   assert.deepEqual([...sizes, admitted.size], [0, 0, 0, 3, 3, 5])
+  for (let count = 0; count < 256; count++) {
+    assert.equal(admitted.size, 5)
+    queue.yieldToConnections()
+    await arrive(count === 0 ? 1 : 0)
+  }
+  assert.equal(admitted.size, 6)
 })
 
 test("a refused purchase gets 503 and is not stored, and other messages wait only for their own order's", async t => {
