@@ -5,13 +5,10 @@
 import { enqueueActions } from 'xstate'
 import type { MachineEvent } from './order-conclusions.js'
 import type { OrderContext } from './order-context.js'
-import { windows } from './risk-features.js'
 import { until } from './until.js'
 
-export const defaultReviewMs = windows.dayMs
-
 /** XState's id for that timer, and the type of its event. Leaving the state cancels the timer by this id. */
-const timerId = 'xstate.after.reviewTerm.order.open.stage.reviewing'
+export const reviewTimerId = 'xstate.after.reviewTerm.order.open.stage.reviewing'
 
 /** Whether an open review still has the default timer, although its purchase has another term. */
 export function needsOwnTimer({ review, purchase }: OrderContext): boolean {
@@ -33,6 +30,6 @@ export const startOwnTimer = enqueueActions<
   // `askedAt` lies ahead if the shop's clock does.
   const dueAt = Math.min(review!.askedAt, Date.now()) + purchase!.intake!.reviewMs!
   enqueue.assign({ review: { ...review!, dueAt } })
-  enqueue.cancel(timerId)
-  enqueue.raise({ type: timerId } as never, { id: timerId, delay: until(dueAt) })
+  enqueue.cancel(reviewTimerId)
+  enqueue.raise({ type: reviewTimerId } as never, { id: reviewTimerId, delay: until(dueAt) })
 })

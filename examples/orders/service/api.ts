@@ -8,19 +8,24 @@ const callers = new WeakMap<object, string>()
 /** The caller of a request that `callApi` has made. */
 export const callerOf = (request: object): string | undefined => callers.get(request)
 
+/** Posts to a verb of an actor. Without a verb, it reads the actor. */
 export async function callApi<Reply>(
   client: Client,
   caller: string,
-  [type, key, verb]: readonly [string, string, string],
+  [type, key, verb]: readonly [string, string, string?],
   body: object = {},
 ): Promise<Reply> {
   if (/^\.\.?$/.test(key))
     throw new Error(`a URL cannot name the order '${key}', so an operator must use the console`)
-  const request = new Request(`http://localhost/actors/${type}/${encodeURIComponent(key)}/${verb}`, {
-    method: 'POST',
-    headers: { 'content-type': 'application/json' },
-    body: JSON.stringify(body),
-  })
+  const url = `http://localhost/actors/${type}/${encodeURIComponent(key)}`
+  const request =
+    verb === undefined
+      ? new Request(url)
+      : new Request(`${url}/${verb}`, {
+          method: 'POST',
+          headers: { 'content-type': 'application/json' },
+          body: JSON.stringify(body),
+        })
   callers.set(request, caller)
   const reply = (await (await client.fetch(request)).json()) as Reply & { readonly error?: Error }
   if (reply.error) throw new Error(reply.error.message)

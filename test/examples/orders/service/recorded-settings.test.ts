@@ -11,8 +11,9 @@ import { hourMs, noon, OrderLife } from '../actors/order-life.js'
 import { openShop } from '../actors/shop-fixture.js'
 import { readPurchase } from './read-purchase.js'
 
+/** From a backlog, which must not shorten the review. */
 const doubtful = (REVIEW_HOURS: string) =>
-  readPurchase({ amount: 50 }, { REVIEW_FROM_AMOUNT: '50', REVIEW_HOURS })
+  readPurchase({ amount: 50, ts: noon - 96 * hourMs }, { REVIEW_FROM_AMOUNT: '50', REVIEW_HOURS })
 
 for (const [setting, hours] of [
   ['', 24],

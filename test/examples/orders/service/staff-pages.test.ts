@@ -103,6 +103,12 @@ test('a review shows its deadline, risk inputs and coupon, and guesses nothing a
   assert.doesNotMatch(text, /card|not charged|nothing is charged/i)
 })
 
+test("a review's deadline is right if the shop's clock is ahead", async () => {
+  await using shop = await openShop()
+  await shop.send('o', readPurchase({ amount: 45, ts: '2018-05-17 21:00' }, { REVIEW_FROM_AMOUNT: '1' }))
+  assert.match(await pageOf(shop, 'o'), /Deadline: 2018-05-18 12:00 UTC/)
+})
+
 test('an underpaid order names the remedy, and no risk of fraud', async () => {
   await using shop = await openShop()
   await shop.send('o', readPurchase({ amount: 45, items: [{ sku: 'mug', price: 50 }] }))
