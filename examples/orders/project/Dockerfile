@@ -4,7 +4,8 @@ WORKDIR /app
 COPY package*.json perdure-*.tgz ./
 RUN npm install --omit=dev
 COPY . .
-RUN npm run build
+# Only a project with source needs a build.
+RUN npm run --if-present build
 
 FROM node:24-slim
 # For REPLICA_URL. Litestream needs the certificates to reach an object store.
@@ -19,4 +20,4 @@ VOLUME /data
 EXPOSE 3000
 HEALTHCHECK --interval=5s --start-period=60s CMD ["node", "-e", "fetch(`http://127.0.0.1:${process.env.PROBE_PORT || process.env.PORT}/readyz`).then(r => process.exit(r.ok ? 0 : 1))"]
 # Without a shell or npm in between, so that SIGTERM reaches the service.
-CMD ["node", "dist/main.js"]
+CMD ["node", "."]

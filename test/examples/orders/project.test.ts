@@ -5,6 +5,7 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { writeOrdersProject } from '#runtime/tools/cli/init/orders-project.js'
+import { upgradeOrdersProject } from '#runtime/tools/cli/init/orders-upgrade.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { root } from '#test/support/manual.js'
 
@@ -72,6 +73,11 @@ test("MAIL=off in .env holds over the login's mailbox", () => {
   const args = ['--import', './service/load-env.mjs', '-p', 'process.env.MAIL']
   const env = { MAIL: '/var/mail/ann' }
   assert.equal(String(execFileSync(process.execPath, args, { cwd: project, env })), 'off\n')
+})
+
+test('an upgrade refuses a project with source, and a directory without a project', () => {
+  for (const directory of [project, path])
+    assert.throws(() => upgradeOrdersProject(directory), /cannot be upgraded: .*package\.json.*--no-source/)
 })
 
 test('a directory that has one of its files is refused, and stays as it was', () => {

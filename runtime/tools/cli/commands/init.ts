@@ -1,5 +1,6 @@
-/** `perdure init orders DIR`: writes a project with the order service. */
+/** `perdure init orders DIR`: writes a project with the order service, or upgrades one. */
 import { Argument, Command } from 'commander'
+import { packageVersion } from '#runtime/core/util/package-version.js'
 import { withHelp } from '../input/with-help.js'
 import { printLine } from '../output/output.js'
 
@@ -7,18 +8,32 @@ export function initCommand(): Command {
   const command = new Command('init')
     .summary('write a project with the order service')
     .description(
-      'Write a project with the source of the order service, its settings, a Dockerfile and this copy of Perdure. ' +
+      'Write a project with the order service, its settings, a Dockerfile and this copy of Perdure. ' +
         'If one of its files exists already, nothing is written.',
     )
     .addArgument(new Argument('<template>', 'what the project runs').choices(['orders']))
     .argument('<dir>', 'its directory, which is created if necessary')
-    .action(init)
-  return withHelp(command, ['init orders my-shop'])
+    .option('--no-source', 'run the service from a package, instead of copying its source')
+    .option(
+      '--upgrade',
+      "upgrade a project without source to this copy of Perdure, and run 'npm install' there",
+    )
+    .action((_template: string, directory: string, options: { source: boolean; upgrade?: true }) =>
+      options.upgrade ? upgrade(directory) : init(directory, options.source),
+    )
+  return withHelp(command, ['init orders my-shop --no-source', 'init orders my-shop --upgrade'])
 }
 
-async function init(_template: string, directory: string): Promise<void> {
+async function upgrade(directory: string): Promise<void> {
+  const { upgradeOrdersProject } = await import('../init/orders-upgrade.js')
+  for (const line of upgradeOrdersProject(directory)) printLine(line)
+  printLine(`'${directory}' now has version ${packageVersion()}. Before you start it, read its`)
+  printLine("node_modules/perdure/docs/operate/upgrading.md, and run 'npm run verify -- data'.")
+}
+
+async function init(directory: string, source: boolean): Promise<void> {
   const { writeOrdersProject } = await import('../init/orders-project.js')
-  writeOrdersProject(directory)
+  writeOrdersProject(directory, { source })
   for (const line of [
     `The order service is in '${directory}'. Start it there:`,
     '',
