@@ -5,7 +5,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { after, before, describe, test } from 'node:test'
 import { untilCostly } from '#test/support/until.js'
-import type { Intent } from './account.js'
+import { type Intent, refusal } from './account.js'
 import { type Cart, Checkout, LARGE, Shop } from './shop.js'
 
 const shop = new Shop()
@@ -190,6 +190,17 @@ describe('a refund', together, () => {
     stripe.refund(intent, 2_000)
     await order.refund(5, 'r2')
     await order.assertBalance(75)
+  })
+
+  story('of a part is still paid after errors that are no refusal', {}, async (order, intent) => {
+    await order.buy()
+    stripe.rejections.set(`refunds ${intent.id}`, [
+      refusal('rate_limit'),
+      refusal('idempotency_key_in_use', undefined, 409),
+      [400, { error: { type: 'idempotency_error' } }],
+    ])
+    await order.refund(20)
+    await order.assertBalance(80)
   })
 
   story('of a cancellation that has failed is paid in the Dashboard', {}, async (order, intent) => {

@@ -36,6 +36,8 @@ export class StandIn extends Account implements AsyncDisposable {
   readonly writes: Write[] = []
   /** By request, for its next time. */
   readonly faults = new Map<string, Fault>()
+  /** By request, the answers to its next times. They are not stored for its key, as that of a rate limit is not. */
+  readonly rejections = new Map<string, Reply[]>()
   faultOf = (_request: string): Fault | undefined => undefined
   readonly delayed: (() => Reply)[] = []
   /** The intents whose events wait. */
@@ -113,6 +115,8 @@ export class StandIn extends Account implements AsyncDisposable {
     if (!intent) return refusal('resource_missing', undefined, 404)
     if (method === 'GET') return [200, resource === 'refunds' ? this.#listRefunds(intent, params) : intent]
 
+    const rejection = this.rejections.get(request)?.shift()
+    if (rejection) return rejection
     const key = String(headers['idempotency-key'] ?? '')
     if (key.length > 255) return refusal('the idempotency key is too long')
     const fault = this.faults.get(request) ?? this.faultOf(request)
