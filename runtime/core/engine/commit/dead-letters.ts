@@ -7,15 +7,13 @@
 
 import { toErrorValue } from '#actors/codec/codec.js'
 import { DOUBLE_CLICK } from '#actors/errors/double-click.js'
-import { DeadLetterNotFoundError, type PerdureError } from '#actors/errors/errors.js'
+import { DeadLetterNotFoundError } from '#actors/errors/errors.js'
 import { stepFailed } from '#actors/errors/wire-error.js'
 import type { Command, DeadLetterOperation, InvocationToken, OperatorCommand } from '#actors/model/command.js'
 import type { CommandOutcome } from '#actors/ports/inbox.js'
 import { defined } from '#actors/util/defined.js'
-import type { ActorInstance } from '../step/actor-instance.js'
 import { isDeadLetterOperation } from '../step/apply-operation.js'
 import { awaits } from '../step/apply-result.js'
-import { Readiness } from '../step/busy-machine.js'
 import { isDoubleClick, markIfListed } from '../step/early-events.js'
 import { repetition } from '../step/recent-commands.js'
 import type { StepResult } from '../step/step-result.js'
@@ -60,11 +58,17 @@ function resolveDeadLetter(request: DeadLetterCommand, stepper: Steps): CommandO
     stepper.tookEffect(request)
     return { ok: true, letter: { commandId, position: open.position, handled: true } }
   }
-  // Both halves of a double click may have become dead letters for another reason, such as a bug.
+  // Both halves of a double click may have become dead letters for another reason, such as a bug. The machine
+  // need not be busy now, since that only depends on how fast the letters are retried.
   const actor = original.kind === 'message' ? open.tryActor(target) : undefined
   const marked = actor ? markIfListed(original, actor, open.stepDeps(), original.at ?? letter.at) : original
-  const error = actor && letter.error.name !== DOUBLE_CLICK && findDoubleClick(actor, marked, open.now)
-  if (error) {
+  if (
+    actor &&
+    marked.kind === 'message' &&
+    letter.error.name !== DOUBLE_CLICK &&
+    isDoubleClick(actor, marked)
+  ) {
+    const error = doubleClickError(marked, marked.event.type)
     open.resolvedLetters.set(id, { id, how: 'redriven' })
     stepper.tookEffect(request)
     addDeadLetter(open, marked, toErrorValue(error))
@@ -86,14 +90,6 @@ function resolveDeadLetter(request: DeadLetterCommand, stepper: Steps): CommandO
   const handled = stepResult.kind === 'applied' && stepResult.entry.outcome === 'applied'
   const held = stepResult.kind === 'applied' && stepResult.entry.outcome === 'held'
   return { ok: true, letter: { commandId, position: open.position, handled, ...(held && { held }) } }
-}
-
-function findDoubleClick(actor: ActorInstance, command: Command, now: number): PerdureError | undefined {
-  if (command.kind !== 'message' || !isDoubleClick(actor, command)) return undefined
-  const { event } = command
-  return new Readiness(actor, now).mustWait(event.type, event)
-    ? doubleClickError(command, event.type)
-    : undefined
 }
 
 /** A refused event leaves its id free, so its sender may have repeated it with success, or had it deferred. */

@@ -71,17 +71,24 @@ test('an event that the machine takes only once leaves no dead letter, and a del
   assert.equal(await countRefunds(), 2)
 })
 
-test('a double click stays one if a bug has made dead letters of both halves', async t => {
-  const { world, rt, store, letters, countRefunds } = await duringOutage(t)
-  await countRefunds()
-  world.hasBug = true
-  for (const id of ['a', 'b']) await store(REFUND, id)
-  await rt.advance('1h')
-  await store(REFUND, 'c')
-  Object.assign(world, { hasBug: false, error: new Error('down') })
-  for (const { id } of deadLetters(rt)) await rt.deadLetters.retry(id).catch(() => {})
-  assert.deepEqual([await countRefunds(), letters()], [2, ['b DoubleClick']])
-})
+for (const isBusy of [true, false])
+  test(`a double click stays one if a bug has made dead letters of both halves (busy: ${isBusy})`, async t => {
+    const { world, rt, store, letters, countRefunds } = await duringOutage(t)
+    await countRefunds()
+    world.hasBug = true
+    for (const id of ['a', 'b']) await store(REFUND, id)
+    await rt.advance('1h')
+    await store(REFUND, 'c')
+    world.hasBug = false
+    if (isBusy) world.error = new Error('down')
+    for (const { id } of deadLetters(rt)) {
+      await rt.deadLetters.retry(id).catch(() => {})
+      await rt.advance('1s')
+    }
+    assert.deepEqual([await countRefunds(), letters()], [2, ['b DoubleClick']])
+    await rt.deadLetters.retry(deadLetters(rt)[0]!.id)
+    assert.deepEqual([await countRefunds(), letters()], [3, []])
+  })
 
 test('doubleClickMs sets the window, and a history replays under any other', async t => {
   const refundsByWindow = new Map<unknown, number>([
