@@ -97,8 +97,10 @@ export class PurchaseQueue {
       if (count < acceptedMax && performance.now() - since < acceptMsMax) return
       this.#accepting = { since: performance.now(), count: 0 }
     }
+    // While connections wait in the kernel, longer turns would only hide the overload there.
+    const mayHurry = !this.#isOverloaded && !this.#accepting
     for (const [admit, arrivedAt] of this.#waiting) {
-      const places = isUrgent(arrivedAt) && !this.#isOverloaded ? urgentPlaces : usualPlaces
+      const places = mayHurry && isUrgent(arrivedAt) ? urgentPlaces : usualPlaces
       if (this.#placesTaken >= places || this.#unfinished >= unfinishedMax) return
       admit()
     }
