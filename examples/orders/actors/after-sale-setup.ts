@@ -43,7 +43,7 @@ export function entry({ orderId }: AfterSale, type: AfterSaleEntry['type'], agen
   return { type, orderId, agent, payload: { ...payload }, timestamp: Date.now() }
 }
 
-/** Whether it waits for a change that the order does not announce: its purchase, its charge, or in version 3 its end. */
+/** Whether it waits for a change that the order does not announce: its purchase or charge, or in version 3 its end. */
 function isWatching(context: AfterSale): boolean {
   const { sale } = context
   const isUntold = sale?.hasEnded === false && standing(context).length > 0 && !sale.noted?.isChargedBack
