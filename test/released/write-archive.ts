@@ -3,7 +3,7 @@
  * that folder's begin.ts leaves on each kind of host, and what `storeOrders` of its orders.ts leaves.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { existsSync } from 'node:fs'
+import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { temporaryDirectory } from '#test/support/journal-files.js'
@@ -26,11 +26,12 @@ if (!hasFile('begin.ts') && !hasFile('orders.ts')) refuse(`${folder} needs a beg
 const { path: directory, remove } = temporaryDirectory()
 try {
   if (hasFile('begin.ts')) for (const kind of HOST_KINDS) await runOnHost(kind, directory, beginAndKill)
-  if (hasFile('orders.ts')) await (await import(`./${version}/orders.js`)).storeOrders(directory)
+  if (hasFile('orders.ts')) await storeOrders()
   execFileSync('tar', [
     '-czf',
     archive,
     '--numeric-owner',
+    '--exclude=*.sock',
     '--exclude=*.csv',
     '--exclude=*.html',
     '-C',
@@ -48,6 +49,14 @@ async function beginAndKill(host: Host): Promise<void> {
     stdio: 'inherit',
   })
   if (signal !== 'SIGKILL') throw new Error(`${version}/begin.ts has failed, so no archive was written`)
+}
+
+async function storeOrders(): Promise<void> {
+  const program = await import(`./${version}/orders.js`)
+  await program.storeOrders(directory)
+  // This file has the service's command line, with local paths.
+  const holder = join(directory, 'orders/holder.json')
+  writeFileSync(holder, JSON.stringify({ ...readJson(holder), program: 'node main.js' }))
 }
 
 function refuse(message: string): never {
