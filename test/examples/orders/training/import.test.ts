@@ -3,13 +3,14 @@ import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import type { Runtime } from 'perdure'
+import { createRuntime, type Runtime } from 'perdure'
 import { createTestRuntime } from 'perdure/testing'
 import { lookUpsIn } from '#examples/orders/actors/definitions.js'
+import { riskProfileV1 } from '#examples/orders/actors/earlier/versions.js'
 import type { RiskFeatures } from '#examples/orders/actors/risk-features.js'
 import { actors, order, riskProfile, signalProfile } from '#examples/orders/service/definitions.js'
 import { eraseCustomer } from '#examples/orders/service/erasure.js'
-import { warnOfMissingImport } from '#examples/orders/service/history.js'
+import { historyRoutes, warnOfMissingImport } from '#examples/orders/service/history.js'
 import { openProviders } from '#examples/orders/service/providers.js'
 import { routesOf } from '#examples/orders/service/routes.js'
 import { listen } from '#examples/orders/service/server.js'
@@ -220,6 +221,35 @@ test('an erased customer comes back only with --replace', async t => {
   assert.equal((await readProfile('cy'))!.context.imported?.purchases.length, 1)
   await load(rows, ['--replace'])
   assert.equal((await readProfile('ann'))!.context.imported?.purchases.length, 2)
+})
+
+test('a customer who is erased while their profile is being imported stays erased', async t => {
+  const { runtime, load, readProfile } = await openShop(t)
+  await load(past)
+  // The route reads the profile from before the erasure.
+  const [stale, ann] = [await readProfile('ann'), runtime.actor(riskProfile, 'ann')]
+  await eraseCustomer(runtime, 'ann')
+  t.mock.method(ann, 'getSnapshot', async () => stale, { times: 1 })
+  const actor = runtime.actor.bind(runtime)
+  t.mock.method(runtime, 'actor', (...args: Parameters<typeof actor>) =>
+    args[1] === 'ann' ? ann : actor(...args),
+  )
+  assert.match(await load([...past, '5,ann,2025-03-06,7,A,0,']), /may have been erased: 1\./)
+  assert.equal(await readProfile('ann'), undefined)
+})
+
+test('a profile of version 1 is upgraded for its import', async t => {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  const purchase = { type: 'PURCHASE', orderId: '1', at: 2, amount: 7 } as const
+  await using old = await createRuntime({ actors: [riskProfileV1], path })
+  await old.actor(riskProfileV1, 'ann').send(purchase)
+  await old.stop()
+  await using runtime = await createRuntime({ actors: [riskProfile], path })
+  const body = JSON.stringify([{ customer: 'ann', imported: { purchases: [[1, 40]], firstAt: 1 } }])
+  await historyRoutes(runtime, readSettings({})).request('/history/customers', { method: 'PUT', body })
+  const { snapshot } = await runtime.actor(riskProfile, 'ann').ask({ ...purchase, orderId: '2' })
+  assert.equal(snapshot.context.features?.amountMonth, 47)
 })
 
 test('the imported profile of a signal expires like any other', async t => {
