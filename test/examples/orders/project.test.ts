@@ -7,7 +7,7 @@ import { after, test } from 'node:test'
 import { writeOrdersProject } from '#runtime/tools/cli/init/orders-project.js'
 import { upgradeOrdersProject } from '#runtime/tools/cli/init/orders-upgrade.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
-import { root } from '#test/support/manual.js'
+import { readPage, root } from '#test/support/manual.js'
 
 const { path, remove } = temporaryDirectory()
 after(remove)
@@ -45,13 +45,20 @@ test('it depends on the packages that it uses, in the versions that are tested h
     assert.ok(range.endsWith(tested[name]), `${name}@${range} is not ${tested[name]}`)
 })
 
+/** Kubernetes sets its own variable, and NATS_TOKEN is for compose.yaml. */
+const settingNames = [...namesIn(read('service/settings.ts'), /^ +([A-Z][A-Z\d_]+): /gm), 'NATS_TOKEN']
+  .filter(name => name !== 'KUBERNETES_SERVICE_HOST')
+  .sort()
+
 test('.env.example lists every setting', () => {
-  const onlyForCompose = ['NATS_TOKEN']
-  const notForShops = ['KUBERNETES_SERVICE_HOST', 'STRIPE_URL']
-  assert.deepEqual(
-    [...namesIn(read('.env.example'), /^#?(\w+)=/gm), ...notForShops].sort(),
-    [...namesIn(read('service/settings.ts'), /^ +([A-Z_]+): /gm), ...onlyForCompose].sort(),
-  )
+  const onlyForTests = ['STRIPE_URL']
+  assert.deepEqual([...namesIn(read('.env.example'), /^#?(\w+)=/gm), ...onlyForTests].sort(), settingNames)
+})
+
+test("the manual's table has every setting once", () => {
+  const sections = readPage('docs/orders/running.md').text.split(/^## /m)
+  const firstCells = namesIn(sections.find(text => text.startsWith('Settings'))!, /^\|([^|]+)/gm)
+  assert.deepEqual(namesIn(firstCells.join(), /`(\w+)`/g).sort(), settingNames)
 })
 
 test('.env is read as editors write it, and the environment wins', () => {
