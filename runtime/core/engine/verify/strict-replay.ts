@@ -12,6 +12,7 @@ import { snapshotOf } from '../step/actor-instance.js'
 import { digestDifference, effectsDiffer } from '../step/entry.js'
 import { snapshotIn } from '../step/entry-snapshots.js'
 import { entriesOf, versionBegunBy } from '../step/history.js'
+import type { StepResult } from '../step/step-result.js'
 import { ReplayAcrossCode, type ReplayDeps } from './recalled-states.js'
 import { ReplayCounts } from './replay-counts.js'
 
@@ -64,7 +65,8 @@ export class StrictReplay {
     this.#assertVersion(entry.address, versionBegunBy(entry))
     const before = fold.instance
     const step = fold.take(entry)
-    if (step === undefined) return `the outcome was '${entry.outcome}', and is another now`
+    if (step === undefined)
+      return `the outcome was '${entry.outcome}', and is now ${describeOutcome(fold.lastResult!)}`
     this.#previous = entry
     this.counts.add(entry, step, before)
     if (snapshot !== undefined) return undefined
@@ -96,4 +98,12 @@ export class StrictReplay {
     if (version !== undefined && !this.#deps.bindings.hasVersion(typeOf(address), version))
       throw new Error(`it ran ${typeOf(address)}@${version}, which the definitions do not include`)
   }
+}
+
+function describeOutcome(result: StepResult): string {
+  const { outcome, error } =
+    result.kind === 'applied'
+      ? result.entry
+      : { outcome: result.kind, error: 'error' in result ? result.error : undefined }
+  return error === undefined ? `'${outcome}'` : `'${outcome}': ${error.message}`
 }

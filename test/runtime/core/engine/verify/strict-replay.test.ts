@@ -74,6 +74,15 @@ test('another input, context or delay is found behind an edit of the structure',
   assert.deepEqual(differing({ packingMs: 5 }), ['order/ended/parcel'])
 })
 
+test('an edit that throws is reported with its error', async t => {
+  const deploys = new Deploys(t)
+  await deploys.deploy(orderOf())
+  await deploys.send('a', 'ADD')
+  const ADD = { actions: assign(() => assert.fail('no price')) }
+  const [finding] = deploys.strict(orderOf({ on: { ADD } })).replayedDifferently
+  assert.match(finding!.what, /was 'applied', and is now 'failed': .*no price/)
+})
+
 test('the actors of a version that is gone are named, and their entries are not counted', async t => {
   const deploys = new Deploys(t)
   await deploys.deploy(orderOf())
