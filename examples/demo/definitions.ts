@@ -1,7 +1,7 @@
 /** The demo's definitions. Its gateway may fail every other request, so the order retries sooner than it would in a shop. */
 import { defineMachine } from 'perdure'
 import { currentAfterSale, currentOrder } from '../orders/actors/definitions.js'
-import { orderActivities } from '../orders/actors/order-activities.js'
+import { orderActivities } from '../orders/actors/order/activities.js'
 
 export { riskProfile } from '../orders/actors/definitions.js'
 

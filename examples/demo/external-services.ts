@@ -3,8 +3,8 @@
  * to files; and a reviewer.
  */
 import { join } from 'node:path'
-import type { OrderServices } from '../orders/actors/order-activities.js'
-import { CircuitBreaker, type CircuitName } from '../orders/service/circuit-breaker.js'
+import type { OrderServices } from '../orders/actors/order/activities.js'
+import { CircuitBreaker, type CircuitName } from '../orders/service/providers/circuit-breaker.js'
 import { Desk } from './desk.js'
 import { GatewayClient } from './gateway/gateway-client.js'
 

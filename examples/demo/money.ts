@@ -1,7 +1,7 @@
 /**
  * Checks that the money is right: compares the gateway's ledger with the final state and the amount of each order.
  */
-import type { OrderPayment } from '../orders/actors/order-events.js'
+import type { OrderPayment } from '../orders/actors/order/events.js'
 import { isPaidFor } from './order-state.js'
 
 export interface MoneyFindings {

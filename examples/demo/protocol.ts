@@ -1,7 +1,7 @@
 /**
  * Messages between supervisor and runtime process. They contain lists, to reduce their number under load.
  */
-import type { CircuitName } from '../orders/service/circuit-breaker.js'
+import type { CircuitName } from '../orders/service/providers/circuit-breaker.js'
 import type { OrderCommand } from './order-record.js'
 
 /** Maximum number of commands in flight: enough to fill commits, and few enough to be sent again at once. */

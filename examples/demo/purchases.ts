@@ -1,5 +1,5 @@
 /** Purchases for measurements, without the later events of their orders. */
-import type { OrderFact } from '../orders/actors/order-events.js'
+import type { OrderFact } from '../orders/actors/order/events.js'
 import { generateOrders } from './order-generator.js'
 import { commandOf } from './order-record.js'
 

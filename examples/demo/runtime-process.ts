@@ -6,7 +6,7 @@
  */
 
 import { createRuntime } from 'perdure'
-import type { OrderEvent } from '../orders/actors/order-events.js'
+import type { OrderEvent } from '../orders/actors/order/events.js'
 import { afterSale, order, riskProfile } from './definitions.js'
 import { journalDirectory } from './demo-directory.js'
 import { openExternalServices } from './external-services.js'

@@ -6,7 +6,7 @@
 
 import type { Client } from 'perdure'
 import { order } from '../../orders/actors/definitions.js'
-import type { OrderEvent } from '../../orders/actors/order-events.js'
+import type { OrderEvent } from '../../orders/actors/order/events.js'
 import type { OrderCommand } from '../order-record.js'
 import type { OrderSource } from '../order-source.js'
 

@@ -2,7 +2,7 @@
 import { createHmac, hash } from 'node:crypto'
 import { request } from 'undici'
 import type { EntryHandler, FeedSetting } from './feeds.js'
-import { retryAfter } from './http-provider.js'
+import { retryAfter } from './providers/http-provider.js'
 import type { Settings } from './settings.js'
 
 const timeoutMs = 20_000

@@ -1,6 +1,6 @@
 /** The end of a training: the settings to deploy, and the reviews that the shop will get with them. */
-import { scoreCurves } from '../actors/fraud-curves.js'
-import { stricter } from '../actors/fraud-scoring.js'
+import { scoreCurves } from '../actors/fraud/curves.js'
+import { stricter } from '../actors/fraud/scoring.js'
 import { type Example, lastWeekOf, type Score } from './examples.js'
 import { count } from './report.js'
 import type { Training } from './training.js'

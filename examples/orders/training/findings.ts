@@ -1,6 +1,6 @@
 /** Tests a new model, and collects what a person should know before deploying it. */
-import { scoreCurves, shopPrefix, type TrainedModel, weighInputs } from '../actors/fraud-curves.js'
-import { stricter } from '../actors/fraud-scoring.js'
+import { scoreCurves, shopPrefix, type TrainedModel, weighInputs } from '../actors/fraud/curves.js'
+import { stricter } from '../actors/fraud/scoring.js'
 import { adviseDeploy } from './advice.js'
 import { compare, type Result } from './comparison.js'
 import { rankingOf } from './evaluation.js'

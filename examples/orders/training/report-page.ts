@@ -1,7 +1,7 @@
 /** `--report`: the findings as one page with charts. It has no scripts, and `html` escapes every value. */
 import { html, raw } from 'hono/html'
-import type { Categories, Curve, TrainedModel } from '../actors/fraud-curves.js'
-import { reasonInWords } from '../actors/fraud-reasons.js'
+import type { Categories, Curve, TrainedModel } from '../actors/fraud/curves.js'
+import { reasonInWords } from '../actors/fraud/reasons.js'
 import type { Result } from './comparison.js'
 import type { Findings } from './findings.js'
 import { count, formatFigure } from './report.js'

@@ -1,5 +1,5 @@
 /** What the command prints: the parts of the data, and how each model does on the test part. */
-import { shopPrefix, type TrainedModel } from '../actors/fraud-curves.js'
+import { shopPrefix, type TrainedModel } from '../actors/fraud/curves.js'
 import type { Estimate, Figure, Result } from './comparison.js'
 import { type Example, labeled } from './examples.js'
 

@@ -1,5 +1,5 @@
 /** A new model, with what it was made from. */
-import type { TrainedModel } from '../actors/fraud-curves.js'
+import type { TrainedModel } from '../actors/fraud/curves.js'
 import type { Example, Examples } from './examples.js'
 import type { Options } from './options.js'
 

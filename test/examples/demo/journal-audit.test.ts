@@ -8,8 +8,8 @@ import { order as orders, riskProfile } from '#examples/demo/definitions.js'
 import { auditJournal } from '#examples/demo/journal-audit.js'
 import type { OrderCommand } from '#examples/demo/order-record.js'
 import { GeneratedSource } from '#examples/demo/order-source.js'
-import type { OrderServices } from '#examples/orders/actors/order-activities.js'
-import type { OrderEvent } from '#examples/orders/actors/order-events.js'
+import type { OrderServices } from '#examples/orders/actors/order/activities.js'
+import type { OrderEvent } from '#examples/orders/actors/order/events.js'
 import { createEventTimeRuntime } from '#test/support/runtime-here.js'
 
 const services: OrderServices = {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { commandOf } from '#examples/demo/order-record.js'
-import { orderSchemas } from '#examples/orders/actors/order-schemas.js'
+import { orderSchemas } from '#examples/orders/actors/order/schemas.js'
 import { recordOf, timeOf, writtenTime } from '#examples/orders/input/records.js'
 
 const fields = {

@@ -1,6 +1,6 @@
 /** The answers that the staff can give to each kind of case. */
 import type { CaseKind } from '../../actors/cases.js'
-import type { OrderEvent } from '../../actors/order-events.js'
+import type { OrderEvent } from '../../actors/order/events.js'
 
 export const noteLengthMax = 2_000
 

@@ -1,6 +1,6 @@
 /** Which payments are Stripe's, and what a purchase needs so that they can be charged. It does not load the SDK. */
 import type { Services } from 'perdure'
-import type { Purchase } from '../../actors/order-facts.js'
+import type { Purchase } from '../../actors/order/facts.js'
 import { BadMessage } from '../intake.js'
 import { hasFractions } from './amounts.js'
 

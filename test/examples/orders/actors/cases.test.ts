@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { OrderEntry } from '#examples/orders/actors/order-events.js'
+import type { OrderEntry } from '#examples/orders/actors/order/events.js'
 import { afterSale, order, riskProfile } from '#examples/orders/service/definitions.js'
 import { cancel, dayMs, delivered, handedOver, hourMs, noon, purchased } from './order-life.js'
 import { bought, type Message, openShop } from './shop-fixture.js'

@@ -3,12 +3,12 @@
  * their calls and can be blocked or made to fail.
  */
 import { createActor, type EmittedFrom, fromPromise, SimulatedClock, type SnapshotFrom } from 'xstate'
-import type { Claims } from '#examples/orders/actors/after-sale-activities.js'
-import { orderMachine } from '#examples/orders/actors/order.js'
-import type { OrderServices } from '#examples/orders/actors/order-activities.js'
-import type { OrderEvent } from '#examples/orders/actors/order-events.js'
-import type { RiskFeatures } from '#examples/orders/actors/risk-features.js'
-import { type RiskProfileEvent, riskProfileStore } from '#examples/orders/actors/risk-profile.js'
+import type { Claims } from '#examples/orders/actors/after-sale/activities.js'
+import type { RiskFeatures } from '#examples/orders/actors/fraud/risk-features.js'
+import { type RiskProfileEvent, riskProfileStore } from '#examples/orders/actors/fraud/risk-profile.js'
+import type { OrderServices } from '#examples/orders/actors/order/activities.js'
+import type { OrderEvent } from '#examples/orders/actors/order/events.js'
+import { orderMachine } from '#examples/orders/actors/order/order.js'
 import { type ActivityArguments, activity, each } from '#runtime/index.js'
 
 export const noon = Date.UTC(2018, 4, 17, 12)

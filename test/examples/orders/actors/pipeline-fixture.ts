@@ -3,13 +3,13 @@
  * of the runtime, and a call repeated under the same key gets the same answer.
  */
 
-import type { Claims } from '#examples/orders/actors/after-sale-activities.js'
-import type { FraudVerdict } from '#examples/orders/actors/fraud-scoring.js'
-import type { FraudCase } from '#examples/orders/actors/fraud-signals.js'
-import { orderMachine } from '#examples/orders/actors/order.js'
-import type { OrderServices, RefundRequest } from '#examples/orders/actors/order-activities.js'
-import type { RiskFeatures } from '#examples/orders/actors/risk-features.js'
-import type { RiskProfileEvent } from '#examples/orders/actors/risk-profile.js'
+import type { Claims } from '#examples/orders/actors/after-sale/activities.js'
+import type { RiskFeatures } from '#examples/orders/actors/fraud/risk-features.js'
+import type { RiskProfileEvent } from '#examples/orders/actors/fraud/risk-profile.js'
+import type { FraudVerdict } from '#examples/orders/actors/fraud/scoring.js'
+import type { FraudCase } from '#examples/orders/actors/fraud/signals.js'
+import type { OrderServices, RefundRequest } from '#examples/orders/actors/order/activities.js'
+import { orderMachine } from '#examples/orders/actors/order/order.js'
 import { activity, defineMachine } from '#machines/index.js'
 import { NonRetryableError } from '#runtime/index.js'
 import { answers, type Deed, type Reply } from './pipeline-moves.js'

@@ -4,9 +4,9 @@
  */
 import type { AnyMachineSnapshot } from 'xstate'
 import type { Stimulus } from '#actors/model/logic.js'
-import type { FraudVerdict } from '#examples/orders/actors/fraud-scoring.js'
-import type { OrderContext } from '#examples/orders/actors/order-context.js'
-import type { OrderEvent } from '#examples/orders/actors/order-events.js'
+import type { FraudVerdict } from '#examples/orders/actors/fraud/scoring.js'
+import type { OrderContext } from '#examples/orders/actors/order/context.js'
+import type { OrderEvent } from '#examples/orders/actors/order/events.js'
 import { dayMs, noon } from './order-life.js'
 
 /** The outcomes that the simulated services can give. */

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { setImmediate as turn } from 'node:timers/promises'
 import { type Address, addressOf } from '#actors/model/address.js'
-import type { OrderOutput } from '#examples/orders/actors/order-context.js'
+import type { OrderOutput } from '#examples/orders/actors/order/context.js'
 import { snapshotOf } from '#runtime/core/engine/step/actor-instance.js'
 import type { TestRuntime } from '#runtime/tools/testing/index.js'
 import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'

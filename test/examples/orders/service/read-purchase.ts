@@ -1,6 +1,6 @@
 /** The event that the service makes of a purchase, with the given settings. */
 import assert from 'node:assert/strict'
-import type { Intake } from '#examples/orders/actors/order-events.js'
+import type { Intake } from '#examples/orders/actors/order/events.js'
 import { intakeOptions, readMessage } from '#examples/orders/service/intake.js'
 import { readSettings } from '#examples/orders/service/settings.js'
 import { noon } from '../actors/order-life.js'

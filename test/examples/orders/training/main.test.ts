@@ -7,8 +7,8 @@ import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { parse } from 'csv-parse/sync'
-import { type Inputs, scoreCurves } from '#examples/orders/actors/fraud-curves.js'
-import { readModel } from '#examples/orders/service/trained-model.js'
+import { type Inputs, scoreCurves } from '#examples/orders/actors/fraud/curves.js'
+import { readModel } from '#examples/orders/service/providers/trained-model.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 
 const MAIN = fileURLToPath(new URL('../../../../examples/orders/training/main.js', import.meta.url))

@@ -1,0 +1,94 @@
+/** The calls that refunds, chargebacks and releases need. */
+import { type ActivityArguments, activity, each } from 'perdure'
+import { type ChargeRequest, neverFinal } from '../order/activities.js'
+import type { Amount } from '../order/events.js'
+import type { Ending } from '../order/follow-up.js'
+
+/** Unlike `refund`, it may come several times for one charge, so it has a key of its own: `<chargeKey>:refund:<id>`. */
+export interface PartRefundRequest {
+  readonly key: string
+  readonly orderId: string
+  readonly chargeKey: string
+  readonly receiptId: string
+  readonly amount: number
+  readonly currency?: string
+  readonly reference?: string
+}
+
+export interface PartRefunded {
+  readonly refundId: string
+  /** What was paid, if that is less than was asked. */
+  readonly paidAmount?: number
+}
+
+/** Gives back a payment that was never charged. It has the key and the fields that its charge would have. */
+export type ReleaseRequest = ChargeRequest
+
+export interface Findings {
+  readonly isChargedBack: boolean
+  /** The parts of all refunds that count, and their sum. */
+  readonly taken: readonly Amount[]
+  readonly otherRefunds: number
+}
+
+/** Only whether a chargeback stands, unless a refund has failed, was refused or was made elsewhere. */
+export type Claims = boolean | Findings
+
+/** Reads other actors. An ask would create the actor that it is sent to. */
+export interface LookUps {
+  hasOrder(orderId: string): Promise<boolean>
+  findClaims(orderId: string): Promise<Claims>
+  findEnding(orderId: string): Promise<Ending>
+}
+
+declare module 'perdure' {
+  interface Services {
+    /** Every error is retried. */
+    refundPart?(request: PartRefundRequest, signal?: AbortSignal): Promise<PartRefunded>
+    /** Every error is retried. `released` is false if the gateway holds nothing. */
+    release?(request: ReleaseRequest, signal?: AbortSignal): Promise<{ readonly released: boolean }>
+    /** A program that takes refunds or chargebacks needs these: see `lookUpsIn` in definitions.ts. */
+    lookUps?: LookUps
+  }
+}
+
+const soon = { retry: { initialMs: 100, maxMs: '10s' } } as const
+
+export const findOrder = activity(
+  ({ input, services }: ActivityArguments<string>) => neverFinal(() => services.lookUps!.hasOrder(input)),
+  soon,
+)
+
+export const findChargeback = activity(
+  ({ input, services }: ActivityArguments<string>) =>
+    neverFinal(async () => services.lookUps?.findClaims(input) ?? false),
+  soon,
+)
+
+export const findEnding = activity(
+  ({ input, services }: ActivityArguments<string>) => neverFinal(() => services.lookUps!.findEnding(input)),
+  soon,
+)
+
+export const releaseAll = each(
+  activity(
+    ({ input, services }: ActivityArguments<ReleaseRequest>) =>
+      neverFinal(async () => {
+        if (!services.release) throw new Error('the gateway has no release: set GATEWAY_RELEASE=true again')
+        return await services.release(input)
+      }),
+    { retry: { pauseAfterMs: '23h' } },
+  ),
+)
+
+/** Retried like the order's own refund (../order/activities.ts). */
+export const refundParts = each(
+  activity(
+    ({ input, services }: ActivityArguments<PartRefundRequest>) =>
+      neverFinal(async () => {
+        if (!services.refundPart) throw new Error('the gateway has no refundPart')
+        return await services.refundPart(input)
+      }),
+    { retry: { pauseAfterMs: '23h' } },
+  ),
+)

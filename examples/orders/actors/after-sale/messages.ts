@@ -1,0 +1,183 @@
+/** The transitions that record the messages of an after-sale actor. They leave no state. */
+import { assign, enqueueActions, stateIn } from 'xstate'
+import { addIncident } from './case-causes.js'
+import {
+  type AfterSale,
+  type FailureReport,
+  findByGatewayId,
+  isLost,
+  openCases,
+  type Refund,
+} from './context.js'
+import { caseIdOf, isNewNotice } from './gateway-notices.js'
+import { fitsFailedCancellation, partKeyOf } from './money.js'
+import { afterSaleSetup, entry } from './setup.js'
+
+type Step<Event = { readonly id: string }> = { readonly context: AfterSale; readonly event: Event }
+
+const isNewRefund = ({ context, event }: Step): boolean => !context.refunds.some(({ id }) => id === event.id)
+const isNewChargeback = ({ context, event }: Step): boolean =>
+  !context.chargebacks.some(({ id }) => id === event.id)
+const isNewReversal = ({ context, event }: Step): boolean => !context.reversals.includes(event.id)
+const isOpenCase = ({ context, event }: Step<{ readonly case: string }>): boolean =>
+  openCases(context).some(({ id }) => id === event.case)
+const isNewLoss = ({ context, event }: Step): boolean => !isLost(context, event.id)
+
+/** A REFUND of which the service has paid nothing may be paid elsewhere under its id. */
+function isNewExternal({ context, event }: Step): boolean {
+  const known = context.refunds.find(({ id }) => id === event.id)
+  if (known === undefined) return findByGatewayId(context, event.id) === undefined
+  return (
+    !known.isExternal && known.parts.length === 0 && !context.failures?.some(one => one.refundId === event.id)
+  )
+}
+
+const hasOtherAmount = ({ context, event }: Step<Pick<Refund, 'id' | 'amount'>>): boolean =>
+  context.refunds.some(({ id, amount }) => id === event.id && amount !== event.amount) &&
+  !context.incidents?.includes(`gatewayRefund:${event.id}`)
+
+/** Each part of a refund may fail by itself. A field that a repeat leaves out does not make it new. */
+const isNewFailure = ({ context: { failures = [] }, event }: Step<FailureReport>): boolean =>
+  !failures.some(
+    ({ id, reference = event.reference, amount }) =>
+      id === event.id && reference === (event.reference ?? reference) && amount === (event.amount ?? amount),
+  )
+
+export const onMessages = afterSaleSetup.createStateConfig({
+  on: {
+    REFUND: {
+      guard: isNewRefund,
+      actions: assign(({ context, event: { id, amount, currency, reason } }) => ({
+        refunds: [
+          ...context.refunds,
+          { id, amount, currency, reason, at: Date.now(), status: 'waiting', parts: [] },
+        ],
+        hasNews: true,
+      })),
+    },
+    REFUNDED: [
+      {
+        guard: isNewExternal,
+        actions: enqueueActions(
+          ({ context, event: { id, amount, currency, reason, reference, mayReplace }, enqueue }) => {
+            const fact = { id, amount, currency, reason, reference, isExternal: true }
+            const refund: Refund = {
+              ...fact,
+              at: Date.now(),
+              status: 'paid',
+              parts: [],
+              isUntold: true,
+              ...(mayReplace && fitsFailedCancellation(fact, context) && { isReplacement: true }),
+            }
+            enqueue.assign({
+              refunds: [...context.refunds.filter(one => one.id !== id), refund],
+              hasNews: true,
+            })
+            enqueue.emit(entry(context, 'REFUNDED', 'payment', fact))
+            enqueue({ type: 'count', params: { what: 'refund', outcome: 'paid', by: 'gateway' } })
+            for (const failure of context.failures ?? [])
+              if (failure.refundId === id) enqueue({ type: 'applyFailure', params: failure })
+          },
+        ),
+      },
+      {
+        guard: hasOtherAmount,
+        actions: [
+          assign({ incidents: ({ context, event }) => addIncident(context, `gatewayRefund:${event.id}`) }),
+          'updateCases',
+        ],
+      },
+    ],
+    REFUND_FAILED: {
+      guard: isNewFailure,
+      actions: enqueueActions(({ context, event: { id, amount, reason, reference }, enqueue }) => {
+        const refund =
+          context.refunds.find(
+            one => one.id === id || context.sale?.kept.some(charge => partKeyOf(charge, one) === id),
+          ) ?? findByGatewayId(context, id)
+        const failure = { id, amount, reason, reference, refundId: refund?.id ?? id }
+        // The report has overtaken the gateway's answer, and waits for it.
+        if (refund?.status === 'paying') enqueue.assign({ failures: [...(context.failures ?? []), failure] })
+        else enqueue({ type: 'applyFailure', params: failure })
+        enqueue.assign({ incidents: addIncident(context, `unpaidRefund:${failure.refundId}`) })
+        enqueue({ type: 'count', params: { what: 'refund', outcome: 'failed', by: 'gateway' } })
+        enqueue('updateCases')
+      }),
+    },
+    CHARGEBACK: {
+      guard: isNewChargeback,
+      actions: enqueueActions(({ context, event, enqueue }) => {
+        const { id, amount, currency, reason, reportedAt, reference } = event
+        const chargeback = {
+          id,
+          amount,
+          currency,
+          reason,
+          ...(reportedAt && { reportedAt }),
+          ...(reference && { reference }),
+        }
+        enqueue.assign({
+          chargebacks: [...context.chargebacks, { ...chargeback, at: Date.now() }],
+          hasNews: true,
+        })
+        enqueue.emit(entry(context, 'CHARGED_BACK', 'payment', chargeback))
+        enqueue({ type: 'count', params: { what: 'chargeback', outcome: 'reported' } })
+      }),
+    },
+    CHARGEBACK_LOST: {
+      guard: isNewLoss,
+      actions: enqueueActions(({ context, event: { id, reference }, enqueue }) => {
+        enqueue.assign({ losses: [...(context.losses ?? []), { id, reference }], hasNews: true })
+        enqueue.emit(entry(context, 'CHARGEBACK_LOST', 'payment', { id }))
+        enqueue({ type: 'count', params: { what: 'chargeback', outcome: 'lost' } })
+      }),
+    },
+    CHARGEBACK_REVERSED: {
+      guard: isNewReversal,
+      actions: enqueueActions(({ context, event: { id }, enqueue }) => {
+        enqueue.assign({ reversals: [...context.reversals, id], hasNews: true })
+        enqueue.emit(entry(context, 'CHARGEBACK_REVERSED', 'payment', { id }))
+        enqueue({ type: 'count', params: { what: 'chargeback', outcome: 'reversed' } })
+      }),
+    },
+    GATEWAY_NOTICE: {
+      actions: enqueueActions(({ context: { notices = [] }, event: { type: _, ...notice }, enqueue }) => {
+        if (!isNewNotice(notice, notices)) return
+        const others = notices.filter(one => caseIdOf(one) !== caseIdOf(notice))
+        enqueue.assign({ notices: [...others, { ...notice, at: Date.now() }], hasNews: true })
+        enqueue('updateCases')
+      }),
+    },
+    ORDER_CANCELLED: {
+      actions: [assign({ sale: ({ event }) => event.sale }), 'placeExternal', 'updateCases'],
+    },
+    ORDER_ENDED: {
+      actions: enqueueActions(({ context, event, enqueue, check }) => {
+        enqueue({ type: 'takeEnding', params: event })
+        if (!event.mayChange || context.rereadsSince !== undefined) return
+        enqueue.assign({ rereadsSince: Date.now() })
+        // The timer that is running may be a long one.
+        if (check(stateIn({ order: 'waiting' }))) enqueue.assign({ hasNews: true })
+      }),
+    },
+    // The check and the mark are one step, so no refund is accepted between the check and the erasure.
+    ORDER_ERASED: [
+      { guard: 'isAtRest', actions: assign({ isErasing: true }) },
+      { actions: assign(({ context, event }) => ({ sale: context.sale ?? event.sale, hasNews: true })) },
+    ],
+    CLOSE_CASE: {
+      guard: isOpenCase,
+      actions: enqueueActions(({ context, event: { case: id, by, note }, enqueue }) => {
+        const closed = { at: Date.now(), by, note }
+        enqueue.assign({ cases: context.cases.map(one => (one.id === id ? { ...one, closed } : one)) })
+        enqueue.emit(entry(context, 'CASE_CLOSED', `operator:${by}`, { case: id, by, note }))
+        // The staff has dealt with it, so it must not be paid when the charge comes after all.
+        const early = context.refunds.find(
+          one => id === `unmatched:refund:${one.id}` && one.status === 'waiting',
+        )
+        if (early)
+          enqueue({ type: 'setRefund', params: { ...early, status: 'refused', problem: 'no charge came' } })
+      }),
+    },
+  },
+}).on

@@ -1,0 +1,203 @@
+/** What is left of an order's charges, and what each refund and chargeback takes from them. */
+import { isDeepStrictEqual } from 'node:util'
+import type { AfterSaleNews, AfterSaleNote } from '../order/events.js'
+import { cents } from '../order/facts.js'
+import { type Charge, charged, less, paidOf, spread } from '../order/money.js'
+import type { Sale } from '../order/sale.js'
+import { messageOf } from '../order/setup.js'
+import type { PartRefunded } from './activities.js'
+import {
+  type AfterSale,
+  type Chargeback,
+  type Failure,
+  failedOfCancellation,
+  firstRefund,
+  isChargedBack,
+  isLost,
+  type Refund,
+  standing,
+  undecided,
+} from './context.js'
+
+/** The parts of all refunds that count. */
+export const takenBy = (refunds: readonly Refund[]): Charge[] => refunds.flatMap(({ parts }) => parts)
+
+/** The charges as they were made. */
+const chargesOf = ({ kept, purchase }: Sale): Charge[] =>
+  kept.map((charge, index) => ({ ...charge, amount: purchase!.instruments[index]!.amount }))
+
+export const partKeyOf = ({ key }: Charge, { id }: Refund): string => `${key}:refund:${id}`
+
+const hasCurrencyOf = ({ currency }: Refund | Chargeback, sale: Sale | undefined): boolean =>
+  currency === undefined ||
+  (sale?.purchase !== undefined && (sale.purchase.currency ?? currency) === currency)
+
+/** The charges that a fact may be about. Its reference tells nothing if the purchase had none. */
+function namedBy(reference: string | undefined, charges: readonly Charge[], sale: Sale): readonly Charge[] {
+  const isNamed = reference !== undefined && sale.purchase?.instruments.some(one => one.reference)
+  return isNamed ? charges.filter(one => one.reference === reference) : charges
+}
+
+/** As `spread`, but a charge of just that amount comes first. */
+function spreadByAmount(charges: readonly Charge[], amount: number): Charge[] {
+  const rank = (charge: Charge) => Number(charge.amount === amount)
+  return spread(
+    charges.toSorted((a, b) => rank(a) - rank(b)),
+    amount,
+  )
+}
+
+/** What the refunds and these chargebacks leave. A chargeback in another currency takes all of its charge. */
+export function leftAfter(chargebacks: readonly Chargeback[], context: AfterSale, sale: Sale): Charge[] {
+  let left = less(sale.kept, takenBy(context.refunds))
+  for (const chargeback of chargebacks) {
+    const reference =
+      chargeback.reference ?? context.losses?.find(({ id }) => id === chargeback.id)?.reference
+    const named = namedBy(reference, left, sale)
+    left = less(left, hasCurrencyOf(chargeback, sale) ? spreadByAmount(named, chargeback.amount) : named)
+  }
+  return left
+}
+
+function refundable(context: AfterSale, sale: Sale): Charge[] {
+  return leftAfter(
+    standing(context).filter(({ id }) => isLost(context, id)),
+    context,
+    sale,
+  )
+}
+
+/** An order assumes that refunds take the latest charge first, so it gets `parts` only where they have not. */
+export function noteOf(context: AfterSale, sale = context.sale): AfterSaleNote {
+  const taken = takenBy(context.refunds)
+  const [refunded, charges] = [charged(taken), sale && !sale.isClosed ? chargesOf(sale) : []]
+  const isUsual = isDeepStrictEqual(less(charges, taken), less(charges, spread(charges, refunded)))
+  const parts = taken.map(({ key, amount }) => ({ key, amount }))
+  return { refunded, isChargedBack: isChargedBack(context), ...(!isUsual && { parts }) }
+}
+
+/** Refunds are paid one at a time, so each begins at the moment at which it is accepted. */
+export function questionOf(context: AfterSale): AfterSaleNews {
+  const next = firstRefund(context, 'paying') ? undefined : firstRefund(context, 'waiting')
+  const wanted =
+    next && undecided(context).length === 0 && hasCurrencyOf(next, context.sale) ? next.amount : 0
+  const { refunded, ...note } = noteOf(context)
+  return { type: 'AFTER_SALE', refunded, wanted, ...note }
+}
+
+/** Whether the order may still plan refunds, and was last asked about others than those that count now. */
+export function isOrderBehind(context: AfterSale, sale: Sale): boolean {
+  if (sale.isClosed || sale.hasEnded || sale.noted === undefined) return false
+  const { refunded, parts } = noteOf(context, sale)
+  return refunded !== context.asked?.refunded || !isDeepStrictEqual(parts, context.asked.parts)
+}
+
+/** Accepts or refuses a refund by the order's answer to `asked`. Undefined if the order must be asked again. */
+export function judge(refund: Refund, context: AfterSale, sale: Sale): Refund | undefined {
+  const refuse = (problem: string): Refund => ({ ...refund, status: 'refused', problem })
+  const { refunded, wanted } = context.asked!
+  const left = refundable(context, sale)
+  if (context.isErasing) return refuse('the order is being erased')
+  if (undecided(context).length > 0) return refuse('a chargeback stands')
+  if (!hasCurrencyOf(refund, sale)) return refuse(`the order was charged in ${sale.purchase?.currency}`)
+  if (refund.amount > charged(left))
+    return refuse(`${charged(left) > 0 ? `only ${charged(left)}` : 'nothing'} is left of the charges`)
+  if (wanted !== refund.amount || isOrderBehind(context, sale)) return undefined
+  // An open order must have reserved it, or its cancellation would refund the same money.
+  if (!sale.isClosed && sale.noted?.refunded !== cents(refunded + wanted))
+    return refuse('the order is open on an earlier version: upgrade it, and send the refund with a new id')
+  return { ...refund, status: 'paying', parts: spread(left, refund.amount) }
+}
+
+/** The refund after the gateway has answered for each part. Only what was paid still counts. */
+export function withAnswers(refund: Refund, results: readonly PromiseSettledResult<PartRefunded>[]): Refund {
+  const answers = refund.parts.flatMap((part, index) => {
+    const result = results[index]
+    if (result?.status !== 'fulfilled') return []
+    // An operator may settle a call as done without an answer.
+    const answer: Partial<PartRefunded> = result.value ?? {}
+    const amount = paidOf(answer, part.amount)
+    return amount > 0 ? { part: { ...part, amount }, id: answer.refundId } : []
+  })
+  const parts = answers.map(({ part }) => part)
+  // Without a reference, the context stays as 1.0 stored it.
+  const ids = answers.filter(({ part, id }) => part.reference && id).map(({ part, id }) => [part.key, id])
+  const answered = { ...refund, ...(ids.length > 0 && { gatewayIds: Object.fromEntries(ids) }) }
+  const paid = charged(parts)
+  if (paid === refund.amount) return { ...answered, status: 'paid' }
+  const failed = results.find(result => result.status === 'rejected')
+  const problem = failed ? messageOf(failed.reason) : `the gateway has paid only ${paid}`
+  return { ...answered, status: 'failed', problem, parts, paid }
+}
+
+/** The refund without the parts that the gateway has reported as failed. */
+export function withFailure(refund: Refund, failure: Failure, sale: Sale | undefined): Refund {
+  const { id, reference, amount, reason } = failure
+  const failed = { ...refund, status: 'failed', problem: `the gateway reports a failure: ${reason}` } as const
+  if (refund.isExternal) return { ...failed, parts: [], paid: 0, isUntold: false }
+  const named = namedBy(reference, refund.parts, sale!).filter(part =>
+    [refund.id, partKeyOf(part, refund), refund.gatewayIds?.[part.key]].includes(id),
+  )
+  const freed = amount === undefined ? named : spreadByAmount(named, amount)
+  const parts = less(refund.parts, freed).filter(part => part.amount > 0)
+  return { ...failed, parts, paid: charged(parts) }
+}
+
+/** Whether so much has failed of the cancellation's refund of that payment, and was not paid again since. */
+export function fitsFailedCancellation(
+  { id, amount, reference }: Pick<Refund, 'id' | 'amount' | 'reference'>,
+  context: AfterSale,
+): boolean {
+  const isOfPayment = (one: Refund | Failure) => !reference || !one.reference || one.reference === reference
+  const failures = context.failures?.filter(one => isOfPayment(one) && one.refundId !== id)
+  const replaced = context.refunds.filter(
+    one => one.isReplacement && one.status === 'paid' && isOfPayment(one),
+  )
+  return (
+    cents(replaced.reduce((sum, one) => sum + one.amount, amount)) <=
+    failedOfCancellation({ ...context, failures })
+  )
+}
+
+/** The refunds, with the parts and doubts of the external ones that the order has yet to learn of. */
+export function placeExternal(context: AfterSale, sale: Sale): Refund[] {
+  const refunds = context.refunds.map(one => (one.isUntold ? { ...one, parts: [] } : one))
+  for (const [index, refund] of refunds.entries())
+    if (refund.isUntold) refunds[index] = { ...refund, ...placeOne(refund, { ...context, refunds }, sale) }
+  return refunds
+}
+
+function placeOne(
+  refund: Refund,
+  context: AfterSale,
+  sale: Sale,
+): Pick<Refund, 'parts' | 'doubt' | 'isReplacement'> {
+  const named = (charges: readonly Charge[]) => namedBy(refund.reference, charges, sale)
+  const [charges, left] = [named(chargesOf(sale)), named(refundable(context, sale))]
+  if (charges.length === 0) return { parts: [], doubt: 'it belongs to no charge of this order' }
+  if (!hasCurrencyOf(refund, sale))
+    return { parts: [], doubt: `the order was charged in ${sale.purchase?.currency}, so it is not counted` }
+  // The refund that it replaces has freed nothing, and so still counts against the charge.
+  if (refund.isReplacement && refund.amount <= cents(charged(charges) - charged(named(sale.kept))))
+    return { parts: [] }
+
+  // The money is gone even if it was promised to a cancellation or to another refund, which may yet fail.
+  const parts: Charge[] = []
+  for (const source of [left, less(charges, takenBy(context.refunds)), charges])
+    parts.push(...spread(less(source, parts), cents(refund.amount - charged(parts))))
+  return {
+    parts,
+    doubt: doubtAbout(refund, context, sale, charged(left)),
+    ...(refund.isReplacement && { isReplacement: false }),
+  }
+}
+
+function doubtAbout({ amount }: Refund, context: AfterSale, sale: Sale, left: number): string | undefined {
+  const planned = cents(charged(chargesOf(sale)) - charged(sale.kept) + sale.withheld + (sale.unpaid ?? 0))
+  if (undecided(context).length > 0) return 'a chargeback stood'
+  if (planned > 0) return 'the cancellation had planned its own refunds'
+  if (amount > left) return `only ${left} was left of the charges`
+  if (!sale.isClosed && !sale.noted)
+    return 'the order is open on an earlier version, which would refund it again'
+  return undefined
+}

@@ -1,0 +1,73 @@
+/** The reasons of a verdict, in words for the staff. */
+import { shopPrefix } from './curves.js'
+import type { FraudVerdict, Reason } from './scoring.js'
+import { underpaid } from './verdict.js'
+
+/** Of the purchase and its customer: the bundled model's signals, a trained model's inputs, and the rules. */
+const words = new Map(
+  Object.entries({
+    underpaid:
+      'The payments are less than the items cost. If a coupon was used, the shop must list it as an item with a negative price',
+    largeAmount: 'A person decides on every order of this amount',
+    amount: 'The amount',
+    dear: 'A high amount',
+    unlikeBefore: 'Much more than this customer usually spends',
+    timesUsual: "The amount, as a multiple of this customer's usual one",
+    timesUsualDay: "This customer's amounts within a day, as a multiple of the usual one",
+    spentLastDay: 'What this customer has spent within a day',
+    amountDay: 'What this customer has spent on other orders within a day',
+    ordersLastHour: 'Other orders of this customer within an hour',
+    ordersHour: 'Other orders of this customer within an hour',
+    ordersLastDay: 'Other orders of this customer within a day',
+    ordersDay: 'Other orders of this customer within a day',
+    ordersMonth: 'Other orders of this customer within a month',
+    chargebacksMonth: 'Recent chargebacks for fraud of this customer',
+    hastyNewcomer: 'A new customer who has already ordered within a day',
+    instruments: 'Several means of payment',
+    instrumentCount: 'Means of payment',
+    sellers: 'Several sellers',
+    sellerCount: 'Sellers',
+    night: 'Ordered between midnight and six, UTC',
+  }),
+)
+
+/** Of a signal, whose name follows. */
+const signalWords = new Map(
+  Object.entries({
+    ordersHour: 'Orders in about an hour with this',
+    ordersDay: 'Orders in about a day with this',
+    ordersMonth: 'Orders in about a month with this',
+    customersDay: 'Accounts in about a day with this',
+    customersMonth: 'Accounts in about a month with this',
+    chargebacksMonth: 'Recent chargebacks for fraud with this',
+    fraudShareDay: 'Chargebacks for fraud per order, in about a day with this',
+    fraudShareWeek: 'Chargebacks for fraud per order, in about a week with this',
+    fraudShareMonth: 'Chargebacks for fraud per order, in about a month with this',
+  }),
+)
+
+const signalNames = new Map([
+  ['ip', 'IP address'],
+  ['email', 'email address'],
+  ['phone', 'phone number'],
+])
+
+/**
+ * For example `Accounts in about a month with this card: 10`. A name that only a shop's own model knows stays as it is.
+ */
+export function reasonInWords({ signal, value, category }: Reason): string {
+  const [, name = '', feature = ''] = /^(\w+)\.(\w+)$/.exec(signal) ?? []
+  const ofSignal = signalWords.get(feature)
+  const text = ofSignal
+    ? `${ofSignal} ${signalNames.get(name) ?? name}`
+    : (words.get(signal) ?? signal.replace(shopPrefix, "The shop's input "))
+  if (category !== undefined) return category === '' ? `${text} is missing` : `${text}: ${category}`
+  if (value === undefined || signal === 'night' || signal === 'hastyNewcomer') return text
+  return `${text}: ${Number(value.toFixed(ofSignal && value >= 1 ? 0 : 2))}`
+}
+
+/** Undefined unless the order was rejected as underpaid. A verdict cannot hold this text: stored ones must replay. */
+export function explainUnderpayment(verdict: FraudVerdict | undefined): string | undefined {
+  const isByRule = verdict?.model === underpaid.model && verdict.reasons[0]?.signal === 'underpaid'
+  return isByRule ? words.get('underpaid') : undefined
+}

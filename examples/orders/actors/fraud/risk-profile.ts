@@ -1,0 +1,119 @@
+/**
+ * A customer's risk profile, as an @xstate/store. Each order of the customer asks it (`asks` in ../order/setup.ts): the event
+ * contains the new purchase, and the answer is the profile before it.
+ *
+ * It stores purchases, and chargebacks for fraud. The outcomes of other orders would make the score depend on the speed
+ * of their activities.
+ */
+import { createStore } from '@xstate/store'
+import { addCounts, counted, type FadingCount, noCount, rounded } from './fading-count.js'
+import {
+  featuresAt,
+  filePurchase,
+  type KeptPurchase,
+  purchasesMax,
+  type RiskFeatures,
+} from './risk-features.js'
+
+/** The actor type and the selector that orders use. */
+export const riskProfileType = 'risk-profile'
+export const riskQuestion = 'features'
+
+export interface RiskProfile {
+  readonly purchases: readonly KeptPurchase[]
+  /** Time of the customer's first purchase, in milliseconds since 1970. */
+  readonly firstAt: number | undefined
+  /** The features at the last purchase that was added. */
+  readonly features: RiskFeatures | undefined
+  /** Absent until the first, so that stored profiles replay to the same state. */
+  readonly chargebacks?: FadingCount
+  /** Its key, as an attribute to search by. Orders before version 4 do not tell it. */
+  readonly customer?: string
+  /** From the shop's file. It is kept apart from the service's own orders, so that the next import can replace it. */
+  readonly imported?: CustomerHistory
+}
+
+export interface CustomerHistory extends Pick<RiskProfile, 'purchases' | 'chargebacks'> {
+  readonly firstAt?: number
+}
+
+export const noHistory: CustomerHistory = { purchases: [] }
+
+/** Replaces the imported part of a profile. */
+export interface CustomerImport {
+  readonly customer: string
+  readonly imported: CustomerHistory
+  /** The time of the first of these orders that the service should know already, from an import or from the shop. */
+  readonly knownAt?: number
+}
+
+/** An erasure leaves no trace of its customer. It shows only in that the profile lacks an order that it once had. */
+export function mayBeErased({ imported, firstAt }: RiskProfile, { knownAt }: CustomerImport): boolean {
+  return imported === undefined && knownAt !== undefined && (firstAt === undefined || firstAt > knownAt)
+}
+
+/** Adds a purchase. `amount` is in the shop's currency, `at` in milliseconds since 1970. */
+export interface RiskProfileEvent {
+  readonly type: 'PURCHASE'
+  readonly orderId: string
+  readonly customer?: string
+  readonly amount: number
+  readonly at: number
+}
+
+/** A chargeback for fraud that was reported at `at`. When the shop wins it, it is taken back with a `count` of -1. */
+export interface FraudReport {
+  readonly type: 'CHARGEBACK'
+  readonly at: number
+  readonly count: number
+}
+
+export const emptyProfile: RiskProfile = { purchases: [], firstAt: undefined, features: undefined }
+
+export function afterPurchase(
+  profile: RiskProfile,
+  { at, amount, customer }: { at: number; amount: number; customer?: string },
+): RiskProfile {
+  const { purchases, firstAt = at, chargebacks } = mergeImported(profile)
+  const features = featuresAt(purchases, at, firstAt)
+  return {
+    ...profile,
+    ...(customer !== undefined && { customer }),
+    purchases: filePurchase(profile.purchases, [at, amount]),
+    firstAt: Math.min(profile.firstAt ?? at, at),
+    features: chargebacks
+      ? { ...features, chargebacksMonth: rounded(counted(chargebacks, at, 0).month) }
+      : features,
+  }
+}
+
+function mergeImported(own: RiskProfile): CustomerHistory {
+  if (own.imported?.firstAt === undefined) return own
+  const { purchases, firstAt, chargebacks } = own.imported
+  return {
+    purchases: [...purchases, ...own.purchases].sort((a, b) => a[0] - b[0]).slice(-purchasesMax),
+    firstAt: Math.min(firstAt, own.firstAt ?? firstAt),
+    chargebacks: chargebacks ? addCounts(chargebacks, own.chargebacks ?? noCount) : own.chargebacks,
+  }
+}
+
+/** For the profile of a customer or of a signal. */
+export function afterReport<Profile extends { readonly chargebacks?: FadingCount }>(
+  profile: Profile,
+  { at, count }: Omit<FraudReport, 'type'>,
+): Profile {
+  return { ...profile, chargebacks: counted(profile.chargebacks ?? noCount, at, count) }
+}
+
+export const riskProfileStore = createStore({
+  context: emptyProfile,
+  on: {
+    PURCHASE: (profile: RiskProfile, event: Omit<RiskProfileEvent, 'type'>) => afterPurchase(profile, event),
+    CHARGEBACK: (profile: RiskProfile, event: Omit<FraudReport, 'type'>) => afterReport(profile, event),
+    IMPORT: (profile: RiskProfile, event: CustomerImport): RiskProfile => ({
+      ...profile,
+      customer: event.customer,
+      ...(!mayBeErased(profile, event) && { imported: event.imported }),
+    }),
+  },
+})

@@ -1,0 +1,56 @@
+/**
+ * Who scores a purchase. The bundled model is pure arithmetic, so it scores within the order's transition. A shop's own
+ * model is called in an activity, whose answer is recorded: a replay does not ask again, and a new model needs no new
+ * version of the order.
+ */
+import { type ActivityArguments, activity } from 'perdure'
+import { neverFinal } from '../order/activities.js'
+import type { Purchase } from '../order/facts.js'
+import { scoreBundled } from './models.js'
+import type { FraudVerdict } from './scoring.js'
+import type { FraudCase } from './signals.js'
+
+declare module 'perdure' {
+  interface Services {
+    /** The shop's own fraud model. Every error is retried. */
+    score?(facts: FraudCase & { readonly orderId: string }, signal?: AbortSignal): Promise<FraudVerdict>
+  }
+}
+
+export const underpaid: FraudVerdict = {
+  decision: 'reject',
+  probability: 1,
+  reasons: [{ signal: 'underpaid', weight: 1 }],
+  model: 'rules',
+}
+
+/** The payment is missing, or over 1 % short. No model is asked about such a purchase. */
+export function isUnderpaid({ amount, listed }: Purchase): boolean {
+  return listed === undefined ? amount <= 0 : 100 * Math.round(amount * 100) < 99 * Math.round(listed * 100)
+}
+
+/** Undefined if the shop's model has to be asked. */
+export function bundledVerdict(facts: FraudCase): FraudVerdict | undefined {
+  if (isUnderpaid(facts.purchase)) return underpaid
+  return facts.purchase.intake?.scorer === undefined
+    ? byAmount(scoreBundled(facts), facts.purchase)
+    : undefined
+}
+
+/** The reason of a review that only a person may answer. */
+export const largeAmount = 'largeAmount'
+
+/** A person decides on a large order, whatever its model has said. */
+export function byAmount(verdict: FraudVerdict, { intake }: Purchase): FraudVerdict {
+  if (!intake?.isLarge) return verdict
+  return { ...verdict, decision: 'review', reasons: [{ signal: largeAmount, weight: 0 }, ...verdict.reasons] }
+}
+
+/** If a deploy removes the shop's model, the bundled one scores the orders that were waiting for it. */
+export const score = activity(({ input, actor, signal, services }: ActivityArguments<FraudCase>) => {
+  const { intake: { riskInputs, amountScale } = {}, ...plain } = input.purchase
+  const intake = { ...(riskInputs && { riskInputs }), ...(amountScale && { amountScale }) }
+  const purchase = riskInputs || amountScale ? { ...plain, intake } : plain
+  const facts = { orderId: actor.key, purchase, features: input.features }
+  return neverFinal(async () => services.score?.(facts, signal) ?? scoreBundled(facts))
+})

@@ -1,0 +1,91 @@
+/** The context of the order machine, and its output. */
+
+import type { RiskFeatures } from '../fraud/risk-features.js'
+import type { FraudVerdict } from '../fraud/scoring.js'
+import type { AfterSaleNote, Amount } from './events.js'
+import type { Facts, Purchase } from './facts.js'
+import { type Booking, type Charge, type Compensation, charged } from './money.js'
+
+export interface OrderContext {
+  readonly orderId: string
+  readonly facts: Facts
+  /** The time of the latest event or decision. */
+  readonly at: number
+  readonly purchase: Purchase | undefined
+  /** Kept only until the verdict, which contains the relevant signals. */
+  readonly features: RiskFeatures | undefined
+  readonly verdict: FraudVerdict | undefined
+  readonly review: Review | undefined
+  readonly charges: readonly Charge[]
+  readonly messageId: string | undefined
+  readonly bookings: readonly Booking[]
+  /** Actions to run if the order is cancelled, oldest first. */
+  readonly compensations: readonly Compensation[]
+  /** Compensations that failed, to be settled by an operator. */
+  readonly unresolved: readonly Compensation[]
+  /** What the cancellation has refunded. */
+  readonly refunded: number
+  /** What the cancellation has not refunded because of a chargeback. Absent unless one stood. */
+  readonly withheld?: number
+  /** Absent until the order has a refund or chargeback. */
+  readonly afterSale?: AfterSaleNote
+  /** Those refunds took all of its money while no carrier had a part of it. */
+  readonly isRefundedUnshipped?: boolean
+  /** Their sum as the cancellation last saw it. Absent unless one has failed, was refused or was made elsewhere. */
+  readonly otherRefunds?: number
+  /** What the cancellation has planned to refund, and the gateway had no longer. */
+  readonly shortfalls?: readonly Amount[]
+  /** A part was delivered before the cancellation, and the order cannot tell what the customer owes for that. */
+  readonly isRefundUnclear?: boolean
+  /** The latest CANCEL that named a shipment. */
+  readonly partCancel?: { readonly shipment: string; readonly reason: string; readonly at: number }
+  /** The ids of the cases that the staff has closed. */
+  readonly closedCases?: readonly string[]
+  /** Reason for the cancellation. */
+  readonly reason: string | undefined
+  /** Message of the last activity that failed. */
+  readonly failure: string | undefined
+  /** The final result. */
+  readonly outcome: OrderOutcome | undefined
+}
+
+/** A requested review and its answer. */
+export interface Review {
+  readonly askedAt: number
+  /** Absent with the default term. */
+  readonly dueAt?: number
+  readonly answer?: { readonly approved: boolean; readonly by: string; readonly reason?: string }
+}
+
+export type OrderOutcome = 'delivered' | 'rejected' | 'cancelled'
+
+export interface OrderOutput {
+  readonly outcome: OrderOutcome
+  readonly probability: number | undefined
+  /** Amounts charged and refunded. */
+  readonly charged: number
+  readonly refunded: number
+  readonly receipts: readonly string[]
+  readonly bookings: readonly string[]
+  readonly overdue: boolean
+  /** Reason for a cancellation or rejection. */
+  readonly reason: string | undefined
+  /** Compensations that were left to the staff, such as `refund o-1:charge:1`. */
+  readonly byHand: readonly string[]
+}
+
+export function outputOf(context: OrderContext): OrderOutput {
+  const { outcome, charges, refunded, bookings, verdict, review, facts, reason, unresolved } = context
+  return {
+    // An order ends only in final states, and the outcome is always set before.
+    outcome: outcome as OrderOutcome,
+    probability: verdict?.probability,
+    charged: charged(charges),
+    refunded,
+    receipts: charges.map(charge => charge.receiptId),
+    bookings: bookings.map(booking => booking.bookingId),
+    overdue: facts.ESTIMATED_DELIVERY_DEADLINE !== undefined,
+    reason: reason ?? review?.answer?.reason,
+    byHand: unresolved.map(({ by, key }) => `${by} ${key}`),
+  }
+}

@@ -1,0 +1,124 @@
+/**
+ * The facts of an order: the events received from the shop, with their times. A fact is about the whole order or about one
+ * shipment.
+ */
+import { type Intake, type OrderEvent, type OrderFact, usualOrder } from './events.js'
+
+/** Times by fact: `DELIVERED`, or `DELIVERED/<seller>` for one shipment. */
+export type Facts = Readonly<Record<string, number>>
+
+/** A payment instrument, in the order in which they are charged. */
+export interface Instrument {
+  readonly type: string
+  readonly amount: number
+  readonly reference?: string
+}
+
+/** The shipment of one seller. `value`: prices and freight. */
+export interface Shipment {
+  readonly seller: string
+  readonly value: number
+}
+
+/** The data of a purchase that later stages need. The complete purchase is published as RAW. */
+export interface Purchase {
+  readonly customer: string
+  readonly at: number
+  /** The sum of the payments. */
+  readonly amount: number
+  /** The sum of prices and freight; undefined where the shop listed no items. */
+  readonly listed: number | undefined
+  readonly instruments: readonly Instrument[]
+  /** At least one. */
+  readonly shipments: readonly Shipment[]
+  /** The promised delivery date; undefined when there is none. */
+  readonly promisedAt: number | undefined
+  readonly currency?: string
+  readonly intake?: Intake
+}
+
+/** Seller id for items without a seller. */
+const shopItself = 'shop'
+
+/** Maximum number of shipments with events before the purchase, which lists the valid ones. */
+const unknownShipmentsMax = 64
+
+/** Extracts the data of a purchase. */
+export function purchaseOf(event: Extract<OrderFact, { type: 'PURCHASED' }>): Purchase {
+  const { customer, at, items, payments, estimated, intake } = event
+  const values = new Map<string, number>()
+  for (const { seller, price, freight } of items)
+    values.set(seller, (values.get(seller) ?? 0) + price + freight)
+  const amount = cents(payments.reduce((sum, payment) => sum + payment.value, 0))
+  const shipments = [...values].map(([seller, value]) => ({ seller, value: cents(value) }))
+  return {
+    customer,
+    at,
+    amount,
+    listed:
+      items.length === 0 ? undefined : cents([...values.values()].reduce((sum, amount) => sum + amount, 0)),
+    instruments: payments
+      .filter(payment => payment.value > 0)
+      .map(({ type, value, reference }) => ({ type, amount: value, ...(reference && { reference }) })),
+    shipments: shipments.length === 0 ? [{ seller: shopItself, value: amount }] : shipments,
+    promisedAt: Number.isFinite(estimated) ? estimated : undefined,
+    ...(intake && { intake }),
+  }
+}
+
+/** The key under which an event is recorded. */
+export function factOf(event: OrderEvent): string {
+  const shipment = shipmentOf(event)
+  return shipment === undefined ? event.type : `${event.type}/${shipment}`
+}
+
+/** The shipment that an event is about; undefined for all shipments. */
+export function shipmentOf(event: OrderEvent): string | undefined {
+  return 'shipment' in event ? event.shipment : undefined
+}
+
+/** Whether a fact is recorded for the shipment or for the whole order. */
+export function isKnown(facts: Facts, type: string, seller: string): boolean {
+  return facts[type] !== undefined || facts[`${type}/${seller}`] !== undefined
+}
+
+/** Whether a fact is recorded for every shipment of the purchase, or for some. */
+export function ofShipments(
+  { facts, purchase }: { readonly facts: Facts; readonly purchase: Purchase | undefined },
+  how: 'every' | 'some',
+  type: 'HANDED_TO_CARRIER' | 'DELIVERED',
+): boolean {
+  return purchase?.shipments[how](({ seller }) => isKnown(facts, type, seller)) ?? false
+}
+
+/** The facts, with the handover that a delivery implies. A reported handover keeps its time. */
+export function withHandover(facts: Facts, event: OrderEvent): Facts {
+  if (event.type !== 'DELIVERED' || !event.impliesHandover) return facts
+  const handover = factOf({ type: 'HANDED_TO_CARRIER', at: event.at, shipment: event.shipment })
+  return { ...facts, [handover]: facts[handover] ?? facts.HANDED_TO_CARRIER ?? event.at }
+}
+
+/** Whether an event is new, and about a shipment of this order. */
+export function isNew(facts: Facts, purchase: Purchase | undefined, event: OrderEvent): boolean {
+  const seller = shipmentOf(event)
+  if (seller === undefined) return facts[event.type] === undefined
+  if (isKnown(facts, event.type, seller)) return false
+  if (purchase === undefined) return Object.keys(facts).length < unknownShipmentsMax
+  return purchase.shipments.some(shipment => shipment.seller === seller)
+}
+
+/** Whether an event arrives before one that it depends on. */
+export function isEarly(facts: Facts, event: OrderEvent): boolean {
+  const place = (usualOrder as readonly string[]).indexOf(event.type)
+  const seller = shipmentOf(event)
+  const known = (fact: string) =>
+    seller === undefined
+      ? facts[fact] !== undefined || Object.keys(facts).some(name => name.startsWith(`${fact}/`))
+      : isKnown(facts, fact, seller)
+  return usualOrder.some((fact, index) => index < place && !known(fact))
+}
+
+/** Rounds a sum of decimals to cents, which removes the errors of binary fractions. */
+export function cents(amount: number): number {
+  return Math.round(amount * 100) / 100
+}

@@ -1,0 +1,139 @@
+/** The transitions that record the shop's messages as facts. They leave no state. */
+import { closableCases } from '../cases.js'
+import type { OrderContext } from './context.js'
+import type { OrderEntryType, OrderEvent } from './events.js'
+import { cents, factOf, isEarly, isNew, purchaseOf, shipmentOf, withHandover } from './facts.js'
+import { charged, less, partsOf, spread } from './money.js'
+import { isFullyCharged, shippedOf } from './sale.js'
+import { advanceTime, operator, orderSetup, publish, update } from './setup.js'
+
+type Step<Event = OrderEvent> = { readonly context: OrderContext; readonly event: Event }
+type StepOf<Type extends OrderEvent['type']> = Step<Extract<OrderEvent, { type: Type }>>
+
+/** Records the event under its type, and its shipment if it names one. */
+export const recordFact = update((context, event) => {
+  const at = event.at ?? Date.now()
+  return {
+    facts: { ...withHandover(context.facts, event), [factOf(event)]: at },
+    at: Math.max(context.at, at),
+  }
+})
+
+const recordPurchase = update(({ facts }, event) => {
+  if (event.type !== 'PURCHASED') return {}
+  const { at, currency, intake } = event
+  const purchase = { ...purchaseOf(event), ...(currency && { currency }) }
+  return { purchase, facts: intake?.isPaymentApproved ? { PAYMENT_APPROVED: at, ...facts } : facts }
+})
+
+const isNewFact = ({ context, event }: Step): boolean => isNew(context.facts, context.purchase, event)
+const isEarlyFact = (step: Step): boolean =>
+  isNewFact(step) && isEarly(withHandover(step.context.facts, step.event), step.event)
+const isShipmentFact = (step: Step): boolean => isNewFact(step) && shipmentOf(step.event) !== undefined
+const isWholeCancel = (step: StepOf<'CANCEL'>): boolean =>
+  isNewFact(step) && step.event.onlyShipment === undefined
+const isNewPartCancel = (step: StepOf<'CANCEL'>): boolean =>
+  isNewFact(step) && step.event.onlyShipment !== step.context.partCancel?.shipment
+const isOpenCase = ({ context, event }: StepOf<'CLOSE_CASE'>): boolean =>
+  closableCases(context).some(({ id }) => id === event.case)
+
+/** Records a fact once, publishes the entries, and raises what follows. */
+export const onFact = (...entries: ReturnType<typeof publish>[]) =>
+  ({ guard: isNewFact, actions: [recordFact, ...entries, 'conclude'] }) as const
+
+/** A fact that has overtaken one which it depends on. */
+const onEarlyFact = {
+  ...onFact(publish('FACT_EARLY', 'shop', (_, event) => ({ fact: factOf(event) }))),
+  guard: isEarlyFact,
+}
+
+/** A fact about a single shipment. */
+const onShipmentFact = (entry: OrderEntryType) => ({
+  ...onFact(publish(entry, 'carrier', (_, event) => ({ shipment: shipmentOf(event) }))),
+  guard: isShipmentFact,
+})
+
+const cancelAccepted = publish('CANCEL_ACCEPTED', 'customer', ({ reason }) => ({ reason }))
+
+/**
+ * Decides on a CANCEL that names a shipment, as soon as the purchase tells how many there are. With one, it cancels the
+ * order. With several it is refused, which makes a case: the order cannot cancel a part of itself.
+ */
+const decidePartCancel = orderSetup.enqueueActions(
+  ({ context: { partCancel, purchase, facts }, enqueue }) => {
+    if (partCancel === undefined || purchase === undefined || facts.CANCEL !== undefined) return
+    if (purchase.shipments.length > 1)
+      return enqueue(publish('CANCEL_REFUSED', 'shop', () => ({ ...partCancel })))
+    enqueue.assign({ facts: { ...facts, CANCEL: partCancel.at }, reason: partCancel.reason })
+    enqueue(cancelAccepted)
+  },
+)
+
+/** Notes the refunds that count, and reserves the wanted one if it fits. */
+const noteAfterSale = update((context, event) => {
+  if (event.type !== 'AFTER_SALE') return {}
+  const { charges, isRefundedUnshipped: wasUnshipped = false } = context
+  const left = less(charges, partsOf(event, charges))
+  const wanted = isFullyCharged(context) && event.wanted <= charged(left) ? event.wanted : 0
+  const parts = event.parts && [...event.parts, ...spread(left, wanted)]
+  const refunded = cents(event.refunded + wanted)
+  const isRefundedUnshipped =
+    refunded > 0 && wanted === charged(left) && (wasUnshipped || shippedOf(context).length === 0)
+  return {
+    afterSale: { refunded, isChargedBack: event.isChargedBack, ...(parts && { parts }) },
+    ...(isRefundedUnshipped !== wasUnshipped && { isRefundedUnshipped }),
+  }
+})
+
+export const onMessages = orderSetup.createStateConfig({
+  on: {
+    PURCHASED: {
+      guard: isNewFact,
+      actions: [
+        recordFact,
+        recordPurchase,
+        publish('RAW', 'shop', (_, { type: _type, ...purchase }) => purchase),
+        decidePartCancel,
+        'conclude',
+      ],
+    },
+    PAYMENT_APPROVED: [onEarlyFact, onFact()],
+    HANDED_TO_CARRIER: [onEarlyFact, onShipmentFact('SHIPMENT_HANDED_OVER'), onFact()],
+    DELIVERED: [onEarlyFact, onShipmentFact('SHIPMENT_DELIVERED'), onFact()],
+    CANCEL: [
+      {
+        guard: isWholeCancel,
+        actions: [
+          recordFact,
+          orderSetup.assign(({ event }) => ({ reason: 'reason' in event ? event.reason : undefined })),
+          cancelAccepted,
+          'conclude',
+        ],
+      },
+      {
+        guard: isNewPartCancel,
+        actions: [
+          advanceTime,
+          update(({ at }, event) =>
+            event.type === 'CANCEL'
+              ? { partCancel: { shipment: event.onlyShipment!, reason: event.reason, at } }
+              : {},
+          ),
+          decidePartCancel,
+          'conclude',
+        ],
+      },
+    ],
+    AFTER_SALE: { actions: [noteAfterSale, 'conclude'] },
+    CLOSE_CASE: {
+      guard: isOpenCase,
+      actions: [
+        advanceTime,
+        update(({ closedCases = [] }, event) => ({
+          closedCases: 'case' in event ? [...closedCases, event.case] : closedCases,
+        })),
+        publish('CASE_CLOSED', operator, (_, { type: _type, ...closing }) => closing),
+      ],
+    },
+  },
+}).on

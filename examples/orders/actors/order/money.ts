@@ -1,0 +1,98 @@
+/**
+ * Computes the compensations when an order is cancelled, and the refund of each charge. Delivered shipments stay paid, and
+ * shipments that the carrier has are not cancelled.
+ */
+import type { AfterSaleNote, Amount } from './events.js'
+import { cents, type Facts, isKnown, type Purchase, type Shipment } from './facts.js'
+
+/** Undoes the request with this key. */
+export type Compensation =
+  | { readonly by: 'refund'; readonly key: string; readonly amount: number }
+  | { readonly by: 'retract'; readonly key: string }
+  | { readonly by: 'cancelBooking'; readonly key: string; readonly seller: string }
+
+/** A payment, with the key of its charge. */
+export interface Payment extends Amount {
+  readonly instrument: string
+  readonly reference?: string
+}
+
+/** A charge that was made. */
+export interface Charge extends Payment {
+  readonly receiptId: string
+}
+
+export function paymentAt(orderId: string, { instruments }: Purchase, index: number): Payment {
+  const { type: instrument, amount, reference } = instruments[index]!
+  return { key: `${orderId}:charge:${index + 1}`, instrument, amount, ...(reference && { reference }) }
+}
+
+export interface Booking {
+  readonly seller: string
+  readonly bookingId: string
+}
+
+/** Shipments that were booked, handed over and delivered. */
+export function deliveredOf(purchase: Purchase, bookings: readonly Booking[], facts: Facts): Shipment[] {
+  if (bookings.length === 0) return []
+  return purchase.shipments.filter(
+    ({ seller }) => isKnown(facts, 'HANDED_TO_CARRIER', seller) && isKnown(facts, 'DELIVERED', seller),
+  )
+}
+
+/**
+ * All necessary compensations, oldest first. The earliest charges pay for what was delivered. The rest is refunded,
+ * starting with the latest charge.
+ */
+export function planCompensations(
+  begun: readonly Compensation[],
+  purchase: Purchase | undefined,
+  bookings: readonly Booking[],
+  facts: Facts,
+): readonly Compensation[] {
+  if (purchase === undefined) return begun
+  let kept = deliveredOf(purchase, bookings, facts).reduce((sum, shipment) => sum + shipment.value, 0)
+  return begun.flatMap((compensation): Compensation[] => {
+    if (compensation.by === 'cancelBooking')
+      return bookings.length > 0 && isKnown(facts, 'HANDED_TO_CARRIER', compensation.seller)
+        ? []
+        : [compensation]
+    if (compensation.by === 'retract') return [compensation]
+    const back = cents(Math.max(0, compensation.amount - kept))
+    kept = Math.max(0, kept - compensation.amount)
+    return back === 0 ? [] : [{ ...compensation, amount: back }]
+  })
+}
+
+/** Sum of the charges made, or of any other amounts. */
+export function charged(charges: readonly Amount[]): number {
+  return cents(charges.reduce((sum, charge) => sum + charge.amount, 0))
+}
+
+/** The parts in which `amount` is taken from the charges, latest charge first. */
+export function spread<Part extends Amount>(charges: readonly Part[], amount: number): Part[] {
+  let open = amount
+  return charges.toReversed().flatMap(charge => {
+    const part = Math.min(open, charge.amount)
+    open = cents(open - part)
+    return part > 0 ? { ...charge, amount: part } : []
+  })
+}
+
+/** What is left of each charge without the parts. */
+export function less<Left extends Amount>(charges: readonly Left[], parts: readonly Amount[]): Left[] {
+  return charges.map(charge => ({
+    ...charge,
+    amount: Math.max(0, cents(charge.amount - charged(parts.filter(({ key }) => key === charge.key)))),
+  }))
+}
+
+/** What the refunds of the after-sale actor take from each charge. */
+export function partsOf(note: AfterSaleNote | undefined, charges: readonly Charge[]): readonly Amount[] {
+  return note?.parts ?? spread(charges, note?.refunded ?? 0)
+}
+
+/** What the gateway has paid of a refund, by its answer. */
+export function paidOf({ paidAmount }: { readonly paidAmount?: number }, asked: number): number {
+  return Math.min(paidAmount ?? asked, asked)
+}

@@ -1,0 +1,33 @@
+/** What all versions of the order share. An order is created by the first event that is sent to it. */
+import type { Duration } from 'perdure'
+import { caseAttributes, casesOfOrder, type TaggedOrder } from '../cases.js'
+import { saleOf } from './sale.js'
+import { orderSchemas } from './schemas.js'
+
+export const orderOptions = {
+  create: (key: string) => ({ orderId: key }),
+  cancelEvent: (reason: string) => ({ type: 'CANCEL' as const, reason }),
+  // A carrier may report on an order that has ended, and the audit trail must have that too.
+  unhandled: 'record' as const,
+  schemas: { events: orderSchemas },
+  selectors: { sale: saleOf },
+}
+
+/** What the staff can search orders by. */
+export function orderAttributes(snapshot: TaggedOrder) {
+  const { purchase, verdict } = snapshot.context
+  return {
+    customer: purchase?.customer,
+    amount: purchase?.amount,
+    risk: verdict?.probability,
+    ...caseAttributes(casesOfOrder(snapshot)),
+  }
+}
+
+/** Options that a program adds. They belong to a version, so each version needs them. */
+export interface SharedOptions {
+  readonly schemas?: typeof orderOptions.schemas
+  readonly attributes?: typeof orderAttributes
+  readonly rememberIdsMs?: Duration
+  readonly retainMs?: Duration
+}

@@ -1,0 +1,82 @@
+/** What an order of any version tells its after-sale actor: the selector `sale`. */
+import type { StateValue } from 'xstate'
+import type { OrderContext } from './context.js'
+import type { AfterSaleNote } from './events.js'
+import { cents, isKnown, type Purchase, type Shipment } from './facts.js'
+import { type Charge, charged, less, partsOf, spread } from './money.js'
+
+/** The `reason` of an order that a chargeback has stopped. */
+export const chargedBack = 'charged back'
+
+export interface Sale {
+  readonly purchase: Purchase | undefined
+  /** The charges, without what the order's cancellation has refunded, will refund, or has left to the staff. */
+  readonly kept: readonly Charge[]
+  /** No further charge will follow. */
+  readonly isCharged: boolean
+  /** It is being cancelled or has ended, so it will plan no further refund. */
+  readonly isClosed: boolean
+  readonly hasEnded: boolean
+  /** What the order has learned while it was open. One of version 3 learns nothing. */
+  readonly noted: AfterSaleNote | undefined
+  /** What its cancellation has refunded, and what it has not because of a chargeback. */
+  readonly refunded: number
+  readonly withheld: number
+  /** What its cancellation has not refunded, because the gateway had less. */
+  readonly unpaid?: number
+  /** It was cancelled by a chargeback alone. */
+  readonly isStopped: boolean
+  /** Its cancellation has refunded goods that a carrier has, or has delivered. */
+  readonly isShippedUnpaid: boolean
+  /** It was refunded in full before any handover, and no cancellation has stopped its goods. */
+  readonly isRefundedUnshipped?: boolean
+  readonly isRefundUnclear?: boolean
+}
+
+export interface OrderSnapshot {
+  readonly context: OrderContext
+  readonly value: StateValue
+  readonly status: string
+}
+
+export function isFullyCharged({ charges, purchase }: OrderContext): boolean {
+  return charges.length === purchase?.instruments.length
+}
+
+/** The shipments that a carrier has, or has delivered. */
+export function shippedOf({ purchase, facts }: OrderContext): Shipment[] {
+  return (purchase?.shipments ?? []).filter(({ seller }) =>
+    ['HANDED_TO_CARRIER', 'DELIVERED'].some(fact => isKnown(facts, fact, seller)),
+  )
+}
+
+export function saleOf({ context, value, status }: OrderSnapshot): Sale {
+  const { purchase, charges, facts, refunded, withheld = 0, afterSale, shortfalls = [] } = context
+  const isCompensating = typeof value === 'object' && 'compensating' in value
+  // An order that has failed may be retried, but not one that was terminated.
+  const hasEnded = status === 'done' || status === 'stopped'
+  const owed = [...(isCompensating ? context.compensations : []), ...context.unresolved].flatMap(one =>
+    one.by === 'refund' && charges.some(({ key }) => key === one.key) ? one : [],
+  )
+  const atCancellation = less(charges, partsOf(afterSale, charges))
+  const unpaid = charged(shortfalls)
+  const own = spread(atCancellation, cents(refunded + charged(owed) + unpaid))
+  const shipped = shippedOf(context)
+  const shippedValue = cents(shipped.reduce((sum, shipment) => sum + shipment.value, 0))
+  const isClosed = isCompensating || hasEnded
+  return {
+    purchase,
+    kept: less(charges, less(own, shortfalls)),
+    isCharged: isClosed || (isFullyCharged(context) && charges.length > 0),
+    isClosed,
+    hasEnded,
+    noted: afterSale,
+    refunded,
+    withheld,
+    isStopped: context.reason === chargedBack && facts.CANCEL === undefined,
+    isShippedUnpaid: own.length > 0 && shippedValue > charged(less(atCancellation, own)),
+    ...(unpaid > 0 && { unpaid }),
+    ...(context.isRefundedUnshipped && (!isClosed || shipped.length > 0) && { isRefundedUnshipped: true }),
+    ...(context.isRefundUnclear && { isRefundUnclear: true }),
+  }
+}

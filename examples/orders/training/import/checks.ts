@@ -1,0 +1,95 @@
+/** Compares a file with what the service has, before an import sends anything. */
+import type { ImportedFile, Period } from '../../actors/fraud/history-import.js'
+import { windows } from '../../actors/fraud/risk-features.js'
+import { purchaseOf } from '../../actors/order/facts.js'
+import type { HistoryStatus } from '../../service/history.js'
+import { fingerprintKey } from '../../service/intake/signals.js'
+import type { FiledOrder } from '../filed-orders.js'
+import { printable } from '../progress.js'
+import { count } from '../report.js'
+import type { ServiceOrder } from './client.js'
+
+export const formatTime = (at: number): string => new Date(at).toISOString().replace('.000', '')
+
+export function checkSignalKey(key: string | undefined, { keyFingerprint }: HistoryStatus): void {
+  if (!keyFingerprint) throw new Error('--signals needs a SIGNAL_KEY, but the service has none')
+  if (!key || fingerprintKey(key) !== keyFingerprint)
+    throw new Error(
+      `--signals needs the service's SIGNAL_KEY, but ${key ? 'another one' : 'none'} is set here`,
+    )
+}
+
+/** @param orders oldest first. @throws if they cannot be a shop's past */
+export function summarizeFile(orders: readonly FiledOrder[]): ImportedFile {
+  const [first, last] = [orders[0], orders.at(-1)]
+  if (!first || !last) throw new Error('the file has no purchase')
+  if (last.event.at > Date.now() + windows.dayMs)
+    throw new Error(
+      `the order '${last.orderId}' is dated ${formatTime(last.event.at)}, which is in the future`,
+    )
+  const hasChargebacks = orders.some(({ reportedAt }) => reportedAt !== undefined)
+  return { since: first.event.at, until: last.event.at, hasChargebacks }
+}
+
+/** @throws if the file would take a part of the last import away */
+export function checkNothingIsLost(file: ImportedFile, last: ImportedFile): void {
+  const losses = [
+    file.since > last.since &&
+      `begins later (${formatTime(file.since)} instead of ${formatTime(last.since)})`,
+    file.until < last.until &&
+      `ends earlier (${formatTime(file.until)} instead of ${formatTime(last.until)})`,
+    last.hasChargebacks && !file.hasChargebacks && 'has lost its labels of fraud',
+  ].filter(Boolean)
+  if (losses.length > 0)
+    throw new Error(
+      `an import replaces the last one, and this file ${losses.join(' and ')}. Export the whole history, or give --replace`,
+    )
+}
+
+/** Returns the file's orders that the service has, and warns if it has them under other customers. */
+export function matchOrders(
+  orders: readonly FiledOrder[],
+  inService: ReadonlyMap<string, ServiceOrder>,
+): FiledOrder[] {
+  const matched = orders.filter(({ orderId, event }) => {
+    const other = inService.get(orderId)
+    if (!other) return false
+    // A new shop system may use old numbers again, so something besides the id must agree.
+    const isSameDay = Math.abs(other.at - event.at) < windows.dayMs
+    return isSameDay || other.customer === event.customer || other.amount === purchaseOf(event).amount
+  })
+  const renamed = matched.filter(
+    ({ orderId, event }) => !event.intake?.isGuest && inService.get(orderId)!.customer !== event.customer,
+  )
+  if (renamed[0]) {
+    const { orderId, event } = renamed[0]
+    console.warn(
+      printable(
+        `WARNING: in ${count(renamed.length)} of ${count(matched.length)} orders, the customer's id differs from the service's. ` +
+          `The order '${orderId}' has '${event.customer}' in the file, and '${inService.get(orderId)!.customer}' in the service. ` +
+          'A history counts only under the same id: repeat the import with --columns customer=COLUMN --replace',
+      ),
+    )
+  }
+  return matched
+}
+
+/** @throws if orders of the service may be in the file without being recognized */
+export function checkIdsSuffice(
+  { since, until }: Period,
+  matched: readonly FiledOrder[],
+  inService: ReadonlyMap<string, ServiceOrder>,
+  { mayLackOrders }: HistoryStatus,
+): void {
+  const ids = new Set(matched.map(({ orderId }) => orderId))
+  // An export may leave out the seconds.
+  const missing = [...inService].filter(([id, { at }]) => !ids.has(id) && at >= since && at < until + 60_000)
+  // An export may also lack a few orders, such as tests or rejected ones.
+  if (!mayLackOrders && missing.length <= matched.length) return
+  const cause = mayLackOrders
+    ? "RETAIN_DAYS may have deleted some of the service's orders"
+    : `the file lacks the ids of ${count(missing.length)} of the service's orders from its period, such as '${missing[0]![0]}'`
+  throw new Error(
+    `orders could count twice, since ${cause}. Give --before DATE, with the time at which the service got or will get its first real order`,
+  )
+}

@@ -1,0 +1,78 @@
+/** Computes the imported part of each profile, with the functions that the service uses for its own orders. */
+
+import { filePurchase } from '../../actors/fraud/risk-features.js'
+import { afterReport, type CustomerImport, noHistory } from '../../actors/fraud/risk-profile.js'
+import {
+  afterUse,
+  emptySignal,
+  idleMs,
+  profileKeysOf,
+  type SignalProfile,
+  useBy,
+} from '../../actors/fraud/signal-features.js'
+import { purchaseOf } from '../../actors/order/facts.js'
+import type { FiledOrder } from '../filed-orders.js'
+
+export interface Profiles {
+  readonly customers: Map<string, CustomerImport>
+  readonly signals: Map<string, SignalProfile>
+}
+
+export interface Selection {
+  /** The orders that the service counts itself. */
+  readonly leftOut: ReadonlySet<FiledOrder>
+  readonly exportedAt: number
+  /** Whether the service should already know the customers who ordered at this time. */
+  isKnown(at: number): boolean
+}
+
+/** @param orders oldest first */
+export function computeProfiles(
+  orders: readonly FiledOrder[],
+  { leftOut, exportedAt, isKnown }: Selection,
+  step: () => void,
+): Profiles {
+  const { customers, signals }: Profiles = { customers: new Map(), signals: new Map() }
+  for (const order of orders) {
+    step()
+    const purchase = purchaseOf(order.event)
+    const { customer, at, amount, intake } = purchase
+    const keys = profileKeysOf(purchase)
+    // Even an order that is left out names its profiles, since an earlier import may have counted it there.
+    if (!intake?.isGuest && !customers.has(customer))
+      customers.set(customer, { customer, imported: noHistory })
+    for (const key of keys) if (!signals.has(key)) signals.set(key, emptySignal)
+    if (leftOut.has(order)) continue
+
+    const reportedAt = findReportTime(order, exportedAt)
+    const addChargeback = <Profile extends object>(profile: Profile): Profile =>
+      reportedAt === undefined ? profile : afterReport(profile, { at: reportedAt, count: 1 })
+    for (const key of keys) signals.set(key, addChargeback(afterUse(signals.get(key)!, useBy(purchase))))
+    if (intake?.isGuest) continue
+    const { imported, knownAt } = customers.get(customer)!
+    customers.set(customer, {
+      customer,
+      imported: addChargeback({
+        firstAt: at,
+        ...imported,
+        purchases: filePurchase(imported.purchases, [at, amount]),
+      }),
+      knownAt: knownAt ?? (isKnown(at) ? at : undefined),
+    })
+  }
+  // The service would have deleted these by the end of the file.
+  const idleBefore = orders.at(-1)!.event.at - idleMs
+  for (const [key, profile] of signals)
+    if (profile !== emptySignal && Math.max(profile.orders.at, profile.chargebacks.at) < idleBefore)
+      signals.delete(key)
+  return { customers, signals }
+}
+
+/** A chargeback that is in the file had come by the time of the export, whatever `--label-delay` says. */
+function findReportTime(
+  { event, reportedAt, isAssumed }: FiledOrder,
+  exportedAt: number,
+): number | undefined {
+  if (reportedAt === undefined) return undefined
+  return Math.max(event.at, Math.min(reportedAt, Date.now(), isAssumed ? exportedAt : reportedAt))
+}
