@@ -47,7 +47,7 @@ declare module 'perdure' {
     refundPart?(request: PartRefundRequest, signal?: AbortSignal): Promise<PartRefunded>
     /** Every error is retried. `released` is false if the gateway holds nothing. */
     release?(request: ReleaseRequest, signal?: AbortSignal): Promise<{ readonly released: boolean }>
-    /** A program that takes refunds or chargebacks needs these: see `lookUpsIn` in definitions.ts. */
+    /** A program that takes refunds or chargebacks needs these: see `lookUpsIn` in ../look-ups.ts. */
     lookUps?: LookUps
   }
 }

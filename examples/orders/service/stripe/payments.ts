@@ -1,10 +1,8 @@
 /** Which payments are Stripe's, and what a purchase needs so that they can be charged. It does not load the SDK. */
-import type { Services } from 'perdure'
 import type { Purchase } from '../../actors/order/facts.js'
-import { BadMessage } from '../intake.js'
+import { BadMessage } from '../intake/bad-message.js'
+import type { Gateway } from '../providers/gateway.js'
 import { hasFractions } from './amounts.js'
-
-export type Gateway = Pick<Services, 'charge' | 'refund' | 'refundPart' | 'release'>
 
 /** A client secret begins with its intent's id, and must not be stored. */
 const isIntentId = (reference = ''): boolean => /^pi_\w+$/.test(reference) && !reference.includes('_secret_')

@@ -2,7 +2,7 @@
 import { Hono } from 'hono'
 import type Stripe from 'stripe'
 import { bodyOf } from '../body.js'
-import { messageBytesMax } from '../intake.js'
+import { messageBytesMax } from '../intake/decode.js'
 import { PaymentNotReady, rethrowWithoutSecrets } from './client.js'
 import { type EventTargets, handleEvent } from './events.js'
 

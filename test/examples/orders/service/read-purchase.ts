@@ -1,7 +1,8 @@
 /** The event that the service makes of a purchase, with the given settings. */
 import assert from 'node:assert/strict'
 import type { Intake } from '#examples/orders/actors/order/events.js'
-import { intakeOptions, readMessage } from '#examples/orders/service/intake.js'
+import { intakeOptions } from '#examples/orders/service/intake/options.js'
+import { readMessage } from '#examples/orders/service/intake.js'
 import { readSettings } from '#examples/orders/service/settings.js'
 import { noon } from '../actors/order-life.js'
 

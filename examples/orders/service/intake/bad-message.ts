@@ -1,0 +1,3 @@
+export class BadMessage extends Error {
+  override name = 'BadMessage'
+}

@@ -1,0 +1,51 @@
+/** Turns a message about a refund or chargeback into an event for the after-sale actor. */
+import { hash } from 'node:crypto'
+import type { AfterSaleMessage } from '../../actors/after-sale/context.js'
+import { BadMessage } from './bad-message.js'
+import { currencyOf } from './currency.js'
+import type { IntakeOptions } from './options.js'
+import type { Claim } from './schemas.js'
+
+/** A message for the order's after-sale actor. */
+export interface ClaimMessage {
+  readonly orderId: string
+  readonly claim: AfterSaleMessage
+  /** With an `id`, other contents under the same one are an IdConflict. */
+  readonly options: { readonly id?: string }
+}
+
+export function readClaim(message: Claim, intake: IntakeOptions): ClaimMessage {
+  const { orderId, ...given } = message
+  const options = optionsOf(message)
+  if (
+    given.type === 'CHARGEBACK_REVERSED' ||
+    given.type === 'CHARGEBACK_LOST' ||
+    given.type === 'REFUND_FAILED'
+  )
+    return { orderId, claim: given, options }
+  if (given.type === 'REFUND' && intake.canRefund === false)
+    throw new BadMessage(
+      'a REFUND needs the call refundPart: export it from PROVIDERS, or set GATEWAY_REFUND_PART=true if GATEWAY_URL has it',
+    )
+  const { currency: named, ...claim } = given
+  // A bank may dispute a charge in another currency, and that chargeback counts too.
+  const currency = named === undefined ? undefined : currencyOf(named, undefined)
+  return {
+    orderId,
+    claim: {
+      ...claim,
+      ...(currency && { currency }),
+      ...(claim.type === 'REFUNDED' && { mayReplace: true }),
+    },
+    options,
+  }
+}
+
+function optionsOf(claim: Claim): ClaimMessage['options'] {
+  const { type, id } = claim
+  // These are never refused. Their actor tells a repeat by itself, and makes another amount a case.
+  if (type === 'REFUNDED' || type === 'REFUND_FAILED' || type === 'CHARGEBACK_LOST') return {}
+  // Its original may have been stored without the reference, which must not make a repeat a conflict.
+  if ('reference' in claim) return { id: `${type}@${hash('sha256', JSON.stringify([id, claim.reference]))}` }
+  return { id: `${type}:${id}` }
+}

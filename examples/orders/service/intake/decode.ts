@@ -1,0 +1,45 @@
+/** Decodes a message's bytes, and finds its fields under the names that shops use. */
+
+import { BadMessage } from './bad-message.js'
+import { folded, givenFields } from './fields.js'
+import { Message } from './schemas.js'
+
+export const messageBytesMax = 256 * 1024
+
+const types = new Map(
+  Message.options.flatMap(({ shape }) => [...shape.type.values]).map(type => [folded(type), type]),
+)
+const utf8 = new TextDecoder('utf-8', { fatal: true })
+
+/** The fields of a message under their usual names. Change this to read messages of another shape. */
+export function fieldsOf(bytes: Uint8Array): Record<string, unknown> {
+  const fields = Object.fromEntries(
+    givenFields(objectIn(bytes)).map(([name, value]) => [folded(name), value]),
+  )
+  const type = fields.type ?? fields.eventtype ?? fields.event ?? 'OrderCreated'
+  return {
+    ...fields,
+    type: typeof type === 'string' ? types.get(folded(type)) : type,
+    orderId: fields.orderid ?? fields.order,
+    id: fields.refundid ?? fields.chargebackid ?? fields.disputeid ?? fields.id,
+    customer: fields.customer ?? fields.customerid,
+    reportedAt: fields.reportedat,
+    riskInputs: fields.riskinputs,
+    currency: fields.currency ?? fields.currencycode,
+    ts: fields.ts ?? fields.at ?? fields.time ?? fields.timestamp ?? fields.createdat,
+  }
+}
+
+function objectIn(bytes: Uint8Array): object {
+  if (bytes.length > messageBytesMax) throw new BadMessage(`expected at most ${messageBytesMax} bytes`)
+  let body: unknown
+  try {
+    body = JSON.parse(utf8.decode(bytes))
+  } catch (error) {
+    // Without the error's excerpt of the message, which may be a signal's value.
+    throw new BadMessage(`expected JSON in UTF-8: ${String(error).replace(/, (\.{3})?".*/s, '')}`)
+  }
+  if (typeof body !== 'object' || body === null || Array.isArray(body))
+    throw new BadMessage('expected one JSON object')
+  return body
+}

@@ -1,0 +1,84 @@
+/** The schemas of the shop's messages. */
+import { z } from 'zod'
+import { cents } from '../../actors/order/facts.js'
+import { key, line, money, name, numeric, signedMoney, time } from './fields.js'
+
+/** An order gets the price of the whole line. The quantity is only for the staff. The digest fixes the fields' order. */
+const item = line(
+  z
+    .object({
+      sku: name,
+      seller: name.optional(),
+      price: signedMoney,
+      quantity: numeric(z.number().min(0).max(1e6)).optional(),
+      freight: money.default(0),
+    })
+    .refine(({ price, freight }) => price >= 0 || freight === 0, 'expected no freight on a coupon')
+    .transform(({ sku, seller, price, ...rest }) => ({
+      sku,
+      seller: seller ?? (price < 0 ? undefined : 'shop'),
+      price: cents(price * (rest.quantity ?? 1)),
+      ...rest,
+    })),
+  { sku: ['productid'], seller: ['sellerid'], price: ['unitprice'], quantity: [], freight: ['freightvalue'] },
+)
+const payment = line(
+  z.object({
+    type: name,
+    installments: numeric(z.int().min(0)).default(1),
+    value: money,
+    reference: z.unknown().optional(),
+  }),
+  {
+    type: ['paymenttype'],
+    installments: ['paymentinstallments'],
+    value: ['paymentvalue'],
+    reference: [],
+  },
+)
+const items = z.array(item).max(1_000)
+
+const envelope = { orderId: key, ts: time.optional() }
+const purchase = {
+  ...envelope,
+  customer: key.optional(),
+  currency: z.unknown().optional(),
+  estimated: time.optional(),
+  signals: z.unknown().optional(),
+  riskInputs: z.unknown().optional(),
+}
+
+const fact = { orderId: key, id: name, reference: name.optional().catch(undefined) }
+const amount = money.refine(amount => amount > 0, 'expected more than 0')
+const reason = z.string().max(2_000).default('not given')
+const claim = { orderId: key, id: name, amount, currency: z.unknown().optional(), reason }
+
+/** Other fields are dropped, so a caller cannot set `intake`. The events of the staff are not here. */
+export const Message = z.discriminatedUnion('type', [
+  z.object({
+    type: z.literal('OrderCreated'),
+    ...purchase,
+    amount: money,
+    reference: z.unknown().optional(),
+    items: items.default([]),
+    payments: z.never('only the type PURCHASED has payments').optional(),
+  }),
+  z.object({ type: z.literal('PURCHASED'), ...purchase, items, payments: z.array(payment).max(100) }),
+  z.object({ type: z.literal(['PAYMENT_APPROVED', 'ESTIMATED_DELIVERY_DEADLINE']), ...envelope }),
+  z.object({ type: z.literal('HANDED_TO_CARRIER'), ...envelope, shipment: name.optional() }),
+  z.object({ type: z.literal('DELIVERED'), ...envelope, shipment: name.optional() }),
+  z.object({
+    type: z.literal('CANCEL'),
+    ...envelope,
+    reason,
+    shipment: name.catch('unnamed').optional(),
+  }),
+  z.object({ type: z.literal('REFUND'), ...claim, reportedAt: time.optional() }),
+  z.object({ type: z.literal('REFUNDED'), ...claim, ...fact }),
+  z.object({ type: z.literal('REFUND_FAILED'), ...fact, amount: amount.optional(), reason }),
+  z.object({ type: z.literal('CHARGEBACK'), ...claim, ...fact, reportedAt: time.optional() }),
+  z.object({ type: z.literal('CHARGEBACK_LOST'), ...fact }),
+  z.object({ type: z.literal('CHARGEBACK_REVERSED'), orderId: key, id: name }),
+])
+export type PurchaseMessage = Extract<z.infer<typeof Message>, { type: 'OrderCreated' | 'PURCHASED' }>
+export type Claim = Extract<z.infer<typeof Message>, { id: string }>

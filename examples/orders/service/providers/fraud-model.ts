@@ -1,0 +1,28 @@
+/** Chooses the fraud model: a trained one, the shop's own, or the bundled one. */
+import type { Services } from 'perdure'
+import type { z } from 'zod'
+import { inputsOf } from '../../actors/fraud/curves.js'
+import type { Settings } from '../settings.js'
+import type { Verdict } from './answers.js'
+import type { Call, Log } from './protect.js'
+import { scorerOf } from './trained-model.js'
+
+/** Returns undefined if only the bundled model is to score. */
+export function chooseFraudModel(
+  settings: Settings,
+  log: Log,
+  ownScore: Call<z.infer<typeof Verdict>> | undefined,
+): Services['score'] {
+  if (ownScore && settings.FRAUD_MODEL)
+    throw new Error('either set FRAUD_MODEL, or bring a model of your own, but not both')
+  const score: Services['score'] = settings.FRAUD_MODEL
+    ? scorerOf(settings.FRAUD_MODEL, log, settings.FRAUD_BUNDLED)
+    : ownScore && ((facts, stop) => ownScore({ ...facts, inputs: inputsOf(facts) }, stop))
+  if (!score && settings.FRAUD_BUNDLED === false)
+    throw new Error('FRAUD_BUNDLED=off leaves no fraud model: set FRAUD_MODEL, or remove that setting')
+  if (!score)
+    log(
+      'The bundled fraud model scores the orders: set FRAUD_MODEL or FRAUD_URL, or export score from PROVIDERS.',
+    )
+  return score
+}
