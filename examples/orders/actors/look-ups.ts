@@ -2,11 +2,11 @@
 import type { Client } from 'perdure'
 import type { LookUps } from './after-sale/activities.js'
 import { isChargedBack } from './after-sale/context.js'
-import { placeExternal, takenBy } from './after-sale/money.js'
+import { allocateExternalRefunds, countedParts } from './after-sale/money.js'
 import { afterSale, order } from './definitions.js'
 import { feed, releasesFeed } from './feed.js'
-import { type Ending, endingOf, readEnd } from './order/follow-up.js'
-import { charged } from './order/money.js'
+import { type OrderFollowUp, planFollowUp, readEnd } from './order/follow-up.js'
+import { sumAmounts } from './order/money.js'
 import { saleOf } from './order/sale.js'
 
 /** The service `lookUps`. It takes a function, since a runtime's services are made before the runtime. */
@@ -15,23 +15,28 @@ export function lookUpsIn(runtime: () => Client | Promise<Client>): LookUps {
     hasOrder: async orderId => (await (await runtime()).actor(order, orderId).getSnapshot()) !== undefined,
     async findClaims(orderId) {
       const client = await runtime()
-      const later = (await client.actor(afterSale, orderId).getSnapshot())?.context
-      if (later === undefined) return false
-      if (!later.refunds.some(one => one.isExternal || one.problem)) return isChargedBack(later)
-      const placed = await client.actor(order, orderId).getSnapshot()
-      const taken = takenBy(placed ? placeExternal(later, saleOf(placed)) : later.refunds)
-      return { isChargedBack: isChargedBack(later), taken, otherRefunds: charged(taken) }
+      const afterSaleState = (await client.actor(afterSale, orderId).getSnapshot())?.context
+      if (afterSaleState === undefined) return false
+      if (!afterSaleState.refunds.some(one => one.isExternal || one.problem))
+        return isChargedBack(afterSaleState)
+      const orderSnapshot = await client.actor(order, orderId).getSnapshot()
+      const taken = countedParts(
+        orderSnapshot
+          ? allocateExternalRefunds(afterSaleState, saleOf(orderSnapshot))
+          : afterSaleState.refunds,
+      )
+      return { isChargedBack: isChargedBack(afterSaleState), taken, otherRefunds: sumAmounts(taken) }
     },
-    findEnding: async orderId => await readEnding(await runtime(), orderId),
+    findEnding: async orderId => await readFollowUp(await runtime(), orderId),
   }
 }
 
 /** An order that is open, was delivered or is gone leaves nothing. */
-export async function readEnding(client: Client, orderId: string): Promise<Ending> {
+export async function readFollowUp(client: Client, orderId: string): Promise<OrderFollowUp> {
   const actor = client.actor(order, orderId)
   const snapshot = await actor.getSnapshot()
   if (snapshot?.value !== 'cancelled' && snapshot?.value !== 'rejected')
     return { holds: [], lateShipments: [], mayChange: false }
   const releases = await client.actor(feed, releasesFeed).getSnapshot()
-  return endingOf(snapshot, await readEnd(actor.history()), releases?.context.since)
+  return planFollowUp(snapshot, await readEnd(actor.history()), releases?.context.since)
 }

@@ -1,8 +1,8 @@
 /** The calls that refunds, chargebacks and releases need. */
 import { type ActivityArguments, activity, each } from 'perdure'
-import { type ChargeRequest, neverFinal } from '../order/activities.js'
+import { alwaysRetry, type ChargeRequest } from '../order/activities.js'
 import type { Amount } from '../order/events.js'
-import type { Ending } from '../order/follow-up.js'
+import type { OrderFollowUp } from '../order/follow-up.js'
 
 /** Unlike `refund`, it may come several times for one charge, so it has a key of its own: `<chargeKey>:refund:<id>`. */
 export interface PartRefundRequest {
@@ -24,7 +24,7 @@ export interface PartRefunded {
 /** Gives back a payment that was never charged. It has the key and the fields that its charge would have. */
 export type ReleaseRequest = ChargeRequest
 
-export interface Findings {
+export interface RefundStatus {
   readonly isChargedBack: boolean
   /** The parts of all refunds that count, and their sum. */
   readonly taken: readonly Amount[]
@@ -32,13 +32,13 @@ export interface Findings {
 }
 
 /** Only whether a chargeback stands, unless a refund has failed, was refused or was made elsewhere. */
-export type Claims = boolean | Findings
+export type RefundLookup = boolean | RefundStatus
 
 /** Reads other actors. An ask would create the actor that it is sent to. */
 export interface LookUps {
   hasOrder(orderId: string): Promise<boolean>
-  findClaims(orderId: string): Promise<Claims>
-  findEnding(orderId: string): Promise<Ending>
+  findClaims(orderId: string): Promise<RefundLookup>
+  findEnding(orderId: string): Promise<OrderFollowUp>
 }
 
 declare module 'perdure' {
@@ -52,28 +52,28 @@ declare module 'perdure' {
   }
 }
 
-const soon = { retry: { initialMs: 100, maxMs: '10s' } } as const
+const quickRetries = { retry: { initialMs: 100, maxMs: '10s' } } as const
 
 export const findOrder = activity(
-  ({ input, services }: ActivityArguments<string>) => neverFinal(() => services.lookUps!.hasOrder(input)),
-  soon,
+  ({ input, services }: ActivityArguments<string>) => alwaysRetry(() => services.lookUps!.hasOrder(input)),
+  quickRetries,
 )
 
 export const findChargeback = activity(
   ({ input, services }: ActivityArguments<string>) =>
-    neverFinal(async () => services.lookUps?.findClaims(input) ?? false),
-  soon,
+    alwaysRetry(async () => services.lookUps?.findClaims(input) ?? false),
+  quickRetries,
 )
 
 export const findEnding = activity(
-  ({ input, services }: ActivityArguments<string>) => neverFinal(() => services.lookUps!.findEnding(input)),
-  soon,
+  ({ input, services }: ActivityArguments<string>) => alwaysRetry(() => services.lookUps!.findEnding(input)),
+  quickRetries,
 )
 
 export const releaseAll = each(
   activity(
     ({ input, services }: ActivityArguments<ReleaseRequest>) =>
-      neverFinal(async () => {
+      alwaysRetry(async () => {
         if (!services.release) throw new Error('the gateway has no release: set GATEWAY_RELEASE=true again')
         return await services.release(input)
       }),
@@ -85,7 +85,7 @@ export const releaseAll = each(
 export const refundParts = each(
   activity(
     ({ input, services }: ActivityArguments<PartRefundRequest>) =>
-      neverFinal(async () => {
+      alwaysRetry(async () => {
         if (!services.refundPart) throw new Error('the gateway has no refundPart')
         return await services.refundPart(input)
       }),

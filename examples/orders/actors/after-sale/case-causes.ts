@@ -2,55 +2,56 @@
 
 import type { CaseKind } from '../cases.js'
 import { windows } from '../fraud/risk-features.js'
-import { cents } from '../order/facts.js'
-import { charged } from '../order/money.js'
+import { roundToCents } from '../order/facts.js'
+import { sumAmounts } from '../order/money.js'
 import type { Sale } from '../order/sale.js'
 import {
   type AfterSale,
-  doubtOf,
   isChargedBack,
+  openDisputeIds,
   type Refund,
-  standing,
-  undecided,
-  unmatched,
+  reviewReasonOf,
+  unmatchedClaims,
+  unreversedChargebacks,
 } from './context.js'
-import { leftAfter, takenBy } from './money.js'
+import { countedParts, remainingCharges } from './money.js'
 
 type CaseId = CaseKind | `${CaseKind}:${string}`
 
 /** The ids of the cases whose cause is there now. */
-export function causesOf(context: AfterSale, now: number): string[] {
+export function findCaseCauses(context: AfterSale, now: number): string[] {
   const { sale, refunds, cases, incidents = [] } = context
   const wasGivenUp = ({ id }: Refund) =>
     cases.some(one => one.id === `unmatched:refund:${id}` && one.closed?.by)
   const unpaid = refunds.filter(refund => refund.problem !== undefined && !wasGivenUp(refund))
-  const late = unmatched(context).filter(({ at }) => now - at >= windows.dayMs)
-  const doubtful = refunds.filter(one => one.status === 'paid' && doubtOf(one, context) !== undefined)
+  const late = unmatchedClaims(context).filter(({ at }) => now - at >= windows.dayMs)
+  const doubtful = refunds.filter(one => one.status === 'paid' && reviewReasonOf(one, context) !== undefined)
   const causes = new Set([
     ...late.map(({ id }) => id),
     ...unpaid.map(({ id }) => `unpaidRefund:${id}`),
     ...doubtful.map(({ id }) => `gatewayRefund:${id}`),
     ...incidents,
-    ...(sale?.isCharged ? causesIn(sale, context) : []),
+    ...(sale?.isCharged ? findSaleCauses(sale, context) : []),
   ])
   return [...causes]
 }
 
-function* causesIn(sale: Sale, context: AfterSale): Generator<CaseId> {
-  const [disputes, refunded] = [undecided(context), charged(takenBy(context.refunds))]
+function* findSaleCauses(sale: Sale, context: AfterSale): Generator<CaseId> {
+  const [disputes, refunded] = [openDisputeIds(context), sumAmounts(countedParts(context.refunds))]
   for (const id of disputes) yield `chargeback:${id}`
   if (sale.isShippedUnpaid) yield 'shippedUnpaid'
-  if (sale.isRefundedUnshipped && refunded >= charged(sale.kept)) yield 'refundedUnshipped'
+  if (sale.isRefundedUnshipped && refunded >= sumAmounts(sale.kept)) yield 'refundedUnshipped'
   if (sale.isRefundUnclear) yield 'unclearRefund'
   if (isChargedBack(context) && sale.refunded > 0) yield 'refundedTwice'
 
   const notPaid = sale.withheld + (sale.unpaid ?? 0)
-  const owed = cents(notPaid + (sale.noted?.refunded ?? 0) - refunded)
+  const owed = roundToCents(notPaid + (sale.noted?.refunded ?? 0) - refunded)
   if (notPaid === 0 || owed <= 0) return
   const disputed =
-    charged(leftAfter([], context, sale)) - charged(leftAfter(standing(context), context, sale))
+    sumAmounts(remainingCharges([], context, sale)) -
+    sumAmounts(remainingCharges(unreversedChargebacks(context), context, sale))
   if (!isChargedBack(context) && context.reversals.length > 0) yield `reversal:${context.reversals.at(-1)}`
-  else if (owed > cents(disputed) || (!sale.isStopped && disputes.length > 0)) yield 'unpaidRefund'
+  else if (owed > roundToCents(disputed) || (!sale.isStopped && disputes.length > 0)) yield 'unpaidRefund'
 }
 
 /** Adds a cause that only the staff can end. If they have closed such a case before, this one gets a number. */

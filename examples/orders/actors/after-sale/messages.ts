@@ -11,7 +11,7 @@ import {
 } from './context.js'
 import { caseIdOf, isNewNotice } from './gateway-notices.js'
 import { fitsFailedCancellation, partKeyOf } from './money.js'
-import { afterSaleSetup, entry } from './setup.js'
+import { afterSaleSetup, createEntry } from './setup.js'
 
 type Step<Event = { readonly id: string }> = { readonly context: AfterSale; readonly event: Event }
 
@@ -73,7 +73,7 @@ export const onMessages = afterSaleSetup.createStateConfig({
               refunds: [...context.refunds.filter(one => one.id !== id), refund],
               hasNews: true,
             })
-            enqueue.emit(entry(context, 'REFUNDED', 'payment', fact))
+            enqueue.emit(createEntry(context, 'REFUNDED', 'payment', fact))
             enqueue({ type: 'count', params: { what: 'refund', outcome: 'paid', by: 'gateway' } })
             for (const failure of context.failures ?? [])
               if (failure.refundId === id) enqueue({ type: 'applyFailure', params: failure })
@@ -120,7 +120,7 @@ export const onMessages = afterSaleSetup.createStateConfig({
           chargebacks: [...context.chargebacks, { ...chargeback, at: Date.now() }],
           hasNews: true,
         })
-        enqueue.emit(entry(context, 'CHARGED_BACK', 'payment', chargeback))
+        enqueue.emit(createEntry(context, 'CHARGED_BACK', 'payment', chargeback))
         enqueue({ type: 'count', params: { what: 'chargeback', outcome: 'reported' } })
       }),
     },
@@ -128,7 +128,7 @@ export const onMessages = afterSaleSetup.createStateConfig({
       guard: isNewLoss,
       actions: enqueueActions(({ context, event: { id, reference }, enqueue }) => {
         enqueue.assign({ losses: [...(context.losses ?? []), { id, reference }], hasNews: true })
-        enqueue.emit(entry(context, 'CHARGEBACK_LOST', 'payment', { id }))
+        enqueue.emit(createEntry(context, 'CHARGEBACK_LOST', 'payment', { id }))
         enqueue({ type: 'count', params: { what: 'chargeback', outcome: 'lost' } })
       }),
     },
@@ -136,7 +136,7 @@ export const onMessages = afterSaleSetup.createStateConfig({
       guard: isNewReversal,
       actions: enqueueActions(({ context, event: { id }, enqueue }) => {
         enqueue.assign({ reversals: [...context.reversals, id], hasNews: true })
-        enqueue.emit(entry(context, 'CHARGEBACK_REVERSED', 'payment', { id }))
+        enqueue.emit(createEntry(context, 'CHARGEBACK_REVERSED', 'payment', { id }))
         enqueue({ type: 'count', params: { what: 'chargeback', outcome: 'reversed' } })
       }),
     },
@@ -170,7 +170,7 @@ export const onMessages = afterSaleSetup.createStateConfig({
       actions: enqueueActions(({ context, event: { case: id, by, note }, enqueue }) => {
         const closed = { at: Date.now(), by, note }
         enqueue.assign({ cases: context.cases.map(one => (one.id === id ? { ...one, closed } : one)) })
-        enqueue.emit(entry(context, 'CASE_CLOSED', `operator:${by}`, { case: id, by, note }))
+        enqueue.emit(createEntry(context, 'CASE_CLOSED', `operator:${by}`, { case: id, by, note }))
         // The staff has dealt with it, so it must not be paid when the charge comes after all.
         const early = context.refunds.find(
           one => id === `unmatched:refund:${one.id}` && one.status === 'waiting',

@@ -1,8 +1,14 @@
 /** What is left of an order's charges, and what each refund and chargeback takes from them. */
 import { isDeepStrictEqual } from 'node:util'
-import type { AfterSaleNews, AfterSaleNote } from '../order/events.js'
-import { cents } from '../order/facts.js'
-import { type Charge, charged, less, paidOf, spread } from '../order/money.js'
+import type { RefundSummary, ReservationRequest } from '../order/events.js'
+import { roundToCents } from '../order/facts.js'
+import {
+  allocateNewestFirst,
+  type Charge,
+  paidAmountOf,
+  subtractAmounts,
+  sumAmounts,
+} from '../order/money.js'
 import type { Sale } from '../order/sale.js'
 import { messageOf } from '../order/setup.js'
 import type { PartRefunded } from './activities.js'
@@ -10,20 +16,20 @@ import {
   type AfterSale,
   type Chargeback,
   type Failure,
-  failedOfCancellation,
+  failedCancellationAmount,
   firstRefund,
   isChargedBack,
   isLost,
+  openDisputeIds,
   type Refund,
-  standing,
-  undecided,
+  unreversedChargebacks,
 } from './context.js'
 
 /** The parts of all refunds that count. */
-export const takenBy = (refunds: readonly Refund[]): Charge[] => refunds.flatMap(({ parts }) => parts)
+export const countedParts = (refunds: readonly Refund[]): Charge[] => refunds.flatMap(({ parts }) => parts)
 
 /** The charges as they were made. */
-const chargesOf = ({ kept, purchase }: Sale): Charge[] =>
+const originalCharges = ({ kept, purchase }: Sale): Charge[] =>
   kept.map((charge, index) => ({ ...charge, amount: purchase!.instruments[index]!.amount }))
 
 export const partKeyOf = ({ key }: Charge, { id }: Refund): string => `${key}:refund:${id}`
@@ -33,97 +39,114 @@ const hasCurrencyOf = ({ currency }: Refund | Chargeback, sale: Sale | undefined
   (sale?.purchase !== undefined && (sale.purchase.currency ?? currency) === currency)
 
 /** The charges that a fact may be about. Its reference tells nothing if the purchase had none. */
-function namedBy(reference: string | undefined, charges: readonly Charge[], sale: Sale): readonly Charge[] {
+function filterByReference(
+  reference: string | undefined,
+  charges: readonly Charge[],
+  sale: Sale,
+): readonly Charge[] {
   const isNamed = reference !== undefined && sale.purchase?.instruments.some(one => one.reference)
   return isNamed ? charges.filter(one => one.reference === reference) : charges
 }
 
-/** As `spread`, but a charge of just that amount comes first. */
-function spreadByAmount(charges: readonly Charge[], amount: number): Charge[] {
+/** Like `allocateNewestFirst`, but a charge of just that amount comes first. */
+function allocateExactMatchFirst(charges: readonly Charge[], amount: number): Charge[] {
   const rank = (charge: Charge) => Number(charge.amount === amount)
-  return spread(
+  return allocateNewestFirst(
     charges.toSorted((a, b) => rank(a) - rank(b)),
     amount,
   )
 }
 
 /** What the refunds and these chargebacks leave. A chargeback in another currency takes all of its charge. */
-export function leftAfter(chargebacks: readonly Chargeback[], context: AfterSale, sale: Sale): Charge[] {
-  let left = less(sale.kept, takenBy(context.refunds))
+export function remainingCharges(
+  chargebacks: readonly Chargeback[],
+  context: AfterSale,
+  sale: Sale,
+): Charge[] {
+  let left = subtractAmounts(sale.kept, countedParts(context.refunds))
   for (const chargeback of chargebacks) {
     const reference =
       chargeback.reference ?? context.losses?.find(({ id }) => id === chargeback.id)?.reference
-    const named = namedBy(reference, left, sale)
-    left = less(left, hasCurrencyOf(chargeback, sale) ? spreadByAmount(named, chargeback.amount) : named)
+    const named = filterByReference(reference, left, sale)
+    left = subtractAmounts(
+      left,
+      hasCurrencyOf(chargeback, sale) ? allocateExactMatchFirst(named, chargeback.amount) : named,
+    )
   }
   return left
 }
 
-function refundable(context: AfterSale, sale: Sale): Charge[] {
-  return leftAfter(
-    standing(context).filter(({ id }) => isLost(context, id)),
+function refundableCharges(context: AfterSale, sale: Sale): Charge[] {
+  return remainingCharges(
+    unreversedChargebacks(context).filter(({ id }) => isLost(context, id)),
     context,
     sale,
   )
 }
 
 /** An order assumes that refunds take the latest charge first, so it gets `parts` only where they have not. */
-export function noteOf(context: AfterSale, sale = context.sale): AfterSaleNote {
-  const taken = takenBy(context.refunds)
-  const [refunded, charges] = [charged(taken), sale && !sale.isClosed ? chargesOf(sale) : []]
-  const isUsual = isDeepStrictEqual(less(charges, taken), less(charges, spread(charges, refunded)))
+export function summarizeRefunds(context: AfterSale, sale = context.sale): RefundSummary {
+  const taken = countedParts(context.refunds)
+  const [refunded, charges] = [sumAmounts(taken), sale && !sale.isClosed ? originalCharges(sale) : []]
+  const isNewestFirst = isDeepStrictEqual(
+    subtractAmounts(charges, taken),
+    subtractAmounts(charges, allocateNewestFirst(charges, refunded)),
+  )
   const parts = taken.map(({ key, amount }) => ({ key, amount }))
-  return { refunded, isChargedBack: isChargedBack(context), ...(!isUsual && { parts }) }
+  return { refunded, isChargedBack: isChargedBack(context), ...(!isNewestFirst && { parts }) }
 }
 
 /** Refunds are paid one at a time, so each begins at the moment at which it is accepted. */
-export function questionOf(context: AfterSale): AfterSaleNews {
+export function buildReservationRequest(context: AfterSale): ReservationRequest {
   const next = firstRefund(context, 'paying') ? undefined : firstRefund(context, 'waiting')
   const wanted =
-    next && undecided(context).length === 0 && hasCurrencyOf(next, context.sale) ? next.amount : 0
-  const { refunded, ...note } = noteOf(context)
-  return { type: 'AFTER_SALE', refunded, wanted, ...note }
+    next && openDisputeIds(context).length === 0 && hasCurrencyOf(next, context.sale) ? next.amount : 0
+  const { refunded, ...summary } = summarizeRefunds(context)
+  return { type: 'AFTER_SALE', refunded, wanted, ...summary }
 }
 
 /** Whether the order may still plan refunds, and was last asked about others than those that count now. */
-export function isOrderBehind(context: AfterSale, sale: Sale): boolean {
+export function isOrderOutdated(context: AfterSale, sale: Sale): boolean {
   if (sale.isClosed || sale.hasEnded || sale.noted === undefined) return false
-  const { refunded, parts } = noteOf(context, sale)
+  const { refunded, parts } = summarizeRefunds(context, sale)
   return refunded !== context.asked?.refunded || !isDeepStrictEqual(parts, context.asked.parts)
 }
 
 /** Accepts or refuses a refund by the order's answer to `asked`. Undefined if the order must be asked again. */
-export function judge(refund: Refund, context: AfterSale, sale: Sale): Refund | undefined {
+export function decideRefund(refund: Refund, context: AfterSale, sale: Sale): Refund | undefined {
   const refuse = (problem: string): Refund => ({ ...refund, status: 'refused', problem })
   const { refunded, wanted } = context.asked!
-  const left = refundable(context, sale)
+  const left = refundableCharges(context, sale)
   if (context.isErasing) return refuse('the order is being erased')
-  if (undecided(context).length > 0) return refuse('a chargeback stands')
+  if (openDisputeIds(context).length > 0) return refuse('a chargeback stands')
   if (!hasCurrencyOf(refund, sale)) return refuse(`the order was charged in ${sale.purchase?.currency}`)
-  if (refund.amount > charged(left))
-    return refuse(`${charged(left) > 0 ? `only ${charged(left)}` : 'nothing'} is left of the charges`)
-  if (wanted !== refund.amount || isOrderBehind(context, sale)) return undefined
+  if (refund.amount > sumAmounts(left))
+    return refuse(`${sumAmounts(left) > 0 ? `only ${sumAmounts(left)}` : 'nothing'} is left of the charges`)
+  if (wanted !== refund.amount || isOrderOutdated(context, sale)) return undefined
   // An open order must have reserved it, or its cancellation would refund the same money.
-  if (!sale.isClosed && sale.noted?.refunded !== cents(refunded + wanted))
+  if (!sale.isClosed && sale.noted?.refunded !== roundToCents(refunded + wanted))
     return refuse('the order is open on an earlier version: upgrade it, and send the refund with a new id')
-  return { ...refund, status: 'paying', parts: spread(left, refund.amount) }
+  return { ...refund, status: 'paying', parts: allocateNewestFirst(left, refund.amount) }
 }
 
 /** The refund after the gateway has answered for each part. Only what was paid still counts. */
-export function withAnswers(refund: Refund, results: readonly PromiseSettledResult<PartRefunded>[]): Refund {
+export function applyGatewayAnswers(
+  refund: Refund,
+  results: readonly PromiseSettledResult<PartRefunded>[],
+): Refund {
   const answers = refund.parts.flatMap((part, index) => {
     const result = results[index]
     if (result?.status !== 'fulfilled') return []
     // An operator may settle a call as done without an answer.
     const answer: Partial<PartRefunded> = result.value ?? {}
-    const amount = paidOf(answer, part.amount)
+    const amount = paidAmountOf(answer, part.amount)
     return amount > 0 ? { part: { ...part, amount }, id: answer.refundId } : []
   })
   const parts = answers.map(({ part }) => part)
   // Without a reference, the context stays as 1.0 stored it.
   const ids = answers.filter(({ part, id }) => part.reference && id).map(({ part, id }) => [part.key, id])
   const answered = { ...refund, ...(ids.length > 0 && { gatewayIds: Object.fromEntries(ids) }) }
-  const paid = charged(parts)
+  const paid = sumAmounts(parts)
   if (paid === refund.amount) return { ...answered, status: 'paid' }
   const failed = results.find(result => result.status === 'rejected')
   const problem = failed ? messageOf(failed.reason) : `the gateway has paid only ${paid}`
@@ -131,16 +154,16 @@ export function withAnswers(refund: Refund, results: readonly PromiseSettledResu
 }
 
 /** The refund without the parts that the gateway has reported as failed. */
-export function withFailure(refund: Refund, failure: Failure, sale: Sale | undefined): Refund {
+export function removeFailedParts(refund: Refund, failure: Failure, sale: Sale | undefined): Refund {
   const { id, reference, amount, reason } = failure
   const failed = { ...refund, status: 'failed', problem: `the gateway reports a failure: ${reason}` } as const
   if (refund.isExternal) return { ...failed, parts: [], paid: 0, isUntold: false }
-  const named = namedBy(reference, refund.parts, sale!).filter(part =>
+  const named = filterByReference(reference, refund.parts, sale!).filter(part =>
     [refund.id, partKeyOf(part, refund), refund.gatewayIds?.[part.key]].includes(id),
   )
-  const freed = amount === undefined ? named : spreadByAmount(named, amount)
-  const parts = less(refund.parts, freed).filter(part => part.amount > 0)
-  return { ...failed, parts, paid: charged(parts) }
+  const freed = amount === undefined ? named : allocateExactMatchFirst(named, amount)
+  const parts = subtractAmounts(refund.parts, freed).filter(part => part.amount > 0)
+  return { ...failed, parts, paid: sumAmounts(parts) }
 }
 
 /** Whether so much has failed of the cancellation's refund of that payment, and was not paid again since. */
@@ -154,47 +177,60 @@ export function fitsFailedCancellation(
     one => one.isReplacement && one.status === 'paid' && isOfPayment(one),
   )
   return (
-    cents(replaced.reduce((sum, one) => sum + one.amount, amount)) <=
-    failedOfCancellation({ ...context, failures })
+    roundToCents(replaced.reduce((sum, one) => sum + one.amount, amount)) <=
+    failedCancellationAmount({ ...context, failures })
   )
 }
 
 /** The refunds, with the parts and doubts of the external ones that the order has yet to learn of. */
-export function placeExternal(context: AfterSale, sale: Sale): Refund[] {
+export function allocateExternalRefunds(context: AfterSale, sale: Sale): Refund[] {
   const refunds = context.refunds.map(one => (one.isUntold ? { ...one, parts: [] } : one))
   for (const [index, refund] of refunds.entries())
-    if (refund.isUntold) refunds[index] = { ...refund, ...placeOne(refund, { ...context, refunds }, sale) }
+    if (refund.isUntold)
+      refunds[index] = { ...refund, ...allocateExternalRefund(refund, { ...context, refunds }, sale) }
   return refunds
 }
 
-function placeOne(
+function allocateExternalRefund(
   refund: Refund,
   context: AfterSale,
   sale: Sale,
 ): Pick<Refund, 'parts' | 'doubt' | 'isReplacement'> {
-  const named = (charges: readonly Charge[]) => namedBy(refund.reference, charges, sale)
-  const [charges, left] = [named(chargesOf(sale)), named(refundable(context, sale))]
+  const named = (charges: readonly Charge[]) => filterByReference(refund.reference, charges, sale)
+  const [charges, left] = [named(originalCharges(sale)), named(refundableCharges(context, sale))]
   if (charges.length === 0) return { parts: [], doubt: 'it belongs to no charge of this order' }
   if (!hasCurrencyOf(refund, sale))
     return { parts: [], doubt: `the order was charged in ${sale.purchase?.currency}, so it is not counted` }
   // The refund that it replaces has freed nothing, and so still counts against the charge.
-  if (refund.isReplacement && refund.amount <= cents(charged(charges) - charged(named(sale.kept))))
+  if (
+    refund.isReplacement &&
+    refund.amount <= roundToCents(sumAmounts(charges) - sumAmounts(named(sale.kept)))
+  )
     return { parts: [] }
 
   // The money is gone even if it was promised to a cancellation or to another refund, which may yet fail.
   const parts: Charge[] = []
-  for (const source of [left, less(charges, takenBy(context.refunds)), charges])
-    parts.push(...spread(less(source, parts), cents(refund.amount - charged(parts))))
+  for (const source of [left, subtractAmounts(charges, countedParts(context.refunds)), charges])
+    parts.push(
+      ...allocateNewestFirst(subtractAmounts(source, parts), roundToCents(refund.amount - sumAmounts(parts))),
+    )
   return {
     parts,
-    doubt: doubtAbout(refund, context, sale, charged(left)),
+    doubt: findReviewReason(refund, context, sale, sumAmounts(left)),
     ...(refund.isReplacement && { isReplacement: false }),
   }
 }
 
-function doubtAbout({ amount }: Refund, context: AfterSale, sale: Sale, left: number): string | undefined {
-  const planned = cents(charged(chargesOf(sale)) - charged(sale.kept) + sale.withheld + (sale.unpaid ?? 0))
-  if (undecided(context).length > 0) return 'a chargeback stood'
+function findReviewReason(
+  { amount }: Refund,
+  context: AfterSale,
+  sale: Sale,
+  left: number,
+): string | undefined {
+  const planned = roundToCents(
+    sumAmounts(originalCharges(sale)) - sumAmounts(sale.kept) + sale.withheld + (sale.unpaid ?? 0),
+  )
+  if (openDisputeIds(context).length > 0) return 'a chargeback stood'
   if (planned > 0) return 'the cancellation had planned its own refunds'
   if (amount > left) return `only ${left} was left of the charges`
   if (!sale.isClosed && !sale.noted)

@@ -4,7 +4,7 @@
  * version of the order.
  */
 import { type ActivityArguments, activity } from 'perdure'
-import { neverFinal } from '../order/activities.js'
+import { alwaysRetry } from '../order/activities.js'
 import type { Purchase } from '../order/facts.js'
 import { scoreBundled } from './models.js'
 import type { FraudVerdict } from './scoring.js'
@@ -52,5 +52,5 @@ export const score = activity(({ input, actor, signal, services }: ActivityArgum
   const intake = { ...(riskInputs && { riskInputs }), ...(amountScale && { amountScale }) }
   const purchase = riskInputs || amountScale ? { ...plain, intake } : plain
   const facts = { orderId: actor.key, purchase, features: input.features }
-  return neverFinal(async () => services.score?.(facts, signal) ?? scoreBundled(facts))
+  return alwaysRetry(async () => services.score?.(facts, signal) ?? scoreBundled(facts))
 })

@@ -129,7 +129,7 @@ export function orderActivities(delays: Delays = {}, undoDelays: Delays = delays
     ),
     refund: activity(
       async ({ input, services }: ActivityArguments<RefundRequest>) => {
-        const answer = await neverFinal(() => services.refund(input))
+        const answer = await alwaysRetry(() => services.refund(input))
         if (!answer.refunded && input.receiptId !== undefined)
           throw new Error('the gateway has not refunded a charge for which it gave a receipt')
         return await addOtherRefunds(answer, input.orderId, services)
@@ -150,12 +150,12 @@ async function addOtherRefunds<Answer>(
   { lookUps }: Services,
 ): Promise<Answer> {
   const answer = await call
-  const claims = await lookUps?.findClaims(orderId).catch(() => undefined)
-  return typeof claims === 'object' ? { ...answer, otherRefunds: claims.otherRefunds } : answer
+  const lookup = await lookUps?.findClaims(orderId).catch(() => undefined)
+  return typeof lookup === 'object' ? { ...answer, otherRefunds: lookup.otherRefunds } : answer
 }
 
 /** Keeps a call open, and so in Problems, even if its provider refuses it. */
-export async function neverFinal<Result>(call: () => Promise<Result>): Promise<Result> {
+export async function alwaysRetry<Result>(call: () => Promise<Result>): Promise<Result> {
   try {
     return await call()
   } catch (error) {

@@ -2,9 +2,9 @@
 
 import type { RiskFeatures } from '../fraud/risk-features.js'
 import type { FraudVerdict } from '../fraud/scoring.js'
-import type { AfterSaleNote, Amount } from './events.js'
+import type { Amount, RefundSummary } from './events.js'
 import type { Facts, Purchase } from './facts.js'
-import { type Booking, type Charge, type Compensation, charged } from './money.js'
+import { type Booking, type Charge, type Compensation, sumAmounts } from './money.js'
 
 export interface OrderContext {
   readonly orderId: string
@@ -28,7 +28,7 @@ export interface OrderContext {
   /** What the cancellation has not refunded because of a chargeback. Absent unless one stood. */
   readonly withheld?: number
   /** Absent until the order has a refund or chargeback. */
-  readonly afterSale?: AfterSaleNote
+  readonly afterSale?: RefundSummary
   /** Those refunds took all of its money while no carrier had a part of it. */
   readonly isRefundedUnshipped?: boolean
   /** Their sum as the cancellation last saw it. Absent unless one has failed, was refused or was made elsewhere. */
@@ -80,7 +80,7 @@ export function outputOf(context: OrderContext): OrderOutput {
     // An order ends only in final states, and the outcome is always set before.
     outcome: outcome as OrderOutcome,
     probability: verdict?.probability,
-    charged: charged(charges),
+    charged: sumAmounts(charges),
     refunded,
     receipts: charges.map(charge => charge.receiptId),
     bookings: bookings.map(booking => booking.bookingId),

@@ -49,14 +49,16 @@ export function purchaseOf(event: Extract<OrderFact, { type: 'PURCHASED' }>): Pu
   const values = new Map<string, number>()
   for (const { seller, price, freight } of items)
     values.set(seller, (values.get(seller) ?? 0) + price + freight)
-  const amount = cents(payments.reduce((sum, payment) => sum + payment.value, 0))
-  const shipments = [...values].map(([seller, value]) => ({ seller, value: cents(value) }))
+  const amount = roundToCents(payments.reduce((sum, payment) => sum + payment.value, 0))
+  const shipments = [...values].map(([seller, value]) => ({ seller, value: roundToCents(value) }))
   return {
     customer,
     at,
     amount,
     listed:
-      items.length === 0 ? undefined : cents([...values.values()].reduce((sum, amount) => sum + amount, 0)),
+      items.length === 0
+        ? undefined
+        : roundToCents([...values.values()].reduce((sum, amount) => sum + amount, 0)),
     instruments: payments
       .filter(payment => payment.value > 0)
       .map(({ type, value, reference }) => ({ type, amount: value, ...(reference && { reference }) })),
@@ -119,6 +121,6 @@ export function isEarly(facts: Facts, event: OrderEvent): boolean {
 }
 
 /** Rounds a sum of decimals to cents, which removes the errors of binary fractions. */
-export function cents(amount: number): number {
+export function roundToCents(amount: number): number {
   return Math.round(amount * 100) / 100
 }

@@ -2,9 +2,9 @@
 import { closableCases } from '../cases.js'
 import type { OrderContext } from './context.js'
 import type { OrderEntryType, OrderEvent } from './events.js'
-import { cents, factOf, isEarly, isNew, purchaseOf, shipmentOf, withHandover } from './facts.js'
-import { charged, less, partsOf, spread } from './money.js'
-import { isFullyCharged, shippedOf } from './sale.js'
+import { factOf, isEarly, isNew, purchaseOf, roundToCents, shipmentOf, withHandover } from './facts.js'
+import { afterSaleRefundParts, allocateNewestFirst, subtractAmounts, sumAmounts } from './money.js'
+import { handedOverShipments, isFullyCharged } from './sale.js'
 import { advanceTime, operator, orderSetup, publish, update } from './setup.js'
 
 type Step<Event = OrderEvent> = { readonly context: OrderContext; readonly event: Event }
@@ -70,15 +70,15 @@ const decidePartCancel = orderSetup.enqueueActions(
 )
 
 /** Notes the refunds that count, and reserves the wanted one if it fits. */
-const noteAfterSale = update((context, event) => {
+const reserveRefund = update((context, event) => {
   if (event.type !== 'AFTER_SALE') return {}
   const { charges, isRefundedUnshipped: wasUnshipped = false } = context
-  const left = less(charges, partsOf(event, charges))
-  const wanted = isFullyCharged(context) && event.wanted <= charged(left) ? event.wanted : 0
-  const parts = event.parts && [...event.parts, ...spread(left, wanted)]
-  const refunded = cents(event.refunded + wanted)
+  const left = subtractAmounts(charges, afterSaleRefundParts(event, charges))
+  const wanted = isFullyCharged(context) && event.wanted <= sumAmounts(left) ? event.wanted : 0
+  const parts = event.parts && [...event.parts, ...allocateNewestFirst(left, wanted)]
+  const refunded = roundToCents(event.refunded + wanted)
   const isRefundedUnshipped =
-    refunded > 0 && wanted === charged(left) && (wasUnshipped || shippedOf(context).length === 0)
+    refunded > 0 && wanted === sumAmounts(left) && (wasUnshipped || handedOverShipments(context).length === 0)
   return {
     afterSale: { refunded, isChargedBack: event.isChargedBack, ...(parts && { parts }) },
     ...(isRefundedUnshipped !== wasUnshipped && { isRefundedUnshipped }),
@@ -124,7 +124,7 @@ export const onMessages = orderSetup.createStateConfig({
         ],
       },
     ],
-    AFTER_SALE: { actions: [noteAfterSale, 'conclude'] },
+    AFTER_SALE: { actions: [reserveRefund, 'conclude'] },
     CLOSE_CASE: {
       guard: isOpenCase,
       actions: [

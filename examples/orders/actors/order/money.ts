@@ -2,8 +2,8 @@
  * Computes the compensations when an order is cancelled, and the refund of each charge. Delivered shipments stay paid, and
  * shipments that the carrier has are not cancelled.
  */
-import type { AfterSaleNote, Amount } from './events.js'
-import { cents, type Facts, isKnown, type Purchase, type Shipment } from './facts.js'
+import type { Amount, RefundSummary } from './events.js'
+import { type Facts, isKnown, type Purchase, roundToCents, type Shipment } from './facts.js'
 
 /** Undoes the request with this key. */
 export type Compensation =
@@ -33,7 +33,11 @@ export interface Booking {
 }
 
 /** Shipments that were booked, handed over and delivered. */
-export function deliveredOf(purchase: Purchase, bookings: readonly Booking[], facts: Facts): Shipment[] {
+export function deliveredShipments(
+  purchase: Purchase,
+  bookings: readonly Booking[],
+  facts: Facts,
+): Shipment[] {
   if (bookings.length === 0) return []
   return purchase.shipments.filter(
     ({ seller }) => isKnown(facts, 'HANDED_TO_CARRIER', seller) && isKnown(facts, 'DELIVERED', seller),
@@ -51,48 +55,57 @@ export function planCompensations(
   facts: Facts,
 ): readonly Compensation[] {
   if (purchase === undefined) return begun
-  let kept = deliveredOf(purchase, bookings, facts).reduce((sum, shipment) => sum + shipment.value, 0)
+  let kept = deliveredShipments(purchase, bookings, facts).reduce((sum, shipment) => sum + shipment.value, 0)
   return begun.flatMap((compensation): Compensation[] => {
     if (compensation.by === 'cancelBooking')
       return bookings.length > 0 && isKnown(facts, 'HANDED_TO_CARRIER', compensation.seller)
         ? []
         : [compensation]
     if (compensation.by === 'retract') return [compensation]
-    const back = cents(Math.max(0, compensation.amount - kept))
+    const back = roundToCents(Math.max(0, compensation.amount - kept))
     kept = Math.max(0, kept - compensation.amount)
     return back === 0 ? [] : [{ ...compensation, amount: back }]
   })
 }
 
 /** Sum of the charges made, or of any other amounts. */
-export function charged(charges: readonly Amount[]): number {
-  return cents(charges.reduce((sum, charge) => sum + charge.amount, 0))
+export function sumAmounts(charges: readonly Amount[]): number {
+  return roundToCents(charges.reduce((sum, charge) => sum + charge.amount, 0))
 }
 
 /** The parts in which `amount` is taken from the charges, latest charge first. */
-export function spread<Part extends Amount>(charges: readonly Part[], amount: number): Part[] {
+export function allocateNewestFirst<Part extends Amount>(charges: readonly Part[], amount: number): Part[] {
   let open = amount
   return charges.toReversed().flatMap(charge => {
     const part = Math.min(open, charge.amount)
-    open = cents(open - part)
+    open = roundToCents(open - part)
     return part > 0 ? { ...charge, amount: part } : []
   })
 }
 
 /** What is left of each charge without the parts. */
-export function less<Left extends Amount>(charges: readonly Left[], parts: readonly Amount[]): Left[] {
+export function subtractAmounts<Left extends Amount>(
+  charges: readonly Left[],
+  parts: readonly Amount[],
+): Left[] {
   return charges.map(charge => ({
     ...charge,
-    amount: Math.max(0, cents(charge.amount - charged(parts.filter(({ key }) => key === charge.key)))),
+    amount: Math.max(
+      0,
+      roundToCents(charge.amount - sumAmounts(parts.filter(({ key }) => key === charge.key))),
+    ),
   }))
 }
 
 /** What the refunds of the after-sale actor take from each charge. */
-export function partsOf(note: AfterSaleNote | undefined, charges: readonly Charge[]): readonly Amount[] {
-  return note?.parts ?? spread(charges, note?.refunded ?? 0)
+export function afterSaleRefundParts(
+  note: RefundSummary | undefined,
+  charges: readonly Charge[],
+): readonly Amount[] {
+  return note?.parts ?? allocateNewestFirst(charges, note?.refunded ?? 0)
 }
 
 /** What the gateway has paid of a refund, by its answer. */
-export function paidOf({ paidAmount }: { readonly paidAmount?: number }, asked: number): number {
+export function paidAmountOf({ paidAmount }: { readonly paidAmount?: number }, asked: number): number {
   return Math.min(paidAmount ?? asked, asked)
 }

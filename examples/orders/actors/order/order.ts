@@ -20,10 +20,10 @@
  */
 import { compensating } from './compensating.js'
 import { type OrderOutcome, outputOf } from './context.js'
-import { cents } from './facts.js'
+import { roundToCents } from './facts.js'
 import { decider, judging } from './judging.js'
 import { onMessages, recordFact } from './messages.js'
-import { charged } from './money.js'
+import { sumAmounts } from './money.js'
 import { paying } from './paying.js'
 import { orderSetup, publish, state, update, type WithContext } from './setup.js'
 import { shipping } from './shipping.js'
@@ -65,10 +65,10 @@ const finish = (outcome: OrderOutcome, ended: ReturnType<typeof publish>) =>
     ended,
     publish('SETTLED', 'shop', ({ charges, refunded: cancelled, afterSale, otherRefunds }) => {
       const [taken, refunded] = [
-        charged(charges),
-        cents(cancelled + (otherRefunds ?? afterSale?.refunded ?? 0)),
+        sumAmounts(charges),
+        roundToCents(cancelled + (otherRefunds ?? afterSale?.refunded ?? 0)),
       ]
-      return { outcome, charged: taken, refunded, kept: cents(taken - refunded) }
+      return { outcome, charged: taken, refunded, kept: roundToCents(taken - refunded) }
     }),
   ] as const
 

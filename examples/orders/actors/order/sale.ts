@@ -1,12 +1,18 @@
 /** What an order of any version tells its after-sale actor: the selector `sale`. */
 import type { StateValue } from 'xstate'
 import type { OrderContext } from './context.js'
-import type { AfterSaleNote } from './events.js'
-import { cents, isKnown, type Purchase, type Shipment } from './facts.js'
-import { type Charge, charged, less, partsOf, spread } from './money.js'
+import type { RefundSummary } from './events.js'
+import { isKnown, type Purchase, roundToCents, type Shipment } from './facts.js'
+import {
+  afterSaleRefundParts,
+  allocateNewestFirst,
+  type Charge,
+  subtractAmounts,
+  sumAmounts,
+} from './money.js'
 
 /** The `reason` of an order that a chargeback has stopped. */
-export const chargedBack = 'charged back'
+export const chargebackReason = 'charged back'
 
 export interface Sale {
   readonly purchase: Purchase | undefined
@@ -18,7 +24,7 @@ export interface Sale {
   readonly isClosed: boolean
   readonly hasEnded: boolean
   /** What the order has learned while it was open. One of version 3 learns nothing. */
-  readonly noted: AfterSaleNote | undefined
+  readonly noted: RefundSummary | undefined
   /** What its cancellation has refunded, and what it has not because of a chargeback. */
   readonly refunded: number
   readonly withheld: number
@@ -44,7 +50,7 @@ export function isFullyCharged({ charges, purchase }: OrderContext): boolean {
 }
 
 /** The shipments that a carrier has, or has delivered. */
-export function shippedOf({ purchase, facts }: OrderContext): Shipment[] {
+export function handedOverShipments({ purchase, facts }: OrderContext): Shipment[] {
   return (purchase?.shipments ?? []).filter(({ seller }) =>
     ['HANDED_TO_CARRIER', 'DELIVERED'].some(fact => isKnown(facts, fact, seller)),
   )
@@ -58,23 +64,28 @@ export function saleOf({ context, value, status }: OrderSnapshot): Sale {
   const owed = [...(isCompensating ? context.compensations : []), ...context.unresolved].flatMap(one =>
     one.by === 'refund' && charges.some(({ key }) => key === one.key) ? one : [],
   )
-  const atCancellation = less(charges, partsOf(afterSale, charges))
-  const unpaid = charged(shortfalls)
-  const own = spread(atCancellation, cents(refunded + charged(owed) + unpaid))
-  const shipped = shippedOf(context)
-  const shippedValue = cents(shipped.reduce((sum, shipment) => sum + shipment.value, 0))
+  const atCancellation = subtractAmounts(charges, afterSaleRefundParts(afterSale, charges))
+  const unpaid = sumAmounts(shortfalls)
+  const cancellationParts = allocateNewestFirst(
+    atCancellation,
+    roundToCents(refunded + sumAmounts(owed) + unpaid),
+  )
+  const shipped = handedOverShipments(context)
+  const shippedValue = roundToCents(shipped.reduce((sum, shipment) => sum + shipment.value, 0))
   const isClosed = isCompensating || hasEnded
   return {
     purchase,
-    kept: less(charges, less(own, shortfalls)),
+    kept: subtractAmounts(charges, subtractAmounts(cancellationParts, shortfalls)),
     isCharged: isClosed || (isFullyCharged(context) && charges.length > 0),
     isClosed,
     hasEnded,
     noted: afterSale,
     refunded,
     withheld,
-    isStopped: context.reason === chargedBack && facts.CANCEL === undefined,
-    isShippedUnpaid: own.length > 0 && shippedValue > charged(less(atCancellation, own)),
+    isStopped: context.reason === chargebackReason && facts.CANCEL === undefined,
+    isShippedUnpaid:
+      cancellationParts.length > 0 &&
+      shippedValue > sumAmounts(subtractAmounts(atCancellation, cancellationParts)),
     ...(unpaid > 0 && { unpaid }),
     ...(context.isRefundedUnshipped && (!isClosed || shipped.length > 0) && { isRefundedUnshipped: true }),
     ...(context.isRefundUnclear && { isRefundUnclear: true }),

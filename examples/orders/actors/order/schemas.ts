@@ -4,7 +4,7 @@
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { OrderEvent } from './events.js'
-import { cents } from './facts.js'
+import { roundToCents } from './facts.js'
 
 type Kind = 'number' | 'amount' | 'string' | 'boolean' | 'array'
 
@@ -52,7 +52,7 @@ const nameOf = {
 function isKind(kind: Kind, value: unknown): boolean {
   if (kind === 'array') return Array.isArray(value)
   if (kind === 'amount')
-    return typeof value === 'number' && value > 0 && value < Infinity && cents(value) === value
+    return typeof value === 'number' && value > 0 && value < Infinity && roundToCents(value) === value
   if (kind === 'boolean') return typeof value === 'boolean'
   return kind === 'number' ? Number.isFinite(value) : typeof value === 'string' && value !== ''
 }

@@ -2,7 +2,7 @@
 import { hash } from 'node:crypto'
 import type { AfterSaleMessage } from '../../actors/after-sale/context.js'
 import { BadMessage } from './bad-message.js'
-import { currencyOf } from './currency.js'
+import { readCurrency } from './currency.js'
 import type { IntakeOptions } from './options.js'
 import type { Claim } from './schemas.js'
 
@@ -29,7 +29,7 @@ export function readClaim(message: Claim, intake: IntakeOptions): ClaimMessage {
     )
   const { currency: named, ...claim } = given
   // A bank may dispute a charge in another currency, and that chargeback counts too.
-  const currency = named === undefined ? undefined : currencyOf(named, undefined)
+  const currency = named === undefined ? undefined : readCurrency(named, undefined)
   return {
     orderId,
     claim: {

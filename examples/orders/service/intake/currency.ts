@@ -4,7 +4,7 @@ import { BadMessage } from './bad-message.js'
 import { name } from './fields.js'
 
 /** Without `expected`, a currency that is no text or number is dropped like an unknown field. */
-export function currencyOf(given: unknown, expected: string | undefined): string | undefined {
+export function readCurrency(given: unknown, expected: string | undefined): string | undefined {
   if (given === undefined) return expected
   const currency = name.safeParse(given).data?.toUpperCase()
   if (expected === undefined || currency === expected) return currency

@@ -14,7 +14,7 @@ const utf8 = new TextDecoder('utf-8', { fatal: true })
 /** The fields of a message under their usual names. Change this to read messages of another shape. */
 export function fieldsOf(bytes: Uint8Array): Record<string, unknown> {
   const fields = Object.fromEntries(
-    givenFields(objectIn(bytes)).map(([name, value]) => [folded(name), value]),
+    givenFields(parseObject(bytes)).map(([name, value]) => [folded(name), value]),
   )
   const type = fields.type ?? fields.eventtype ?? fields.event ?? 'OrderCreated'
   return {
@@ -30,7 +30,7 @@ export function fieldsOf(bytes: Uint8Array): Record<string, unknown> {
   }
 }
 
-function objectIn(bytes: Uint8Array): object {
+function parseObject(bytes: Uint8Array): object {
   if (bytes.length > messageBytesMax) throw new BadMessage(`expected at most ${messageBytesMax} bytes`)
   let body: unknown
   try {

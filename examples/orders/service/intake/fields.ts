@@ -1,7 +1,7 @@
 /** The kinds of field in the shop's messages, in the forms in which shops write them. */
 import { ref } from 'perdure'
 import { z } from 'zod'
-import { cents } from '../../actors/order/facts.js'
+import { roundToCents } from '../../actors/order/facts.js'
 
 /** `order_id`, `Order ID` and `orderId` are one name. */
 export const folded = (text: string): string => text.toLowerCase().replace(/[\s._-]/g, '')
@@ -42,13 +42,13 @@ export const numeric = (schema: z.ZodNumber) =>
   )
 
 /** Sums such as 0.1 + 0.2 are a little off, but by far less than a fourth decimal. */
-const isInCents = (amount: number): boolean => Math.abs(amount - cents(amount)) < 0.00005
+const isInCents = (amount: number): boolean => Math.abs(amount - roundToCents(amount)) < 0.00005
 const amount = z
   .number('expected a number such as 1299.50, without a currency or a separator of thousands')
   .max(1e9)
   .refine(isInCents, 'expected at most two decimals')
-export const money = numeric(amount.min(0, 'expected an amount without a minus sign')).transform(cents)
-export const signedMoney = numeric(amount.min(-1e9)).transform(cents)
+export const money = numeric(amount.min(0, 'expected an amount without a minus sign')).transform(roundToCents)
+export const signedMoney = numeric(amount.min(-1e9)).transform(roundToCents)
 
 /** The setting AMOUNT_SCALE, which the training reads too. */
 export const amountScale = numeric(

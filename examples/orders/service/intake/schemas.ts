@@ -1,6 +1,6 @@
 /** The schemas of the shop's messages. */
 import { z } from 'zod'
-import { cents } from '../../actors/order/facts.js'
+import { roundToCents } from '../../actors/order/facts.js'
 import { key, line, money, name, numeric, signedMoney, time } from './fields.js'
 
 /** An order gets the price of the whole line. The quantity is only for the staff. The digest fixes the fields' order. */
@@ -17,7 +17,7 @@ const item = line(
     .transform(({ sku, seller, price, ...rest }) => ({
       sku,
       seller: seller ?? (price < 0 ? undefined : 'shop'),
-      price: cents(price * (rest.quantity ?? 1)),
+      price: roundToCents(price * (rest.quantity ?? 1)),
       ...rest,
     })),
   { sku: ['productid'], seller: ['sellerid'], price: ['unitprice'], quantity: [], freight: ['freightvalue'] },

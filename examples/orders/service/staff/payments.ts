@@ -1,8 +1,8 @@
 /** The table of an order's payments, refunds and chargebacks. */
 import { html } from 'hono/html'
-import { type AfterSale, failedOfCancellation, isLost } from '../../actors/after-sale/context.js'
-import { cents } from '../../actors/order/facts.js'
-import { charged, type Payment, paymentAt } from '../../actors/order/money.js'
+import { type AfterSale, failedCancellationAmount, isLost } from '../../actors/after-sale/context.js'
+import { roundToCents } from '../../actors/order/facts.js'
+import { type Payment, paymentAt, sumAmounts } from '../../actors/order/money.js'
 import { amountText, type Html, table } from './layout.js'
 import type { Links } from './links.js'
 import type { OrderFile } from './open-cases.js'
@@ -26,10 +26,10 @@ const releaseWords = {
 
 export function paymentsTable(file: OrderFile, links: Links): Html | undefined {
   const { afterSale, purchase } = file
-  const later = afterSale ? [...refundRows(afterSale), ...chargebackRows(afterSale)] : []
+  const afterSaleRows = afterSale ? [...refundRows(afterSale), ...chargebackRows(afterSale)] : []
   return table(
     ['What', 'Amount', 'Status', 'Reason'],
-    [...paymentRows(file), ...cancellationRows(file), ...later].map(row => [
+    [...paymentRows(file), ...cancellationRows(file), ...afterSaleRows].map(row => [
       html`${row.what}${row.reference && html`<small>${links.toPayment(row.reference)}</small>`}`,
       amountText(row.amount, row.currency ?? purchase?.currency),
       row.status,
@@ -67,11 +67,11 @@ function cancellationRows({ order, afterSale }: OrderFile): Row[] {
   const { refunded = 0, withheld = 0 } = order?.context ?? afterSale?.sale ?? {}
   const { shortfalls = [], reason } = order?.context ?? {}
   // The part that has failed has a row of its own.
-  const paid = cents(refunded - (afterSale ? failedOfCancellation(afterSale) : 0))
+  const paid = roundToCents(refunded - (afterSale ? failedCancellationAmount(afterSale) : 0))
   return [
     { amount: paid, status: 'paid' },
     { amount: withheld, status: 'withheld because of a chargeback' },
-    { amount: charged(shortfalls), status: 'not paid: the gateway had less left' },
+    { amount: sumAmounts(shortfalls), status: 'not paid: the gateway had less left' },
   ].flatMap(part => (part.amount > 0 ? { what: 'Refund by the cancellation', ...part, reason } : []))
 }
 

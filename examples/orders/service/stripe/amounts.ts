@@ -2,7 +2,7 @@
  * Converts between the service's amounts and Stripe's, by https://docs.stripe.com/currencies. The decimals of `Intl`
  * would be wrong for HUF, ISK and others.
  */
-import { cents } from '../../actors/order/facts.js'
+import { roundToCents } from '../../actors/order/facts.js'
 
 const zeroDecimal = /^(bif|clp|djf|gnf|jpy|kmf|krw|mga|pyg|rwf|vnd|vuv|xaf|xof|xpf)$/i
 const threeDecimal = /^(bhd|jod|kwd|omr|tnd)$/i
@@ -23,4 +23,4 @@ export function toMinorUnits(amount: number, currency: string): number {
 }
 
 export const fromMinorUnits = (amount: number, currency: string): number =>
-  cents(amount / minorUnitsOf(currency))
+  roundToCents(amount / minorUnitsOf(currency))

@@ -1,6 +1,6 @@
 /** The manual's rule by which the entries of one order add up to what the gateway has for it. */
 import type { OrderEntry } from '#examples/orders/actors/order/events.js'
-import { cents } from '#examples/orders/actors/order/facts.js'
+import { roundToCents } from '#examples/orders/actors/order/facts.js'
 
 export function balanceOf(entries: readonly OrderEntry<string>[]): number {
   const has = (type: string, field: string, value: unknown) =>
@@ -14,5 +14,5 @@ export function balanceOf(entries: readonly OrderEntry<string>[]): number {
     if (type === 'REFUND_FAILED') balance += Number(payload.returned ?? 0)
     if (type === 'CHARGED_BACK' && !has('CHARGEBACK_REVERSED', 'id', payload.id)) balance -= amount
   }
-  return cents(balance) + 0
+  return roundToCents(balance) + 0
 }

@@ -3,7 +3,7 @@
  * their calls and can be blocked or made to fail.
  */
 import { createActor, type EmittedFrom, fromPromise, SimulatedClock, type SnapshotFrom } from 'xstate'
-import type { Claims } from '#examples/orders/actors/after-sale/activities.js'
+import type { RefundLookup } from '#examples/orders/actors/after-sale/activities.js'
 import type { RiskFeatures } from '#examples/orders/actors/fraud/risk-features.js'
 import { type RiskProfileEvent, riskProfileStore } from '#examples/orders/actors/fraud/risk-profile.js'
 import type { OrderServices } from '#examples/orders/actors/order/activities.js'
@@ -66,7 +66,7 @@ export class OrderLife {
         askReviewer: calling(services.askReviewer),
         bookAll: each(calling(services.book)),
         cancelBooking: calling(services.cancelBooking),
-        findChargeback: fromPromise<Claims, string>(async () => false),
+        findChargeback: fromPromise<RefundLookup, string>(async () => false),
         askRiskProfile: fromPromise<RiskFeatures, { key: string; event: RiskProfileEvent }>(
           async ({ input: { key, event } }) => {
             const [next] = riskProfileStore.transition(profiles.get(key) ?? emptyProfile(), event)

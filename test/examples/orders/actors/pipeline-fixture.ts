@@ -3,7 +3,7 @@
  * of the runtime, and a call repeated under the same key gets the same answer.
  */
 
-import type { Claims } from '#examples/orders/actors/after-sale/activities.js'
+import type { RefundLookup } from '#examples/orders/actors/after-sale/activities.js'
 import type { RiskFeatures } from '#examples/orders/actors/fraud/risk-features.js'
 import type { RiskProfileEvent } from '#examples/orders/actors/fraud/risk-profile.js'
 import type { FraudVerdict } from '#examples/orders/actors/fraud/scoring.js'
@@ -62,7 +62,7 @@ export class PipelineFixture {
           ),
           findChargeback: activity(
             ({ input }: { input: string }) =>
-              this.#ask('findChargeback', input, (answer): Claims => answer === 'found'),
+              this.#ask('findChargeback', input, (answer): RefundLookup => answer === 'found'),
             untilDeclined,
           ),
         },

@@ -8,7 +8,7 @@ import { type AfterSaleEvent, openCases } from '#examples/orders/actors/after-sa
 import { casesOfOrder } from '#examples/orders/actors/cases.js'
 import { lookUpsIn } from '#examples/orders/actors/look-ups.js'
 import type { OrderEntry, OrderEvent } from '#examples/orders/actors/order/events.js'
-import { cents } from '#examples/orders/actors/order/facts.js'
+import { roundToCents } from '#examples/orders/actors/order/facts.js'
 import { actors, afterSale, order } from '#examples/orders/service/definitions.js'
 import { approved, hourMs, noon, purchased } from './order-life.js'
 
@@ -71,7 +71,7 @@ export async function openShop(definitions: readonly AnyDefinition[] = actors, o
       [1, 2].map(nth =>
         [...requests.values()]
           .filter(({ chargeKey }) => chargeKey === `${id}:charge:${nth}`)
-          .reduce((sum, { amount }) => cents(sum + amount), 0),
+          .reduce((sum, { amount }) => roundToCents(sum + amount), 0),
       ),
     /** What the order and its after-sale actor have published. */
     async entries(id: string): Promise<OrderEntry<string>[]> {

@@ -7,7 +7,7 @@ import { actorsOf, afterSale, order } from '#examples/orders/service/definitions
 import { deliver } from '#examples/orders/service/delivery.js'
 import { eraseCustomer } from '#examples/orders/service/erasure.js'
 import { type Feeds, startFeeds } from '#examples/orders/service/feeds.js'
-import { passOnEnding } from '#examples/orders/service/follow-up.js'
+import { sendFollowUp } from '#examples/orders/service/follow-up.js'
 import type { IntakeOptions } from '#examples/orders/service/intake/options.js'
 import { readMessage } from '#examples/orders/service/intake.js'
 import { keepTrying } from '#examples/orders/service/keep-trying.js'
@@ -135,7 +135,7 @@ test('late messages from the stream are found for 30 days', async () => {
   for (const id of ['shipped', 'quiet']) await service.send(id, ...bought(id))
   for (const id of ['shipped', 'quiet', 'bought']) {
     await service.tell(id, cancel)
-    await passOnEnding(runtime, id, 'mayChange')
+    await sendFollowUp(runtime, id, 'mayChange')
   }
   await runtime.advance('1h')
   await service.send('bought', ...bought())

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import fc from 'fast-check'
 import { defineMachine } from 'perdure'
 import { currentAfterSale, currentOrder, riskProfile } from '#examples/orders/actors/definitions.js'
-import { charged } from '#examples/orders/actors/order/money.js'
+import { sumAmounts } from '#examples/orders/actors/order/money.js'
 import { actors, afterSale, order } from '#examples/orders/service/definitions.js'
 import { routesOf } from '#examples/orders/service/routes.js'
 import { readSettings } from '#examples/orders/service/settings.js'
@@ -148,7 +148,10 @@ test('in any race, no charge is refunded beyond its amount, and each accepted re
           ([key]) => key.startsWith(`${id}:`) && key.endsWith(`:${refundId}`),
         )
         assert.ok(status === 'paid' || status === 'refused', status)
-        assert.equal(charged(parts.map(([key, part]) => ({ ...part, key }))), status === 'paid' ? amount : 0)
+        assert.equal(
+          sumAmounts(parts.map(([key, part]) => ({ ...part, key }))),
+          status === 'paid' ? amount : 0,
+        )
       }
     }),
     { numRuns: runs(300), seed: 82 },

@@ -7,7 +7,7 @@ import { createMachine } from 'xstate'
 import type { LookUps } from '#examples/orders/actors/after-sale/activities.js'
 import { currentAfterSale } from '#examples/orders/actors/definitions.js'
 import { lookUpsIn } from '#examples/orders/actors/look-ups.js'
-import { charged } from '#examples/orders/actors/order/money.js'
+import { sumAmounts } from '#examples/orders/actors/order/money.js'
 import { actors, afterSale, order } from '#examples/orders/service/definitions.js'
 import { runs } from '#test/support/effort.js'
 import { balanceOf } from '../balance.js'
@@ -372,7 +372,7 @@ test('in any race, the entries add up, and whoever has got too much or too littl
       const { charges } = (await shop.runtime.actor(order, id).getSnapshot())!.context
       const [first = 0, second = 0] = shop.refunded(id)
       const kept =
-        charged(charges) -
+        sumAmounts(charges) -
         first -
         second -
         sumOf(named, unnamed) -
