@@ -31,7 +31,7 @@ export function lookUpsIn(runtime: () => Client | Promise<Client>): LookUps {
   }
 }
 
-/** An order that is open, was delivered or is gone leaves nothing. */
+/** The follow-up is empty unless the order was cancelled or rejected. */
 export async function readFollowUp(client: Client, orderId: string): Promise<OrderFollowUp> {
   const actor = client.actor(order, orderId)
   const snapshot = await actor.getSnapshot()

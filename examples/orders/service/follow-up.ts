@@ -4,7 +4,7 @@ import { readFollowUp } from '../actors/look-ups.js'
 import type { OrderFollowUp } from '../actors/order/follow-up.js'
 import { afterSale } from './definitions.js'
 
-/** Tells the after-sale actor these parts of what an order has left, if there are any. It may be repeated. */
+/** Sends the chosen parts of the follow-up, unless they are empty. Sending them twice does no harm. */
 export async function sendFollowUp(
   client: Client,
   orderId: string,

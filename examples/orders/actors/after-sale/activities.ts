@@ -26,12 +26,15 @@ export type ReleaseRequest = ChargeRequest
 
 export interface RefundStatus {
   readonly isChargedBack: boolean
-  /** The parts of all refunds that count, and their sum. */
+  /** What the after-sale actor's refunds take from each charge. `otherRefunds` is their sum. */
   readonly taken: readonly Amount[]
   readonly otherRefunds: number
 }
 
-/** Only whether a chargeback stands, unless a refund has failed, was refused or was made elsewhere. */
+/**
+ * Usually a boolean that says whether a chargeback stands. It is the full status if a refund has failed, was refused or
+ * was external, since the order's own summary may then be out of date.
+ */
 export type RefundLookup = boolean | RefundStatus
 
 /** Reads other actors. An ask would create the actor that it is sent to. */

@@ -1,5 +1,4 @@
 /** The causes of the after-sale actor's cases. */
-
 import type { CaseKind } from '../cases.js'
 import { windows } from '../fraud/risk-features.js'
 import { roundToCents } from '../order/facts.js'
@@ -18,7 +17,7 @@ import { countedParts, remainingCharges } from './money.js'
 
 type CaseId = CaseKind | `${CaseKind}:${string}`
 
-/** The ids of the cases whose cause is there now. */
+/** The ids of all cases that currently have a cause. */
 export function findCaseCauses(context: AfterSale, now: number): string[] {
   const { sale, refunds, cases, incidents = [] } = context
   const wasGivenUp = ({ id }: Refund) =>

@@ -23,7 +23,7 @@ const isOpenCase = ({ context, event }: Step<{ readonly case: string }>): boolea
   openCases(context).some(({ id }) => id === event.case)
 const isNewLoss = ({ context, event }: Step): boolean => !isLost(context, event.id)
 
-/** A REFUND of which the service has paid nothing may be paid elsewhere under its id. */
+/** Whether a REFUNDED is new. It may reuse the id of a REFUND, if the service has paid nothing of that one. */
 function isNewExternal({ context, event }: Step): boolean {
   const known = context.refunds.find(({ id }) => id === event.id)
   if (known === undefined) return findByGatewayId(context, event.id) === undefined
@@ -36,7 +36,7 @@ const hasOtherAmount = ({ context, event }: Step<Pick<Refund, 'id' | 'amount'>>)
   context.refunds.some(({ id, amount }) => id === event.id && amount !== event.amount) &&
   !context.incidents?.includes(`gatewayRefund:${event.id}`)
 
-/** Each part of a refund may fail by itself. A field that a repeat leaves out does not make it new. */
+/** The parts of a refund can fail separately. A report that differs only by a missing field is a repeat. */
 const isNewFailure = ({ context: { failures = [] }, event }: Step<FailureReport>): boolean =>
   !failures.some(
     ({ id, reference = event.reference, amount }) =>
@@ -96,7 +96,7 @@ export const onMessages = afterSaleSetup.createStateConfig({
             one => one.id === id || context.sale?.kept.some(charge => partKeyOf(charge, one) === id),
           ) ?? findByGatewayId(context, id)
         const failure = { id, amount, reason, reference, refundId: refund?.id ?? id }
-        // The report has overtaken the gateway's answer, and waits for it.
+        // If the report comes before the gateway's answer, it is stored now and applied after that answer.
         if (refund?.status === 'paying') enqueue.assign({ failures: [...(context.failures ?? []), failure] })
         else enqueue({ type: 'applyFailure', params: failure })
         enqueue.assign({ incidents: addIncident(context, `unpaidRefund:${failure.refundId}`) })
@@ -156,7 +156,7 @@ export const onMessages = afterSaleSetup.createStateConfig({
         enqueue({ type: 'takeEnding', params: event })
         if (!event.mayChange || context.rereadsSince !== undefined) return
         enqueue.assign({ rereadsSince: Date.now() })
-        // The timer that is running may be a long one.
+        // Leave `waiting`, whose timer may still run for days, so that the rereading begins soon.
         if (check(stateIn({ order: 'waiting' }))) enqueue.assign({ hasNews: true })
       }),
     },

@@ -25,10 +25,10 @@ import {
   unreversedChargebacks,
 } from './context.js'
 
-/** The parts of all refunds that count. */
+/** The amounts that these refunds take from each charge. Refused refunds and failed parts take nothing. */
 export const countedParts = (refunds: readonly Refund[]): Charge[] => refunds.flatMap(({ parts }) => parts)
 
-/** The charges as they were made. */
+/** The charges with their full amounts, before any refund. */
 const originalCharges = ({ kept, purchase }: Sale): Charge[] =>
   kept.map((charge, index) => ({ ...charge, amount: purchase!.instruments[index]!.amount }))
 
@@ -38,7 +38,7 @@ const hasCurrencyOf = ({ currency }: Refund | Chargeback, sale: Sale | undefined
   currency === undefined ||
   (sale?.purchase !== undefined && (sale.purchase.currency ?? currency) === currency)
 
-/** The charges that a fact may be about. Its reference tells nothing if the purchase had none. */
+/** The charges with this reference. Returns all if none is given, or if the purchase had no references. */
 function filterByReference(
   reference: string | undefined,
   charges: readonly Charge[],
@@ -57,7 +57,10 @@ function allocateExactMatchFirst(charges: readonly Charge[], amount: number): Ch
   )
 }
 
-/** What the refunds and these chargebacks leave. A chargeback in another currency takes all of its charge. */
+/**
+ * What remains of each charge after the refunds and the given chargebacks. A chargeback in another currency takes its
+ * whole charge.
+ */
 export function remainingCharges(
   chargebacks: readonly Chargeback[],
   context: AfterSale,
@@ -84,7 +87,10 @@ function refundableCharges(context: AfterSale, sale: Sale): Charge[] {
   )
 }
 
-/** An order assumes that refunds take the latest charge first, so it gets `parts` only where they have not. */
+/**
+ * Sums up the refunds for the order. `parts` is included only if they were not taken from the newest charge first,
+ * which the order otherwise assumes.
+ */
 export function summarizeRefunds(context: AfterSale, sale = context.sale): RefundSummary {
   const taken = countedParts(context.refunds)
   const [refunded, charges] = [sumAmounts(taken), sale && !sale.isClosed ? originalCharges(sale) : []]
@@ -96,7 +102,10 @@ export function summarizeRefunds(context: AfterSale, sale = context.sale): Refun
   return { refunded, isChargedBack: isChargedBack(context), ...(!isNewestFirst && { parts }) }
 }
 
-/** Refunds are paid one at a time, so each begins at the moment at which it is accepted. */
+/**
+ * Builds the event that updates the order and asks it to reserve the next refund. Refunds are paid one at a time, so
+ * nothing is requested while one is being paid.
+ */
 export function buildReservationRequest(context: AfterSale): ReservationRequest {
   const next = firstRefund(context, 'paying') ? undefined : firstRefund(context, 'waiting')
   const wanted =
@@ -105,7 +114,7 @@ export function buildReservationRequest(context: AfterSale): ReservationRequest 
   return { type: 'AFTER_SALE', refunded, wanted, ...summary }
 }
 
-/** Whether the order may still plan refunds, and was last asked about others than those that count now. */
+/** Whether the order is still open, and the refunds have changed since it was last told about them. */
 export function isOrderOutdated(context: AfterSale, sale: Sale): boolean {
   if (sale.isClosed || sale.hasEnded || sale.noted === undefined) return false
   const { refunded, parts } = summarizeRefunds(context, sale)
@@ -166,7 +175,10 @@ export function removeFailedParts(refund: Refund, failure: Failure, sale: Sale |
   return { ...failed, parts, paid: sumAmounts(parts) }
 }
 
-/** Whether so much has failed of the cancellation's refund of that payment, and was not paid again since. */
+/**
+ * Whether this external refund can replace a failed refund of the cancellation. Together with earlier replacements, it
+ * must not exceed the amount that has failed for its payment.
+ */
 export function fitsFailedCancellation(
   { id, amount, reference }: Pick<Refund, 'id' | 'amount' | 'reference'>,
   context: AfterSale,
@@ -182,7 +194,7 @@ export function fitsFailedCancellation(
   )
 }
 
-/** The refunds, with the parts and doubts of the external ones that the order has yet to learn of. */
+/** Returns all refunds, after allocating to the charges each external refund that the order does not know yet. */
 export function allocateExternalRefunds(context: AfterSale, sale: Sale): Refund[] {
   const refunds = context.refunds.map(one => (one.isUntold ? { ...one, parts: [] } : one))
   for (const [index, refund] of refunds.entries())
@@ -201,14 +213,15 @@ function allocateExternalRefund(
   if (charges.length === 0) return { parts: [], doubt: 'it belongs to no charge of this order' }
   if (!hasCurrencyOf(refund, sale))
     return { parts: [], doubt: `the order was charged in ${sale.purchase?.currency}, so it is not counted` }
-  // The refund that it replaces has freed nothing, and so still counts against the charge.
+  // The failed refund still counts against the charge, so its replacement must not count as well.
   if (
     refund.isReplacement &&
     refund.amount <= roundToCents(sumAmounts(charges) - sumAmounts(named(sale.kept)))
   )
     return { parts: [] }
 
-  // The money is gone even if it was promised to a cancellation or to another refund, which may yet fail.
+  // The gateway has already paid this refund. So take free money first, then money that is set aside for a cancellation
+  // or a chargeback, and last the money of other refunds, which may still fail.
   const parts: Charge[] = []
   for (const source of [left, subtractAmounts(charges, countedParts(context.refunds)), charges])
     parts.push(

@@ -9,7 +9,6 @@
  *
  * It ends after at most `turnsMax` thoughts. If an activity fails for good, the agent ends with its error.
  */
-
 import { activity } from 'perdure'
 import { type AnyEventObject, assign, type PromiseActorLogic, setup } from 'xstate'
 

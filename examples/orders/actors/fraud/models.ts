@@ -5,7 +5,6 @@
  * A bias of -6 gives a first, ordinary order 0.3 %. Only many orders in a short time lead to a rejection. No other signal
  * can reach a threshold alone, since honest customers too make expensive first orders, use many vouchers or buy at night.
  */
-
 import type { SignalFeatures } from './risk-features.js'
 import { type FraudModel, type FraudVerdict, type Reason, scoreFraud } from './scoring.js'
 import type { FraudCase } from './signals.js'

@@ -143,7 +143,10 @@ export function orderActivities(delays: Delays = {}, undoDelays: Delays = delays
   }
 }
 
-/** For a call that may be the last of a cancellation. Only SETTLED needs the sum, so the call does not fail for it. */
+/**
+ * Adds the total of the after-sale actor's refunds to the result of a call that may be a cancellation's last. Only
+ * SETTLED needs that total, so a failed look-up does not fail the call.
+ */
 async function addOtherRefunds<Answer>(
   call: Answer | Promise<Answer>,
   orderId: string,
@@ -154,12 +157,12 @@ async function addOtherRefunds<Answer>(
   return typeof lookup === 'object' ? { ...answer, otherRefunds: lookup.otherRefunds } : answer
 }
 
-/** Keeps a call open, and so in Problems, even if its provider refuses it. */
+/** Makes every error retryable. A call that its provider refuses then stays open, and is listed in Problems. */
 export async function alwaysRetry<Result>(call: () => Promise<Result>): Promise<Result> {
   try {
     return await call()
   } catch (error) {
-    // Without a `cause`, which could be final too.
+    // The original error is not attached as `cause`, since a non-retryable cause would end the retries.
     const { retryAfterMs } = Object(error)
     const again = new Error(error instanceof Error ? error.message : String(error))
     throw Object.assign(again, retryAfterMs !== undefined && { retryAfterMs })

@@ -1,5 +1,4 @@
 /** The context of the order machine, and its output. */
-
 import type { RiskFeatures } from '../fraud/risk-features.js'
 import type { FraudVerdict } from '../fraud/scoring.js'
 import type { Amount, RefundSummary } from './events.js'
@@ -29,11 +28,14 @@ export interface OrderContext {
   readonly withheld?: number
   /** Absent until the order has a refund or chargeback. */
   readonly afterSale?: RefundSummary
-  /** Those refunds took all of its money while no carrier had a part of it. */
+  /** The after-sale actor has refunded the whole order before any shipment was handed over. */
   readonly isRefundedUnshipped?: boolean
-  /** Their sum as the cancellation last saw it. Absent unless one has failed, was refused or was made elsewhere. */
+  /**
+   * The total of the after-sale actor's refunds, as the cancellation last read it. Absent unless one of them has
+   * failed, was refused or was external.
+   */
   readonly otherRefunds?: number
-  /** What the cancellation has planned to refund, and the gateway had no longer. */
+  /** Amounts that the cancellation planned to refund, but that were no longer left at the gateway. */
   readonly shortfalls?: readonly Amount[]
   /** A part was delivered before the cancellation, and the order cannot tell what the customer owes for that. */
   readonly isRefundUnclear?: boolean

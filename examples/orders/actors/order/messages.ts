@@ -69,7 +69,7 @@ const decidePartCancel = orderSetup.enqueueActions(
   },
 )
 
-/** Notes the refunds that count, and reserves the wanted one if it fits. */
+/** Stores the after-sale actor's summary, and reserves the requested refund if enough money is left. */
 const reserveRefund = update((context, event) => {
   if (event.type !== 'AFTER_SALE') return {}
   const { charges, isRefundedUnshipped: wasUnshipped = false } = context

@@ -68,7 +68,7 @@ export function planCompensations(
   })
 }
 
-/** Sum of the charges made, or of any other amounts. */
+/** The sum, rounded to cents. */
 export function sumAmounts(charges: readonly Amount[]): number {
   return roundToCents(charges.reduce((sum, charge) => sum + charge.amount, 0))
 }
@@ -83,7 +83,7 @@ export function allocateNewestFirst<Part extends Amount>(charges: readonly Part[
   })
 }
 
-/** What is left of each charge without the parts. */
+/** Subtracts from each charge the parts that have its key. No result is below 0. */
 export function subtractAmounts<Left extends Amount>(
   charges: readonly Left[],
   parts: readonly Amount[],

@@ -23,9 +23,9 @@ export interface Sale {
   /** It is being cancelled or has ended, so it will plan no further refund. */
   readonly isClosed: boolean
   readonly hasEnded: boolean
-  /** What the order has learned while it was open. One of version 3 learns nothing. */
+  /** The last summary that the order got while it was open, plus its reservation. Version 3 stores none. */
   readonly noted: RefundSummary | undefined
-  /** What its cancellation has refunded, and what it has not because of a chargeback. */
+  /** What the cancellation has refunded, and what it has withheld because of a chargeback. */
   readonly refunded: number
   readonly withheld: number
   /** What its cancellation has not refunded, because the gateway had less. */

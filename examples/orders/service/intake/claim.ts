@@ -43,9 +43,9 @@ export function readClaim(message: Claim, intake: IntakeOptions): ClaimMessage {
 
 function optionsOf(claim: Claim): ClaimMessage['options'] {
   const { type, id } = claim
-  // These are never refused. Their actor tells a repeat by itself, and makes another amount a case.
+  // These get no command id, so they never conflict. The actor detects repeats, and opens a case for another amount.
   if (type === 'REFUNDED' || type === 'REFUND_FAILED' || type === 'CHARGEBACK_LOST') return {}
-  // Its original may have been stored without the reference, which must not make a repeat a conflict.
+  // The reference is part of the id, so that a repeat does not conflict with an original that was stored without it.
   if ('reference' in claim) return { id: `${type}@${hash('sha256', JSON.stringify([id, claim.reference]))}` }
   return { id: `${type}:${id}` }
 }

@@ -1,5 +1,4 @@
 /** Reads and checks the currency of a message. */
-
 import { BadMessage } from './bad-message.js'
 import { name } from './fields.js'
 

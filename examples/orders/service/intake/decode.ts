@@ -1,5 +1,4 @@
 /** Decodes a message's bytes, and finds its fields under the names that shops use. */
-
 import { BadMessage } from './bad-message.js'
 import { folded, givenFields } from './fields.js'
 import { Message } from './schemas.js'

@@ -1,7 +1,7 @@
 /** Stripe's SDK, and its errors in a form that may be logged and stored. */
 import Stripe from 'stripe'
 
-/** A call has 20 s, usually for up to three requests (providers.ts). */
+/** A call has 20 s, usually for up to three requests (../providers/protect.ts). */
 const timeoutMs = 6_000
 
 export function createClient(secretKey: string, url: string | undefined): Stripe {

@@ -1,5 +1,4 @@
 /** Computes the imported part of each profile, with the functions that the service uses for its own orders. */
-
 import { filePurchase } from '../../actors/fraud/risk-features.js'
 import { afterReport, type CustomerImport, noHistory } from '../../actors/fraud/risk-profile.js'
 import {
