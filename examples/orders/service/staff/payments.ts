@@ -71,7 +71,7 @@ function cancellationRows({ order, afterSale }: OrderFile): Row[] {
   return [
     { amount: paid, status: 'paid' },
     { amount: withheld, status: 'withheld because of a chargeback' },
-    { amount: sumAmounts(shortfalls), status: 'not paid: the gateway had less left' },
+    { amount: sumAmounts(shortfalls), status: 'not paid: the gateway refused it, or had less left' },
   ].flatMap(part => (part.amount > 0 ? { what: 'Refund by the cancellation', ...part, reason } : []))
 }
 

@@ -55,6 +55,14 @@ test('notices leave the same cases and deadline in any order, also when they com
   }
 })
 
+test('the case of a second payment shows its dispute, with the deadline', async () => {
+  await using shop = await openShop()
+  await shop.send('o', ...bought())
+  await notify(shop, 'o', stray, notice('dispute', 'du_1', { dueAt: 9 }))
+  const shown = (await describeCases(shop, 'o')).map(({ title, dueAt }) => [title, dueAt])
+  assert.deepEqual(shown, [['Disputed payment', 9]])
+})
+
 test('a payment without a purchase is a case after a day, which outlasts the retention until it is closed', async () => {
   await using shop = await openShop(actorsOf(35))
   await notify(shop, 'o', stray)
