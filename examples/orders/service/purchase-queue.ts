@@ -17,9 +17,6 @@ const unfinishedMax = 1_024
 const waitMsMax = 10_000
 const waitingMax = 5_000
 const waitingBytesMax = 64 * 1024 * 1024
-/** New connections keep purchases from free places until so many are accepted, or for so long. */
-const acceptedMax = 256
-const acceptMsMax = 3_000
 
 /** Ends a purchase's turn, once it is stored or its write has failed. Further calls do nothing. */
 type EndTurn = () => void
@@ -34,9 +31,6 @@ export class PurchaseQueue {
   #unfinished = 0
   /** Whether the urgent places have failed to serve everybody, since the queue was last empty. */
   #isOverloaded = false
-  /** Set while each turn of the event loop accepts a connection. */
-  #accepting: { readonly since: number; count: number } | undefined
-  #endOfAccepting: NodeJS.Immediate | undefined
 
   /** Waits for a purchase's turn. Returns undefined if the queue is full, the wait too long, or the caller gone. */
   async enter(orderId: string, bytes: number, caller: Pick<Request, 'signal'>): Promise<EndTurn | undefined> {
@@ -74,34 +68,12 @@ export class PurchaseQueue {
     await this.#pendingByOrder.get(orderId)
   }
 
-  /**
-   * Call it for each new connection. Node.js accepts one in each turn of its event loop, and purchases make the turns
-   * long. So they pause until a turn accepts none: a request that waits in the kernel cannot even be refused.
-   */
-  yieldToConnections(): void {
-    this.#accepting ??= { since: performance.now(), count: 0 }
-    this.#accepting.count++
-    clearImmediate(this.#endOfAccepting)
-    this.#endOfAccepting = setImmediate(() => {
-      this.#endOfAccepting = setImmediate(() => {
-        this.#accepting = undefined
-        this.#admitWaiting()
-      })
-    })
-    this.#admitWaiting()
-  }
-
   #admitWaiting(): void {
-    if (this.#accepting) {
-      const { since, count } = this.#accepting
-      if (count < acceptedMax && performance.now() - since < acceptMsMax) return
-      this.#accepting = { since: performance.now(), count: 0 }
-    }
-    // While connections wait in the kernel, longer turns would only hide the overload there.
-    const mayHurry = !this.#isOverloaded && !this.#accepting
     for (const [admit, arrivedAt] of this.#waiting) {
-      const places = mayHurry && isUrgent(arrivedAt) ? urgentPlaces : usualPlaces
-      if (this.#placesTaken >= places || this.#unfinished >= unfinishedMax) return
+      const hasUsualPlace = this.#placesTaken < usualPlaces && this.#unfinished < unfinishedMax
+      // Slow writes count here: so many places make each write slow, and more of them would only pile up.
+      const hasUrgentPlace = !this.#isOverloaded && isUrgent(arrivedAt) && this.#unfinished < urgentPlaces
+      if (!hasUsualPlace && !hasUrgentPlace) return
       admit()
     }
   }

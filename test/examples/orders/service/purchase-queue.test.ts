@@ -49,7 +49,7 @@ test('writes that hang give up their places but stay bounded, and a purchase wai
   await passSeconds(4)
   assert.equal(admitted.size, 5 * PLACES)
   await passSeconds(5)
-  assert.deepEqual(refused, [])
+  assert.deepEqual([admitted.size, refused], [128 + 4 * PLACES, []])
   await passSeconds(1)
   assert.equal(admitted.size + refused.length, 1_000)
   for (let round = 0; round < 8; round++) await arrive(400).then(() => passSeconds(10))
@@ -65,10 +65,11 @@ test('a wait of 5 s opens more places, until a purchase is refused all the same'
   const admittedEachSecond: number[] = []
   await arrive(1_000)
   for (let second = 1; second <= 12; second++) {
-    const before = admitted.size
+    const running = [...admitted.values()]
     await passSeconds(1)
+    for (const endTurn of running) endTurn()
     await arrive(200)
-    admittedEachSecond[second] = admitted.size - before
+    admittedEachSecond[second] = admitted.size - running.length
   }
   assert.deepEqual(
     [4, 5, 9, 12].map(second => admittedEachSecond[second]),
@@ -84,25 +85,6 @@ test('the queue is full with 5,000 purchases, or with 64 MiB', async t => {
   await nextTurn()
   await arrive(5_001)
   assert.deepEqual(refused.slice(257), [callers.length - 1])
-})
-
-test('new connections are accepted first, but for at most 3 s or 256 of them', async t => {
-  const { queue, admitted, arrive } = createQueue(t)
-  const sizes: number[] = []
-  for (const now of [0, 1_000, 2_000, 3_000, 3_001]) {
-    t.mock.timers.setTime(now)
-    queue.yieldToConnections()
-    await arrive(1)
-    sizes.push(admitted.size)
-  }
-  await nextTurn()
-  assert.deepEqual([...sizes, admitted.size], [0, 0, 0, 3, 3, 5])
-  for (let count = 0; count < 256; count++) {
-    assert.equal(admitted.size, 5)
-    queue.yieldToConnections()
-    await arrive(count === 0 ? 1 : 0)
-  }
-  assert.equal(admitted.size, 6)
 })
 
 test("a refused purchase gets 503 and is not stored, and other messages wait only for their own order's", async t => {
