@@ -34,9 +34,14 @@ testStored('0.7', 'queued messages arrive once, and debts and dead letters are k
   const seen = readJson(`${host.path}.seen.json`)
   const keys: Record<string, string> = {}
   const prompts: string[] = []
+  let endTransfers = () => {}
+  const transfersEnded = new Promise<void>(resolve => {
+    endTransfers = resolve
+  })
   world.call = async (name, key) => {
     keys[name] = key
-    return /^(canceled|terminated) transfer/.test(name) ? new Promise<never>(() => {}) : key
+    if (/^(canceled|terminated) transfer/.test(name)) await transfersEnded
+    return key
   }
   world.answer = async prompt => `re: ${prompts[prompts.push(prompt) - 1]}`
   await using runtime = await createRuntime(optionsOf(host))
@@ -70,6 +75,8 @@ testStored('0.7', 'queued messages arrive once, and debts and dead letters are k
   assert.deepEqual(describeDebts((await runtime.actor(payout, 'canceled').cancel('a mistake')).dropped), [
     `payout/canceled call transfer ${seen['canceled transfer']}`,
   ])
+  // The refund waits for the transfer that is in flight.
+  endTransfers()
   await until(() => keys['canceled refund'])
 
   const answers = new Map<string, Answered>()
@@ -91,8 +98,6 @@ testStored('0.7', 'queued messages arrive once, and debts and dead letters are k
   for (const key of ['named', 'plain', 'canceled', 'terminated'])
     assert.equal(keys[`${key} transfer`], seen[`${key} transfer`], 'a call is repeated under its key')
   assert.deepEqual(keys, readJson(`${host.path}.keys.json`))
-  // Two transfers never return.
-  await runtime.stop({ graceMs: 0 })
 })
 
 /** One of its messages has arrived, and the other is a dead letter. */
