@@ -23,10 +23,11 @@ export function checkSignalKey(key: string | undefined, { keyFingerprint }: Hist
 export function summarizeFile(orders: readonly FiledOrder[]): ImportedFile {
   const [first, last] = [orders[0], orders.at(-1)]
   if (!first || !last) throw new Error('the file has no purchase')
-  if (last.event.at > Date.now() + windows.dayMs)
-    throw new Error(
-      `the order '${last.orderId}' is dated ${formatTime(last.event.at)}, which is in the future`,
-    )
+  if (last.event.at > Date.now()) {
+    const problem = `the order '${last.orderId}' is dated ${formatTime(last.event.at)}, which is in the future`
+    if (last.event.at > Date.now() + windows.dayMs) throw new Error(problem)
+    console.warn(printable(`WARNING: ${problem}. Times are read as UTC unless they name a time zone.`))
+  }
   const hasChargebacks = orders.some(({ reportedAt }) => reportedAt !== undefined)
   return { since: first.event.at, until: last.event.at, hasChargebacks }
 }
@@ -74,16 +75,53 @@ export function matchOrders(
   return matched
 }
 
+/**
+ * Finds the service's orders that the file may have under other ids, and returns the file's id for each. The times may
+ * differ by up to a day, since an export may have local times, or only dates.
+ */
+export function findLookalikes(
+  counted: readonly FiledOrder[],
+  unmatched: ReadonlyMap<string, ServiceOrder>,
+): Map<string, string> {
+  const byCustomer = new Map(Array.from(unmatched.values(), ({ customer }) => [customer, [] as FiledOrder[]]))
+  const since = [...unmatched.values()].reduce((min, { at }) => Math.min(min, at), Number.POSITIVE_INFINITY)
+  for (const order of counted)
+    if (order.event.at > since - windows.dayMs) byCustomer.get(order.event.customer)?.push(order)
+  const lookalikes = new Map<string, string>()
+  for (const [id, { customer, amount, at }] of unmatched) {
+    const found = byCustomer
+      .get(customer)!
+      .find(({ event }) => Math.abs(event.at - at) < windows.dayMs && purchaseOf(event).amount === amount)
+    if (found) lookalikes.set(id, found.orderId)
+  }
+  return lookalikes
+}
+
+/** This is no refusal, since a customer may really have ordered the same thing twice. */
+export function warnOfLookalikes(lookalikes: ReadonlyMap<string, string>): void {
+  const [first] = lookalikes
+  if (!first) return
+  const [inService, inFile] = first
+  console.warn(
+    printable(
+      `WARNING: ${count(lookalikes.size)} of the service's orders may count twice. The file's '${inFile}' has the customer and amount of '${inService}', within a day. ` +
+        'If they are the same order, repeat the import with --before, and the time that the file gives for the first such order.',
+    ),
+  )
+}
+
 /** @throws if orders of the service may be in the file without being recognized */
 export function checkIdsSuffice(
   { since, until }: Period,
   matched: readonly FiledOrder[],
-  inService: ReadonlyMap<string, ServiceOrder>,
+  unmatched: ReadonlyMap<string, ServiceOrder>,
+  lookalikes: ReadonlyMap<string, string>,
   { mayLackOrders }: HistoryStatus,
 ): void {
-  const ids = new Set(matched.map(({ orderId }) => orderId))
   // An export may leave out the seconds.
-  const missing = [...inService].filter(([id, { at }]) => !ids.has(id) && at >= since && at < until + 60_000)
+  const missing = [...unmatched].filter(
+    ([id, { at }]) => lookalikes.has(id) || (at >= since && at < until + 60_000),
+  )
   // An export may also lack a few orders, such as tests or rejected ones.
   if (!mayLackOrders && missing.length <= matched.length) return
   const cause = mayLackOrders

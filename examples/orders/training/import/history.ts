@@ -1,8 +1,10 @@
 /** The course of an import: read the file, check it against the service, and send the profiles. */
 import { noHistory, riskProfileType } from '../../actors/fraud/risk-profile.js'
 import { emptySignal, signalProfileType } from '../../actors/fraud/signal-features.js'
+import { EMAILS } from '../../input/plain-orders.js'
 import type { ImportOutcome } from '../../service/history.js'
 import { key } from '../../service/intake/fields.js'
+import { isPersonal } from '../columns.js'
 import { readOrders } from '../filed-orders.js'
 import { printable, progress } from '../progress.js'
 import { count } from '../report.js'
@@ -10,9 +12,11 @@ import {
   checkIdsSuffice,
   checkNothingIsLost,
   checkSignalKey,
+  findLookalikes,
   formatTime,
   matchOrders,
   summarizeFile,
+  warnOfLookalikes,
 } from './checks.js'
 import { ImportClient } from './client.js'
 import type { ImportOptions } from './options.js'
@@ -28,20 +32,28 @@ export async function importHistory(options: ImportOptions): Promise<string> {
   const service = new ImportClient(options.url, options.token)
   const status = await service.readStatus()
   if (options.signals.length > 0) checkSignalKey(options.signalKey, status)
-  const { orders, hasIds } = await readOrders(
+  else if (status.keyFingerprint)
+    console.warn('Without --signals, no history of cards, email addresses or other signals is imported.')
+  const { orders, hasIds, customerColumn } = await readOrders(
     { ...options, mayLackLabels: true },
     progress('Reading orders'),
     console.warn,
   )
+  if (customerColumn && isPersonal(customerColumn)) warnOfMissingIds(customerColumn)
   const file = summarizeFile(orders)
   if (before <= file.since)
     throw new Error(`--before leaves no order: the file begins at ${formatTime(file.since)}`)
   if (status.file && !replace) checkNothingIsLost(file, status.file)
   const inService = await service.readOrders(progress("Listing the service's orders"))
   const matched = hasIds ? matchOrders(orders, inService) : []
-  if (before === never) checkIdsSuffice(file, matched, inService, status)
-
   const leftOut = new Set([...matched, ...orders.filter(({ event }) => event.at >= before)])
+  const counted = orders.filter(order => !leftOut.has(order))
+  const unmatched = new Map(inService)
+  for (const { orderId } of matched) unmatched.delete(orderId)
+  const lookalikes = findLookalikes(counted, unmatched)
+  if (before === never) checkIdsSuffice(file, matched, unmatched, lookalikes, status)
+  warnOfLookalikes(lookalikes)
+
   const { covered, erasedSince = never } = status
   const switchedAt = options.before ?? Math.min(matched[0]?.event.at ?? never, erasedSince)
   const isKnown = (at: number): boolean =>
@@ -62,10 +74,10 @@ export async function importHistory(options: ImportOptions): Promise<string> {
   )
   await service.request('/history', completion)
 
-  const chargebacks = orders.filter(order => order.reportedAt !== undefined && !leftOut.has(order))
+  const chargebacks = counted.filter(order => order.reportedAt !== undefined)
   return [
     `The file runs from ${formatTime(file.since)} to ${formatTime(file.until)}.`,
-    `Orders: ${count(orders.length - leftOut.size)} counted, ${count(chargebacks.length)} of them as fraud; ${count(leftOut.size)} left out as the service's own.`,
+    `Orders: ${count(counted.length)} counted, ${count(chargebacks.length)} of them as fraud; ${count(leftOut.size)} left out as the service's own.`,
     `Profiles of customers: ${count(customers.written)} written, ${count(customers.unchanged)} unchanged.`,
     `Profiles of signals: ${count(signals.written)} written, ${count(signals.unchanged)} unchanged.`,
     customers.withheld > 0 &&
@@ -75,6 +87,13 @@ export async function importHistory(options: ImportOptions): Promise<string> {
   ]
     .filter(Boolean)
     .join('\n')
+}
+
+function warnOfMissingIds(column: string): void {
+  console.warn(
+    `The customers' ids are taken from the column '${column}'${EMAILS.includes(column) ? ', in lower case' : ''}. ` +
+      "A history counts only if purchases have exactly that as their 'customer'. Otherwise, export their ids in a column 'customer_id'.",
+  )
 }
 
 /** The service takes no order under such an id, so its history would never count. */

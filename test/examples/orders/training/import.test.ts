@@ -70,9 +70,11 @@ async function openShop(t: TestContext, env: NodeJS.ProcessEnv = {}) {
   }
   const write = (rows: string[]) =>
     writeFileSync(file, (/^\d/.test(rows[0]!) ? [header, ...rows] : rows).join('\n'))
-  function load(rows: string[], flags: string[] = [], env: NodeJS.ProcessEnv = {}): Promise<string> {
+  const load = (rows: string[], flags: string[] = [], env?: NodeJS.ProcessEnv) =>
+    loadWith(rows, ['--signals', 'card', ...flags], env)
+  function loadWith(rows: string[], flags: string[], env: NodeJS.ProcessEnv = {}): Promise<string> {
     write(rows)
-    const args = [file, '--url', `http://127.0.0.1:${server.port}`, '--signals', 'card', ...flags]
+    const args = [file, '--url', `http://127.0.0.1:${server.port}`, ...flags]
     return importHistory(readImportOptions(args, { ...secrets, ...env })!)
   }
   /** The next order must get the features that the training computes after these rows. */
@@ -102,6 +104,7 @@ async function openShop(t: TestContext, env: NodeJS.ProcessEnv = {}) {
     post,
     buy,
     load,
+    loadWith,
     assertHistory,
     assertRefused,
     readProfile,
@@ -163,6 +166,28 @@ test("where ids cannot tell the service's orders, it asks for --before", async t
   await assertRefused(/count twice.*--before/, [header.replace('id', 'x'), ...past])
   await load(past, ['--before', '2025-03-05'])
   await assertHistory(past, '5,ann,2025-03-06,9,A,0,')
+})
+
+test("the service's orders are noticed under other ids, although the file has only their dates", async t => {
+  const { load, buy, assertRefused, warnings } = await openShop(t)
+  await buy('web-4,ann,2025-03-05 15:00,30,A')
+  await assertRefused(/count twice.*such as 'web-4'.*--before/, past)
+  await load(past, ['--before', '2025-03-05 15:00'])
+  assert.match(warnings.splice(0).join(), /may count twice.*'4'.*'web-4'/)
+  await load(past, ['--before', '2025-03-05'])
+  assert.deepEqual(warnings, [])
+  assert.equal((await buy('web-5,ann,2025-03-06,9,A')).ordersMonth, 2)
+})
+
+test('it warns of local times, of customers without ids, and of forgotten signals', async t => {
+  const { load, loadWith, warnings } = await openShop(t)
+  await load([header.replace('customer', 'email'), ...past])
+  assert.match(warnings.splice(0).join(), /'email', in lower case/)
+  await loadWith(past, [])
+  assert.match(warnings.splice(0).join(), /Without --signals/)
+  const inTokyo = new Date(Date.now() + 9 * 3_600_000).toISOString().slice(0, 16)
+  await load([...past, `5,ann,${inTokyo},7,A,0,`])
+  assert.match(warnings.join(), /'5' .* in the future.*UTC/)
 })
 
 test('it also asks for --before once the retention may have deleted orders', async t => {
