@@ -82,9 +82,12 @@ test("MAIL=off in .env holds over the login's mailbox", () => {
   assert.equal(String(execFileSync(process.execPath, args, { cwd: project, env })), 'off\n')
 })
 
-test('an upgrade refuses a project with source, and a directory without a project', () => {
-  for (const directory of [project, path])
-    assert.throws(() => upgradeOrdersProject(directory), /cannot be upgraded: .*package\.json.*--no-source/)
+test('an upgrade says why it refuses a directory', () => {
+  assert.throws(() => upgradeOrdersProject(project), /cannot be upgraded: .*--no-source/)
+  assert.throws(() => upgradeOrdersProject(path), /cannot be upgraded: .*package\.json/)
+  const dependencies = { 'perdure-orders': 'file:perdure-orders-1.tgz' }
+  writeFileSync(join(path, 'package.json'), JSON.stringify({ dependencies }))
+  assert.throws(() => upgradeOrdersProject(path), /perdure-orders-1\.tgz is missing/)
 })
 
 test('a directory that has one of its files is refused, and stays as it was', () => {

@@ -1,6 +1,5 @@
 /** `perdure init orders DIR`: writes a project with the order service, or upgrades one. */
 import { Argument, Command } from 'commander'
-import { packageVersion } from '#runtime/core/util/package-version.js'
 import { withHelp } from '../input/with-help.js'
 import { printLine } from '../output/output.js'
 
@@ -27,8 +26,6 @@ export function initCommand(): Command {
 async function upgrade(directory: string): Promise<void> {
   const { upgradeOrdersProject } = await import('../init/orders-upgrade.js')
   for (const line of upgradeOrdersProject(directory)) printLine(line)
-  printLine(`'${directory}' now has version ${packageVersion()}. Before you start it, read its`)
-  printLine("node_modules/perdure/docs/operate/upgrading.md, and run 'npm run verify -- data'.")
 }
 
 async function init(directory: string, source: boolean): Promise<void> {
