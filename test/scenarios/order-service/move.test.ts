@@ -113,7 +113,7 @@ test('orders in every state, an open review and undelivered webhooks move to a c
 
   if (isSoak) {
     await project.run(addShards!)
-    assert.match(await project.run('npx perdure shards'), /^ +3 /m)
+    assert.match(await project.run('npx perdure shards --cluster-name orders2'), /^ +3 /m)
   }
   assert.match(JSON.stringify(await untilCostly(() => member(2).get('/reviews'))), /"orderId":"reviewing"/)
   assert.equal(
