@@ -24,7 +24,7 @@ type Context = SignalProfile & {
 }
 
 /** Replaces the imported part. */
-interface SignalImport {
+export interface SignalImport {
   readonly type: 'IMPORT'
   readonly imported: SignalProfile
 }
