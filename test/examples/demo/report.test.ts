@@ -100,7 +100,7 @@ describe("a demo's report", () => {
   it('as a summary says what was done, what was checked and how fast it was', () => {
     assert.match(
       demoSummary(result, false),
-      /3 orders in 2.0 s.*killed 2 times.*lost: 12 commands.*Nobody was charged twice.*without kills: 900 orders/s,
+      /3 orders in 2.0 s.*killed 2 times.*lost: 12 commands.*Nobody was charged twice.*restarts included: 2 orders/s,
     )
   })
 
