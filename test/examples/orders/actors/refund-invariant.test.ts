@@ -144,4 +144,6 @@ test('no charge is refunded beyond its amount, the entries add up, and any diffe
     }),
     { numRuns: runs(500), seed: 7 },
   )
+  const hasPaidRefund = [...shop.requests.keys()].some(key => key.includes(':refund:'))
+  assert.ok(hasPaidRefund, 'refusing every refund would also keep the invariant')
 })
