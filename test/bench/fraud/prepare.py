@@ -1,4 +1,5 @@
 """Turns public data on fraud into a CSV file of orders. It needs pandas, since the handbook's files are data frames.
+Those are pickled, and reading a pickle can run code: use only a clone that you trust.
 
 python3 prepare.py handbook CLONE > handbook.csv   with a clone of Fraud-Detection-Handbook/simulated-data-raw
 python3 prepare.py cards CLONE > cbk.csv           with a clone of 123leticia/cbk-deteccao-risco
