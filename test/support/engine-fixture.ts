@@ -26,7 +26,10 @@ export async function engineFixture(
   return new VirtualTimeRuntime({ actors, limits, patienceMs, logger })
 }
 
-/** The same on a data directory from an archive in `test/released/formats`, with the clock `laterMs` after its usual start. */
+/**
+ * The same on a data directory from an archive in `test/released/formats`, with the clock `laterMs` after its usual
+ * start.
+ */
 export async function releasedFixture(
   archive: string,
   actors: readonly AnyDefinition[],

@@ -1,6 +1,6 @@
 /**
- * A customer's risk profile, as an @xstate/store. Each order of the customer asks it (`asks` in ../order/setup.ts): the event
- * contains the new purchase, and the answer is the profile before it.
+ * A customer's risk profile, as an @xstate/store. Each order of the customer asks it (`asks` in ../order/setup.ts): the
+ * event contains the new purchase, and the answer is the profile before it.
  *
  * It stores purchases, and chargebacks for fraud. The outcomes of other orders would make the score depend on the speed
  * of their activities.

@@ -3,7 +3,9 @@ import { z } from 'zod'
 import { roundToCents } from '../../actors/order/facts.js'
 import { key, line, money, name, numeric, signedMoney, time } from './fields.js'
 
-/** An order gets the price of the whole line. The quantity is only for the staff. The digest fixes the fields' order. */
+/**
+ * An order gets the price of the whole line. The quantity is only for the staff. The digest fixes the fields' order.
+ */
 const item = line(
   z
     .object({

@@ -2,8 +2,8 @@
  * Fails a call whose input is too large, if the result of another call has led to it. If the step failed instead, that
  * other call would get the error, and a charge that has succeeded would count as declined.
  *
- * A replay ignores limits. So the step adds the call to the record as a replay will, but sends nothing for it. The error
- * follows as the call's result, with an entry of its own, before an attempt can begin.
+ * A replay ignores limits. So the step adds the call to the record as a replay will, but sends nothing for it. The
+ * error follows as the call's result, with an entry of its own, before an attempt can begin.
  */
 
 import { toErrorValue } from '#actors/codec/codec.js'
