@@ -6,6 +6,9 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { Hono } from 'hono'
 import { listen } from '#examples/orders/service/server.js'
 import { readSettings } from '#examples/orders/service/settings.js'
+import { freePort } from '#runtime/tools/testing/nats-server/start-server.js'
+import { ChildProgram } from '#test/support/child-program.js'
+import { until } from '#test/support/until.js'
 
 const listenOn = (port: number) => listen(new Hono(), readSettings({ PORT: String(port) }))
 const hasReusePort =
@@ -18,6 +21,18 @@ test('a second service cannot share the port', async t => {
     listenOn(server.port).then(second => second.close()),
     /EADDRINUSE.*set another PORT/,
   )
+})
+
+test('workers of node:cluster share the port, as under PM2', async t => {
+  const port = await freePort()
+  const primary = await ChildProgram.start(new URL('./workers-program.js', import.meta.url), [String(port)])
+  t.after(() => primary.end())
+  const workers = new Set<string>()
+  await until(async () => {
+    const response = await fetch(`http://127.0.0.1:${port}`)
+    return workers.add(await response.text()).size === 2 || undefined
+  })
+  assert.deepEqual([...workers].sort(), ['1', '2'])
 })
 
 test('a turn of the event loop accepts many connections', { skip: !hasReusePort }, async t => {
