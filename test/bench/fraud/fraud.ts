@@ -95,7 +95,11 @@ async function compareScores(
     differences.push(Math.abs(verdict.probability - scores.get(orderId)!))
   }
   const equalScores = differences.filter(difference => difference === 0).length
-  return { nextOrders: next.length, equalScores, largestDifference: Math.max(...differences) }
+  if (equalScores < next.length)
+    throw new Error(
+      `${next.length - equalScores} scores differ from the training's, by up to ${Math.max(...differences)}`,
+    )
+  return { nextOrders: next.length, equalScores }
 }
 
 /** Runs a program of `training/` as its npm script does, and returns what it has cost. */
