@@ -46,8 +46,9 @@ function buildVersion12() {
 }
 
 function compile(cwd) {
-  console.log('No prebuilt binary could be downloaded: compiling SQLite, which takes a minute or two.')
-  const env = { JOBS: 'max', ...process.env }
+  console.log('No prebuilt binary could be downloaded: compiling SQLite, which takes about a minute.')
+  // Full optimization takes twice as long to compile, and an order then costs the same CPU time.
+  const env = { JOBS: 'max', CFLAGS: '-O1', ...process.env }
   const { status, stderr } = spawnSync('npm run build-release', {
     cwd,
     env,
