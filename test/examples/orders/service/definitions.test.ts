@@ -1,10 +1,12 @@
-/** `perdure verify --actors` finds only the definitions that a module exports by name, and not those in an array. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { actors } from '#examples/orders/service/definitions.js'
+import { createTestRuntime } from 'perdure/testing'
+import { instantServices } from '#examples/demo/instant-services.js'
+import { actors, order } from '#examples/orders/service/definitions.js'
 import { definitionsOf } from '#runtime/tools/cli/input/definitions.js'
 
+/** `perdure verify --actors` finds only the definitions that a module exports by name, and not those in an array. */
 async function findTypes(module: string): Promise<string[]> {
   const url = new URL(`../../../../examples/orders/service/${module}`, import.meta.url)
   return (await definitionsOf(fileURLToPath(url))).map(({ type }) => type).sort()
@@ -14,4 +16,22 @@ test('verify knows every actor type of the service, with and without a language 
   const types = actors.map(({ type }) => type)
   assert.deepEqual(await findTypes('definitions.js'), types.toSorted())
   assert.deepEqual(await findTypes('review.js'), [...types, 'review'].sort())
+})
+
+test("the service's own events cause no warning about their schemas", async () => {
+  const warnings: string[] = []
+  const log = (_: object, message: string) => void warnings.push(message)
+  await using runtime = await createTestRuntime({
+    actors,
+    services: instantServices,
+    logger: { warn: log, error: log },
+  })
+  const actor = runtime.actor(order, 'o-1')
+  await actor.send({ type: 'APPROVE', by: 'ann', note: 'checked' })
+  await actor.send({ type: 'RETRY_UNDO', by: 'ann', note: 'the bank is back' })
+  await actor.send({ type: 'CANCEL', reason: 'too late', onlyShipment: 'a' })
+  assert.deepEqual(
+    warnings.filter(message => message.includes('schemas')),
+    [],
+  )
 })
