@@ -38,12 +38,20 @@ export function httpProvider(base: string, token: string | undefined) {
         throw new Error(`${name} got no answer from ${origin}: ${error.message || error.code}`)
       })
       const status = response.statusCode
-      if (status < 300) return JSON.parse(await readText(response))
+      if (status < 300) return parseAnswer(name, status, await readText(response))
       const message = `${name} was answered ${status}: ${(await readText(response).catch(String)).slice(0, 200)}`
       // A 401 or 404 is a wrong setting, which must not cancel orders.
       if (status === 402 || status === 422) throw new NonRetryableError(message)
       throw Object.assign(new Error(message), retryAfter(String(response.headers['retry-after'] ?? '')))
     }
+  }
+}
+
+function parseAnswer(name: string, status: number, text: string): unknown {
+  try {
+    return JSON.parse(text)
+  } catch {
+    throw new SyntaxError(`${name} was answered ${status}, but not with JSON: ${text.slice(0, 200)}`)
   }
 }
 
