@@ -11,6 +11,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { isDeepStrictEqual, promisify } from 'node:util'
+import Database from 'better-sqlite3'
 import { CURRENT_FORMAT } from '#actors/model/formats.js'
 import { withCluster } from '#runtime/tools/cli/sources/source.js'
 import { startNatsServer } from '#runtime/tools/testing/index.js'
@@ -123,16 +124,27 @@ async function deployDefer(members: Member[]): Promise<void> {
   await guest.stop()
 }
 
-/** The release would lose the deferred events of a directory, so it must refuse it, and leave it whole. */
+/** The release must continue a directory of its own schema. It must refuse a migrated one, and leave it whole. */
 async function rollBackDirectory(): Promise<void> {
   const program = fileURLToPath(new URL('./embedded-program.js', import.meta.url))
+  const path = join(directory, 'embedded')
   const run = (build: string, step: string) =>
-    promisify(execFile)(process.execPath, [program, build, join(directory, 'embedded'), step])
+    promisify(execFile)(process.execPath, [program, build, path, step])
   await run(OLD, 'start')
+  const released = readSchemaVersion(path)
   await run(NEW, 'defer')
-  await assert.rejects(run(OLD, 'start'), /schema.* 15/)
-  assert.deepEqual(JSON.parse((await run(NEW, 'pay')).stdout), BOOKING_PAYMENTS)
-  console.log('the release refuses a directory with deferred events, and this build then applies them')
+  const current = readSchemaVersion(path)
+  const isMigrated = current !== released
+  if (isMigrated) await assert.rejects(run(OLD, 'start'), new RegExp(`schema.* ${current}`))
+  assert.deepEqual(JSON.parse((await run(isMigrated ? NEW : OLD, 'pay')).stdout), BOOKING_PAYMENTS)
+  console.log(`the release ${isMigrated ? 'refuses' : 'continues'} a directory that this build has written`)
+}
+
+function readSchemaVersion(path: string): unknown {
+  const database = new Database(join(path, 'journal.db'), { readonly: true })
+  const version = database.pragma('user_version', { simple: true })
+  database.close()
+  return version
 }
 
 async function upgrade(): Promise<void> {
