@@ -51,7 +51,8 @@ function parseAnswer(name: string, status: number, text: string): unknown {
   try {
     return JSON.parse(text)
   } catch {
-    throw new SyntaxError(`${name} was answered ${status}, but not with JSON: ${text.slice(0, 200)}`)
+    // More of a successful answer could show payment data.
+    throw new SyntaxError(`${name} was answered ${status}, but not with JSON: '${text.slice(0, 20)}'`)
   }
 }
 
