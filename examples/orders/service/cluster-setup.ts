@@ -49,7 +49,7 @@ export async function planCluster(
   if (others)
     warnings.push(
       `NATS has other clusters: ${others}. If your orders are there, stop this service, set PERDURE_CLUSTER_NAME, ` +
-        'and start it with an empty PERDURE_PATH.',
+        'and start it with an empty directory as PERDURE_PATH.',
     )
   return { shards, warnings }
 }
