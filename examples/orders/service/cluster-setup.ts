@@ -1,7 +1,8 @@
 /** Finds out whether the service joins a cluster or creates one, since an empty cluster knows none of the orders. */
-import { type JetStreamManager, jetstreamManager } from '@nats-io/jetstream'
+import type { StreamAPI } from '@nats-io/jetstream'
 import type { NatsConnection } from '@nats-io/transport-node'
 import type { Settings } from './settings.js'
+import { request, streamsOf } from './stream-requests.js'
 
 const defaultName = 'perdure'
 const defaultShards = 4
@@ -19,11 +20,14 @@ export async function planCluster(
   { PERDURE_CLUSTER_NAME, SHARDS }: Settings,
   published: readonly string[],
 ): Promise<ClusterPlan> {
-  const manager = await jetstreamManager(nats, { timeout: 20_000 })
+  const api = await streamsOf(nats)
   // Before the list of streams: a member that starts at the same time may create the cluster and publish in between.
-  const usedOutput = PERDURE_CLUSTER_NAME && (await findStreamWithEntries(manager, published))
-  const streams: string[] = []
-  for await (const stream of manager.streams.names()) streams.push(stream)
+  const usedOutput = PERDURE_CLUSTER_NAME && (await findStreamWithEntries(api, published))
+  const streams = await request('list the streams', async () => {
+    const names: string[] = []
+    for await (const name of api.names()) names.push(name)
+    return names
+  })
   const hasStream = (cluster: string, kind: string) => streams.includes(`${cluster.toUpperCase()}_${kind}`)
 
   const name = PERDURE_CLUSTER_NAME ?? defaultName
@@ -56,11 +60,13 @@ export async function planCluster(
 
 /** Counts by subject, since one stream may hold both the shop's messages and the service's entries. */
 async function findStreamWithEntries(
-  { streams }: JetStreamManager,
+  api: StreamAPI,
   subjects: readonly string[],
 ): Promise<string | undefined> {
   for (const subject of subjects) {
-    const { config, state } = await streams.info(await streams.find(subject), { subjects_filter: subject })
+    const { config, state } = await request(`describe the stream of ${subject}`, async () =>
+      api.info(await api.find(subject), { subjects_filter: subject }),
+    )
     if (state.subjects?.[subject]) return config.name
   }
   return undefined
