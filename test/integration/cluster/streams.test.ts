@@ -4,8 +4,11 @@ import { after, before, test } from 'node:test'
 import type { StreamConfig } from '@nats-io/jetstream'
 import { headers } from '@nats-io/transport-node'
 import { SetupError } from '#actors/errors/errors.js'
+import { limits } from '#actors/limits/limits.js'
 import type { ClusterConnection } from '#cluster/connection/connection.js'
 import { type ClusterShape, prepareStreams } from '#cluster/streams/setup.js'
+import { waitForStreams } from '#runtime/api/nats/connect-cluster.js'
+import { SystemClock } from '#runtime/core/util/system-clock.js'
 import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
 import { connectionFor } from '#test/support/cluster-log.js'
 
@@ -32,6 +35,24 @@ test('concurrent members create the streams once, and all get the same layout', 
   const again = await prepareStreams(connections[0]!, 'both')
   assert.deepEqual([again.shards, again.commandsCreated], [16, first?.commandsCreated])
 })
+
+for (const name of ['equal', 'different'])
+  test(`a member waits for a stream that another is creating with ${name} settings`, async t => {
+    const connection = await connectionFor(t, server.url, name)
+    if (name === 'different') await prepareStreams(connection, name, { shards: 2 })
+    // A cluster of servers hides such a stream for only milliseconds, so requests are redirected to a missing one.
+    // Two come before the member's own attempt to create it, and one after.
+    let lookups = 0
+    const { nc } = connection
+    const request = nc.request.bind(nc)
+    t.mock.method(nc, 'request', (...[subject, ...rest]: Parameters<typeof request>) => {
+      const isHidden = subject.endsWith(`.INFO.${name.toUpperCase()}_COMMANDS`) && ++lookups <= 3
+      return request(isHidden ? `${subject}_MISSING` : subject, ...rest)
+    })
+    const { shards } = await waitForStreams(connection, name, {}, { clock: new SystemClock(), limits })
+    assert.equal(shards, name === 'equal' ? 16 : 2)
+    assert.ok(lookups > 3)
+  })
 
 test('a command is stored under its shard and deduplicated by id; a full stream refuses', async t => {
   const connection = await connectionFor(t, server.url)
