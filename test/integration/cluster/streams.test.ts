@@ -36,12 +36,15 @@ test('concurrent members create the streams once, and all get the same layout', 
   assert.deepEqual([again.shards, again.commandsCreated], [16, first?.commandsCreated])
 })
 
-for (const name of ['equal', 'different'])
-  test(`a member waits for a stream that another is creating with ${name} settings`, async t => {
+for (const [name, creator] of [
+  ['own', 'it'],
+  ['other', 'another member'],
+] as const)
+  test(`a member waits for a stream that ${creator} has just created`, async t => {
     const connection = await connectionFor(t, server.url, name)
-    if (name === 'different') await prepareStreams(connection, name, { shards: 2 })
+    if (name === 'other') await prepareStreams(connection, name, { shards: 2 })
     // A cluster of servers hides such a stream for only milliseconds, so requests are redirected to a missing one.
-    // Two come before the member's own attempt to create it, and one after.
+    // Two lookups come before the member's own attempt to create the stream, and one after.
     let lookups = 0
     const { nc } = connection
     const request = nc.request.bind(nc)
@@ -49,9 +52,10 @@ for (const name of ['equal', 'different'])
       const isHidden = subject.endsWith(`.INFO.${name.toUpperCase()}_COMMANDS`) && ++lookups <= 3
       return request(isHidden ? `${subject}_MISSING` : subject, ...rest)
     })
-    const { shards } = await waitForStreams(connection, name, {}, { clock: new SystemClock(), limits })
-    assert.equal(shards, name === 'equal' ? 16 : 2)
+    const { shards, names } = await waitForStreams(connection, name, {}, { clock: new SystemClock(), limits })
+    assert.equal(shards, name === 'own' ? 16 : 2)
     assert.ok(lookups > 3)
+    assert.equal((await connection.jsm.streams.info(names.commandsStream)).config.max_bytes, 1024 ** 3)
   })
 
 test('a command is stored under its shard and deduplicated by id; a full stream refuses', async t => {
