@@ -9,7 +9,7 @@ import { type NatsConnection, TimeoutError } from '@nats-io/transport-node'
 const timeoutMs = 5_000
 const retryForMs = 20_000
 const retryDelayMs = 250
-/** The numbers are the codes of servers that have just started: a peer is missing, or there is no leader yet. */
+/** Servers that have just started reply with 10005 (a peer is missing), or with 10008 or 10009 (no leader yet). */
 const transientCodes: readonly number[] = [JetStreamApiCodes.StreamNotFound, 10005, 10008, 10009]
 
 export async function streamsOf(nats: NatsConnection): Promise<StreamAPI> {
@@ -48,6 +48,8 @@ function adviceFor(message: string): string {
     return 'Set REPLICAS to at most the number of NATS servers that are running'
   if (/name already in use/i.test(message)) return 'Add the subjects to that stream, with `nats stream edit`'
   if (/overlap/i.test(message)) return 'Another stream has some of these subjects: add the others to it'
-  if (/timeout|unavailable/i.test(message)) return 'Check that a majority of the NATS servers is running'
+  if (/not found/i.test(message)) return 'Check the stream with `nats stream info`, and start again'
+  if (/timeout|unavailable|offline/i.test(message))
+    return 'Check that a majority of the NATS servers is running'
   return "Add it yourself within the account's limits, with `nats stream add`: the service uses any stream that has its subjects"
 }
