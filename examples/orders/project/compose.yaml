@@ -87,7 +87,9 @@ configs:
       }
       :3000 {
         # The metrics need no token, and name orders. Prometheus reads them from each member's port 9464.
-        respond /metrics* 404
+        # The API answers under any prefix, as in /api/metrics.
+        @metrics path_regexp /metrics(/|$$)
+        respond @metrics 404
         reverse_proxy orders-1:3000 orders-2:3000 {
           health_uri /readyz
           health_port 9464
