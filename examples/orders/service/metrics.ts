@@ -2,9 +2,9 @@
 import type { Runtime } from 'perdure'
 import { Gauge, Registry } from 'prom-client'
 import { counters } from './counters.js'
-import { countCases, waitingOrders } from './staff/open-cases.js'
+import { readCaseQueue } from './staff/case-queue.js'
 
-/** Anyone may ask, and the cases take a query for each kind. */
+/** Anyone may ask, and many cases take a query for each kind. */
 const freshMs = 5_000
 /** Each label is a series of its own in Prometheus, so a case that is answered soon gets none. */
 const namedFromSeconds = 3_600
@@ -30,12 +30,12 @@ async function caseMetrics(runtime: Runtime): Promise<string> {
     'kind',
     'order',
   ])
-  for (const [kind, count] of await countCases(runtime)) {
-    open.set({ kind }, count)
-    for (const { orderId, since } of count > 0 ? await waitingOrders(runtime, 1, kind) : []) {
-      const seconds = Math.max(0, Math.round((Date.now() - since) / 1000))
-      waited.set({ kind, order: seconds < namedFromSeconds ? '' : orderId }, seconds)
-    }
+  const { counts, findOldest } = await readCaseQueue(runtime)
+  for (const [kind, count] of counts) open.set({ kind }, count)
+  const oldest = await Promise.all([...counts].map(([kind, count]) => (count > 0 ? findOldest(1, kind) : [])))
+  for (const { kind, orderId, since } of oldest.flat()) {
+    const seconds = Math.max(0, Math.round((Date.now() - since) / 1000))
+    waited.set({ kind, order: seconds < namedFromSeconds ? '' : orderId }, seconds)
   }
   return await registry.metrics()
 }

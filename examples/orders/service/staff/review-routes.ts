@@ -12,12 +12,13 @@ import { isKey } from '../intake/fields.js'
 import type { Settings } from '../settings.js'
 import { needs } from '../tokens.js'
 import { answersTo, noteLengthMax } from './answers.js'
+import { readCaseQueue } from './case-queue.js'
 import { addHistory } from './history.js'
 import { page, pageHeaders, type Visit } from './layout.js'
 import { createLinks } from './links.js'
-import { countCases, readOrderFile, recentOrders, waitingOrders } from './open-cases.js'
+import { readOrderFile, recentOrders } from './open-cases.js'
 import { orderPage } from './order-page.js'
-import { listPage, signInPage } from './pages.js'
+import { type CaseList, listPage, signInPage } from './pages.js'
 import { reviewerOf, signIn, signOut } from './sessions.js'
 
 const listedMax = 1_000
@@ -36,8 +37,11 @@ export function reviewRoutes(client: Client, settings: Settings): Hono<WithRevie
   async function showOrder(c: Context<WithReviewer>, status: 200 | 400 | 409, notice?: string) {
     const file = await readOrderFile(client, orderIdOf(c))
     if (!file.order && !file.afterSale) throw new HTTPException(404, { message: 'There is no such order.' })
-    const others = await Promise.all((await recentOrders(client, file)).map(one => addHistory(client, one)))
-    return c.html(orderPage(visitOf(c, notice), await addHistory(client, file), others, links), status)
+    const [full, others] = await Promise.all([
+      addHistory(client, file),
+      recentOrders(client, file).then(files => Promise.all(files.map(one => addHistory(client, one)))),
+    ])
+    return c.html(orderPage(visitOf(c, notice), full, others, links), status)
   }
 
   async function takeAnswer(c: Context<WithReviewer>) {
@@ -99,12 +103,11 @@ export function reviewRoutes(client: Client, settings: Settings): Hono<WithRevie
   })
   app.get('/', async c => {
     const kind = (Object.keys(caseKinds) as CaseKind[]).find(one => one === c.req.query('kind'))
-    const waiting = await waitingOrders(client, shownMax + 1, kind)
-    const ids = new Set(waiting.slice(0, shownMax).map(({ orderId }) => orderId))
-    const files = await Promise.all([...ids].map(id => readOrderFile(client, id)))
-    const list = { counts: await countCases(client), kind, files, hasMore: waiting.length > shownMax }
     const id = c.req.query('answered') ?? ''
-    const answered = isKey(id) ? await addHistory(client, await readOrderFile(client, id)) : undefined
+    const [list, answered] = await Promise.all([
+      readCaseList(client, kind),
+      isKey(id) ? readOrderFile(client, id).then(file => addHistory(client, file)) : undefined,
+    ])
     return c.html(listPage(visitOf(c), { ...list, answered }))
   })
   app.get('/order', c => showOrder(c, 200))
@@ -117,16 +120,27 @@ export function reviewRoutes(client: Client, settings: Settings): Hono<WithRevie
   })
 }
 
+async function readCaseList(client: Client, kind?: CaseKind): Promise<Omit<CaseList, 'answered'>> {
+  const { counts, findOldest } = await readCaseQueue(client)
+  const waiting = await findOldest(shownMax + 1, kind)
+  const ids = new Set(waiting.slice(0, shownMax).map(({ orderId }) => orderId))
+  const files = await Promise.all([...ids].map(id => readOrderFile(client, id)))
+  return { counts, kind, files, hasMore: waiting.length > shownMax }
+}
+
 async function listed(client: Client): Promise<object> {
   const query = { status: 'active', where: { needsStaff: true } } as const
-  const reviews: object[] = []
-  for await (const { key, value, attributes } of client.list(order, { ...query, limit: listedMax }))
-    reviews.push({ orderId: key, state: value, ...attributes })
-  const limit = listedMax - reviews.length
-  if (limit > 0)
-    for await (const { key, attributes } of client.list(afterSale, { ...query, limit }))
-      reviews.push({ orderId: key, ...attributes })
-  return { count: (await client.count(order, query)) + (await client.count(afterSale, query)), reviews }
+  async function read(holder: typeof order | typeof afterSale) {
+    const reviews: object[] = []
+    const list = client.list<{ needsStaff: boolean }>(holder, { ...query, limit: listedMax })
+    for await (const { key, value, attributes } of list)
+      reviews.push({ orderId: key, ...(holder === order && { state: value }), ...attributes })
+    const count =
+      reviews.length < listedMax ? reviews.length : await client.count<{ needsStaff: boolean }>(holder, query)
+    return { count, reviews }
+  }
+  const [open, sold] = await Promise.all([read(order), read(afterSale)])
+  return { count: open.count + sold.count, reviews: [...open.reviews, ...sold.reviews].slice(0, listedMax) }
 }
 
 function orderIdOf(c: Context): string {
