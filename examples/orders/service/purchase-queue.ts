@@ -4,6 +4,7 @@
  *
  * Cockatiel's bulkhead does not fit: it keeps a canceled call in its queue, and then admits nobody in its place.
  */
+import { unstoredPurchases } from './counters.js'
 
 /** With so many, the webhooks keep up with the orders. With twice as many, less than half of them did. */
 const usualPlaces = 16
@@ -17,6 +18,7 @@ const unfinishedMax = 1_024
 const waitMsMax = 10_000
 const waitingMax = 5_000
 const waitingBytesMax = 64 * 1024 * 1024
+const warnEveryMs = 60_000
 
 /** Ends a purchase's turn, once it is stored or its write has failed. Further calls do nothing. */
 type EndTurn = () => void
@@ -31,10 +33,12 @@ export class PurchaseQueue {
   #unfinished = 0
   /** Whether the urgent places have failed to serve everybody, since the queue was last empty. */
   #isOverloaded = false
+  #warnedAt = Number.NEGATIVE_INFINITY
 
   /** Waits for a purchase's turn. Returns undefined if the queue is full, the wait too long, or the caller gone. */
   async enter(orderId: string, bytes: number, caller: Pick<Request, 'signal'>): Promise<EndTurn | undefined> {
-    if (this.#waiting.size >= waitingMax || this.#waitingBytes + bytes > waitingBytesMax) return undefined
+    if (this.#waiting.size >= waitingMax || this.#waitingBytes + bytes > waitingBytesMax)
+      return void this.#recordUnstored('refused')
     const endPending = this.#markPending(orderId)
     const arrivedAt = performance.now()
     if (this.#waiting.size === 0) this.#isOverloaded = false
@@ -51,6 +55,7 @@ export class PurchaseQueue {
       const admit = () => leave(this.#takePlace(endPending))
       const refuse = () => {
         this.#isOverloaded ||= isUrgent(arrivedAt)
+        this.#recordUnstored(signal?.aborted ? 'abandoned' : 'refused')
         leave(undefined)
         endPending()
       }
@@ -66,6 +71,16 @@ export class PurchaseQueue {
   /** Keeps another message, such as a refund, from overtaking its order's purchase. */
   async waitForPurchase(orderId: string): Promise<void> {
     await this.#pendingByOrder.get(orderId)
+  }
+
+  #recordUnstored(outcome: 'refused' | 'abandoned'): void {
+    unstoredPurchases.inc({ outcome })
+    if (performance.now() - this.#warnedAt < warnEveryMs) return
+    this.#warnedAt = performance.now()
+    console.warn(
+      'The service is busy, and has not stored all purchases. The shop must repeat those that got a 503 or no answer. ' +
+        'The metric orders_purchases_not_stored_total counts them.',
+    )
   }
 
   #admitWaiting(): void {
