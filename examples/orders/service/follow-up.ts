@@ -4,7 +4,7 @@ import { readFollowUp } from '../actors/look-ups.js'
 import type { OrderFollowUp } from '../actors/order/follow-up.js'
 import { afterSale } from './definitions.js'
 
-/** Sends the chosen parts of the follow-up, unless they are empty. Sending them twice does no harm. */
+/** Sends the chosen parts of the follow-up and its `platformRefund`, unless all are empty. A repeat does no harm. */
 export async function sendFollowUp(
   client: Client,
   orderId: string,
@@ -14,6 +14,15 @@ export async function sendFollowUp(
   const holds = parts.includes('holds') ? followUp.holds : []
   const lateShipments = parts.includes('lateShipments') ? followUp.lateShipments : []
   const mayChange = parts.includes('mayChange') && followUp.mayChange
-  if (holds.length > 0 || lateShipments.length > 0 || mayChange)
-    await client.actor(afterSale, orderId).send({ type: 'ORDER_ENDED', holds, lateShipments, mayChange })
+  const { platformRefund } = followUp
+  if (holds.length > 0 || lateShipments.length > 0 || mayChange || platformRefund)
+    await client
+      .actor(afterSale, orderId)
+      .send({
+        type: 'ORDER_ENDED',
+        holds,
+        lateShipments,
+        mayChange,
+        ...(platformRefund && { platformRefund }),
+      })
 }

@@ -20,6 +20,7 @@ type CaseId = CaseKind | `${CaseKind}:${string}`
 /** The ids of all cases that currently have a cause. */
 export function findCaseCauses(context: AfterSale, now: number): string[] {
   const { sale, refunds, cases, incidents = [] } = context
+  if (sale?.isShadow) return []
   const wasGivenUp = ({ id }: Refund) =>
     cases.some(one => one.id === `unmatched:refund:${id}` && one.closed?.by)
   const unpaid = refunds.filter(refund => refund.problem !== undefined && !wasGivenUp(refund))
@@ -40,6 +41,7 @@ function* findSaleCauses(sale: Sale, context: AfterSale): Generator<CaseId> {
   for (const id of disputes) yield `chargeback:${id}`
   if (sale.isShippedUnpaid) yield 'shippedUnpaid'
   if (sale.isRefundedUnshipped && refunded >= sumAmounts(sale.kept)) yield 'refundedUnshipped'
+  if (disputes.length === 0 && owedByPlatform(context) > 0) yield 'platformRefund'
   if (sale.isRefundUnclear) yield 'unclearRefund'
   if (isChargedBack(context) && sale.refunded > 0) yield 'refundedTwice'
 
@@ -51,6 +53,14 @@ function* findSaleCauses(sale: Sale, context: AfterSale): Generator<CaseId> {
     sumAmounts(remainingCharges(unreversedChargebacks(context), context, sale))
   if (!isChargedBack(context) && context.reversals.length > 0) yield `reversal:${context.reversals.at(-1)}`
   else if (owed > roundToCents(disputed) || (!sale.isStopped && disputes.length > 0)) yield 'unpaidRefund'
+}
+
+/** What the shop's platform has yet to refund, after the refunds and chargebacks that were reported. */
+export function owedByPlatform(context: AfterSale): number {
+  const { sale, platformRefund } = context
+  if (!sale?.isClosed || !platformRefund) return 0
+  const left = sumAmounts(remainingCharges(unreversedChargebacks(context), context, sale))
+  return roundToCents(platformRefund - (sumAmounts(sale.kept) - left))
 }
 
 /** Adds a cause that only the staff can end. If they have closed such a case before, this one gets a number. */

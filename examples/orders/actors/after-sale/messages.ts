@@ -90,19 +90,22 @@ export const onMessages = afterSaleSetup.createStateConfig({
     ],
     REFUND_FAILED: {
       guard: isNewFailure,
-      actions: enqueueActions(({ context, event: { id, amount, reason, reference }, enqueue }) => {
-        const refund =
-          context.refunds.find(
-            one => one.id === id || context.sale?.kept.some(charge => partKeyOf(charge, one) === id),
-          ) ?? findByGatewayId(context, id)
-        const failure = { id, amount, reason, reference, refundId: refund?.id ?? id }
-        // If the report comes before the gateway's answer, it is stored now and applied after that answer.
-        if (refund?.status === 'paying') enqueue.assign({ failures: [...(context.failures ?? []), failure] })
-        else enqueue({ type: 'applyFailure', params: failure })
-        enqueue.assign({ incidents: addIncident(context, `unpaidRefund:${failure.refundId}`) })
-        enqueue({ type: 'count', params: { what: 'refund', outcome: 'failed', by: 'gateway' } })
-        enqueue('updateCases')
-      }),
+      actions: enqueueActions(
+        ({ context, event: { id, amount, reason, reference, asksOrderFirst }, enqueue }) => {
+          const refund =
+            context.refunds.find(
+              one => one.id === id || context.sale?.kept.some(charge => partKeyOf(charge, one) === id),
+            ) ?? findByGatewayId(context, id)
+          const failure = { id, amount, reason, reference, refundId: refund?.id ?? id }
+          // If the report comes before the gateway's answer, it is stored now and applied after that answer.
+          if (refund?.status === 'paying')
+            enqueue.assign({ failures: [...(context.failures ?? []), failure] })
+          else enqueue({ type: 'applyFailure', params: failure })
+          enqueue.assign({ incidents: addIncident(context, `unpaidRefund:${failure.refundId}`) })
+          enqueue({ type: 'count', params: { what: 'refund', outcome: 'failed', by: 'gateway' } })
+          if (context.sale || !asksOrderFirst) enqueue('updateCases')
+        },
+      ),
     },
     CHARGEBACK: {
       guard: isNewChargeback,

@@ -121,11 +121,14 @@ export function isOrderOutdated(context: AfterSale, sale: Sale): boolean {
   return refunded !== context.asked?.refunded || !isDeepStrictEqual(parts, context.asked.parts)
 }
 
+export const paidElsewhereProblem = 'the order is paid elsewhere: refund it there, and send REFUNDED'
+
 /** Accepts or refuses a refund by the order's answer to `asked`. Undefined if the order must be asked again. */
 export function decideRefund(refund: Refund, context: AfterSale, sale: Sale): Refund | undefined {
   const refuse = (problem: string): Refund => ({ ...refund, status: 'refused', problem })
   const { refunded, wanted } = context.asked!
   const left = refundableCharges(context, sale)
+  if (sale.purchase?.intake?.isPaidElsewhere) return refuse(paidElsewhereProblem)
   if (context.isErasing) return refuse('the order is being erased')
   if (openDisputeIds(context).length > 0) return refuse('a chargeback stands')
   if (!hasCurrencyOf(refund, sale)) return refuse(`the order was charged in ${sale.purchase?.currency}`)

@@ -17,6 +17,8 @@ import {
   type RetryOptions,
   type Services,
 } from 'perdure'
+import type { TrialMode } from './events.js'
+import { skippedId } from './trial.js'
 
 /** The charge of one payment instrument of an order. Without `currency`, `amount` is in the shop's. */
 export interface ChargeRequest {
@@ -95,13 +97,17 @@ const pauseAfterMs = '23h'
 
 /** @param needsNoKey whether the gateway knows without a key that it has made this charge, which then never pauses */
 export function chargeActivity(delays: Delays, needsNoKey?: (request: ChargeRequest) => boolean) {
-  return activity(({ input, services }: ActivityArguments<ChargeRequest>) => services.charge(input), {
-    retry: {
-      ...delays,
-      pauseAfterMs: needsNoKey ? request => (needsNoKey(request) ? Infinity : pauseAfterMs) : pauseAfterMs,
-      nonRetryable: ['CardDeclined'],
+  return activity(
+    ({ input, services }: ActivityArguments<ChargeRequest & TrialMode>) =>
+      input.isPaidElsewhere ? Promise.resolve({ receiptId: skippedId }) : services.charge(input),
+    {
+      retry: {
+        ...delays,
+        pauseAfterMs: needsNoKey ? request => (needsNoKey(request) ? Infinity : pauseAfterMs) : pauseAfterMs,
+        nonRetryable: ['CardDeclined'],
+      },
     },
-  })
+  )
 }
 
 /**
@@ -114,7 +120,8 @@ export function orderActivities(delays: Delays = {}, undoDelays: Delays = delays
   const mail: ActivityOptions = { retry: delays, overallMs: '1m' }
   return {
     charge: chargeActivity(delays),
-    notify: activity(({ input, signal, services }: ActivityArguments<Notice>) => {
+    notify: activity(({ input, signal, services }: ActivityArguments<Notice & TrialMode>) => {
+      if (input.isShadow) return Promise.resolve({ messageId: skippedId })
       const sent = services.notify(input, signal)
       return input.about === 'confirmed' ? sent : addOtherRefunds(sent, input.orderId, services)
     }, mail),
@@ -123,9 +130,13 @@ export function orderActivities(delays: Delays = {}, undoDelays: Delays = delays
       mail,
     ),
     bookAll: each(
-      activity(({ input, services }: ActivityArguments<BookingRequest>) => services.book(input), {
-        retry: { ...delays, pauseAfterMs },
-      }),
+      activity(
+        ({ input, services }: ActivityArguments<BookingRequest & TrialMode>) =>
+          input.isShadow ? Promise.resolve({ bookingId: skippedId }) : services.book(input),
+        {
+          retry: { ...delays, pauseAfterMs },
+        },
+      ),
     ),
     refund: activity(
       async ({ input, services }: ActivityArguments<RefundRequest>) => {

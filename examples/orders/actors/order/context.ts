@@ -41,6 +41,8 @@ export interface OrderContext {
   readonly isRefundUnclear?: boolean
   /** The latest CANCEL that named a shipment. */
   readonly partCancel?: { readonly shipment: string; readonly reason: string; readonly at: number }
+  /** It was cancelled in a shadow run, before its purchase came. */
+  readonly isShadow?: boolean
   /** The ids of the cases that the staff has closed. */
   readonly closedCases?: readonly string[]
   /** Reason for the cancellation. */

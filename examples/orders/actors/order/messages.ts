@@ -74,7 +74,8 @@ const reserveRefund = update((context, event) => {
   if (event.type !== 'AFTER_SALE') return {}
   const { charges, isRefundedUnshipped: wasUnshipped = false } = context
   const left = subtractAmounts(charges, afterSaleRefundParts(event, charges))
-  const wanted = isFullyCharged(context) && event.wanted <= sumAmounts(left) ? event.wanted : 0
+  const canRefund = isFullyCharged(context) && !context.purchase?.intake?.isPaidElsewhere
+  const wanted = canRefund && event.wanted <= sumAmounts(left) ? event.wanted : 0
   const parts = event.parts && [...event.parts, ...allocateNewestFirst(left, wanted)]
   const refunded = roundToCents(event.refunded + wanted)
   const isRefundedUnshipped =
@@ -105,7 +106,10 @@ export const onMessages = orderSetup.createStateConfig({
         guard: isWholeCancel,
         actions: [
           recordFact,
-          orderSetup.assign(({ event }) => ({ reason: 'reason' in event ? event.reason : undefined })),
+          orderSetup.assign(({ context, event }) => ({
+            reason: 'reason' in event ? event.reason : undefined,
+            ...(event.type === 'CANCEL' && event.isShadow && !context.purchase && { isShadow: true }),
+          })),
           cancelAccepted,
           'conclude',
         ],

@@ -21,6 +21,7 @@ import {
   type WithContext,
   waiting,
 } from './setup.js'
+import { shadowFlagOf, trialModeOf } from './trial.js'
 
 /** The next payment instrument to charge, and the key of the charge. */
 function nextCharge({ orderId, purchase, charges }: OrderContext) {
@@ -62,6 +63,7 @@ export const paying = {
             orderId: context.orderId,
             ...nextCharge(context),
             ...currencyOf(context),
+            ...trialModeOf(context),
           }),
           onDone: {
             target: 'next',
@@ -83,7 +85,7 @@ export const paying = {
     entry: addCompensations(({ orderId }) => [{ by: 'retract', key: `${orderId}:retract` }]),
     invoke: {
       src: 'notify',
-      input: ({ context }) => noticeOf(context, 'confirm'),
+      input: ({ context }) => ({ ...noticeOf(context, 'confirm'), ...shadowFlagOf(context) }),
       onDone: {
         target: 'notified',
         actions: [

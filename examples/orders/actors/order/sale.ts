@@ -7,9 +7,11 @@ import {
   afterSaleRefundParts,
   allocateNewestFirst,
   type Charge,
+  paymentAt,
   subtractAmounts,
   sumAmounts,
 } from './money.js'
+import { shadowFlagOf, skippedId } from './trial.js'
 
 /** The `reason` of an order that a chargeback has stopped. */
 export const chargebackReason = 'charged back'
@@ -37,6 +39,7 @@ export interface Sale {
   /** It was refunded in full before any handover, and no cancellation has stopped its goods. */
   readonly isRefundedUnshipped?: boolean
   readonly isRefundUnclear?: boolean
+  readonly isShadow?: boolean
 }
 
 export interface OrderSnapshot {
@@ -54,6 +57,15 @@ export function handedOverShipments({ purchase, facts }: OrderContext): Shipment
   return (purchase?.shipments ?? []).filter(({ seller }) =>
     ['HANDED_TO_CARRIER', 'DELIVERED'].some(fact => isKnown(facts, fact, seller)),
   )
+}
+
+/** The shop's platform may have taken the payments of an order that never came to its charge. */
+function finalCharges({ orderId, purchase, charges }: OrderContext): readonly Charge[] {
+  if (!purchase?.intake?.isPaidElsewhere) return charges
+  return purchase.instruments.map((_, index) => ({
+    ...paymentAt(orderId, purchase, index),
+    receiptId: skippedId,
+  }))
 }
 
 export function saleOf({ context, value, status }: OrderSnapshot): Sale {
@@ -75,7 +87,10 @@ export function saleOf({ context, value, status }: OrderSnapshot): Sale {
   const isClosed = isCompensating || hasEnded
   return {
     purchase,
-    kept: subtractAmounts(charges, subtractAmounts(cancellationParts, shortfalls)),
+    kept: subtractAmounts(
+      isClosed ? finalCharges(context) : charges,
+      subtractAmounts(cancellationParts, shortfalls),
+    ),
     isCharged: isClosed || (isFullyCharged(context) && charges.length > 0),
     isClosed,
     hasEnded,
@@ -89,5 +104,6 @@ export function saleOf({ context, value, status }: OrderSnapshot): Sale {
     ...(unpaid > 0 && { unpaid }),
     ...(context.isRefundedUnshipped && (!isClosed || shipped.length > 0) && { isRefundedUnshipped: true }),
     ...(context.isRefundUnclear && { isRefundUnclear: true }),
+    ...shadowFlagOf(context),
   }
 }

@@ -9,6 +9,7 @@
 import { assign, type DoneActorEvent } from 'xstate'
 import type { OrderContext } from './context.js'
 import { addCompensations, messageOf, publish, setReason, state, stepFailed, waiting } from './setup.js'
+import { shadowFlagOf } from './trial.js'
 
 const requestsOf = ({ orderId, purchase }: OrderContext) =>
   purchase!.shipments.map(({ seller }) => ({ key: `${orderId}:book:${seller}`, orderId, seller }))
@@ -26,7 +27,7 @@ export const shipping = {
     ),
     invoke: {
       src: 'bookAll',
-      input: ({ context }) => requestsOf(context),
+      input: ({ context }) => requestsOf(context).map(request => ({ ...request, ...shadowFlagOf(context) })),
       onDone: [
         {
           guard: hasFailedBooking,

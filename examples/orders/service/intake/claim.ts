@@ -17,15 +17,17 @@ export interface ClaimMessage {
 export function readClaim(message: Claim, intake: IntakeOptions): ClaimMessage {
   const { orderId, ...given } = message
   const options = optionsOf(message)
-  if (
-    given.type === 'CHARGEBACK_REVERSED' ||
-    given.type === 'CHARGEBACK_LOST' ||
-    given.type === 'REFUND_FAILED'
-  )
+  if (given.type === 'CHARGEBACK_REVERSED' || given.type === 'CHARGEBACK_LOST')
     return { orderId, claim: given, options }
+  if (given.type === 'REFUND_FAILED') return { orderId, claim: { ...given, asksOrderFirst: true }, options }
+  if (given.type === 'REFUND' && intake.trialMode)
+    throw new BadMessage(
+      'with GATEWAY=off, the service pays no REFUND: refund it yourself, and send REFUNDED',
+    )
   if (given.type === 'REFUND' && intake.canRefund === false)
     throw new BadMessage(
-      'a REFUND needs the call refundPart: export it from PROVIDERS, or set GATEWAY_REFUND_PART=true if GATEWAY_URL has it',
+      'a REFUND needs the call refundPart: export it from PROVIDERS, or set GATEWAY_REFUND_PART=true if GATEWAY_URL has it. ' +
+        'For a refund that was paid elsewhere, send REFUNDED',
     )
   const { currency: named, ...claim } = given
   // A bank may dispute a charge in another currency, and that chargeback counts too.

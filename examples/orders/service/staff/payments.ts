@@ -59,6 +59,7 @@ function paymentRows({ orderId, order, afterSale, purchase }: OrderFile): Row[] 
       amount,
       currency: release?.currency,
       status: charge ? 'charged' : uncharged,
+      ...(purchase?.intake?.isPaidElsewhere && { reference, status: 'handled by the shop’s platform' }),
     }
   })
 }

@@ -11,6 +11,7 @@ import { afterSale, order } from '../definitions.js'
 import { isKey } from '../intake/fields.js'
 import type { Settings } from '../settings.js'
 import { needs } from '../tokens.js'
+import { describeTrial } from '../trial.js'
 import { answersTo, noteLengthMax } from './answers.js'
 import { readCaseQueue } from './case-queue.js'
 import { addHistory } from './history.js'
@@ -108,7 +109,7 @@ export function reviewRoutes(client: Client, settings: Settings): Hono<WithRevie
       readCaseList(client, kind),
       isKey(id) ? readOrderFile(client, id).then(file => addHistory(client, file)) : undefined,
     ])
-    return c.html(listPage(visitOf(c), { ...list, answered }))
+    return c.html(listPage(visitOf(c), { ...list, answered, trial: describeTrial(settings) }))
   })
   app.get('/order', c => showOrder(c, 200))
   app.post('/order', takeAnswer)

@@ -1,0 +1,52 @@
+/** GATEWAY=off and SHADOW=on, with which the service runs beside the shop's platform. */
+import type { Client, EventDelivery } from 'perdure'
+import type { OrderEntry, TrialMode } from '../actors/order/events.js'
+import { trialModeOf } from '../actors/order/trial.js'
+import { afterSale, order } from './definitions.js'
+import type { Settings } from './settings.js'
+
+/** The mode of new orders. */
+export function trialModeIn({ GATEWAY, SHADOW }: Settings): TrialMode | undefined {
+  if (GATEWAY !== 'off') return undefined
+  return { isPaidElsewhere: true, ...(SHADOW === 'on' && { isShadow: true }) }
+}
+
+/** For the service's output and the staff's list of cases. */
+export function describeTrial(settings: Settings): string | undefined {
+  const mode = trialModeIn(settings)
+  if (mode === undefined) return undefined
+  return mode.isShadow
+    ? 'New orders are only scored (SHADOW=on): all are accepted, and none opens a case.'
+    : 'New orders are paid elsewhere (GATEWAY=off): the shop’s platform charges and refunds them.'
+}
+
+/** The mode that an order was recorded with. `fallback` is for one whose purchase has not come. */
+export async function findTrialMode(
+  client: Client,
+  orderId: string,
+  fallback?: TrialMode,
+): Promise<TrialMode | undefined> {
+  const context = (await client.actor(order, orderId).getSnapshot())?.context
+  if (context?.purchase || context?.isShadow) return trialModeOf(context)
+  // The after-sale actor may have outlived its order.
+  const sale = (await client.actor(afterSale, orderId).getSnapshot())?.context.sale
+  return sale?.purchase ? trialModeOf(sale) : fallback
+}
+
+type Handler = (delivery: EventDelivery<OrderEntry<string>>) => Promise<void>
+
+export function skipShadowOrders(handle: Handler): Handler {
+  return async delivery => (delivery.event.isShadow ? undefined : await handle(delivery))
+}
+
+/** An after-sale actor publishes a message before it has asked its order, so its entries cannot have the mode. */
+export function skipShadowAfterSales(
+  handle: Handler,
+  client: Client,
+  current: TrialMode | undefined,
+): Handler {
+  return async delivery => {
+    const mode = await findTrialMode(client, delivery.key, current)
+    if (!mode?.isShadow) await handle(delivery)
+  }
+}
