@@ -1,4 +1,4 @@
-# With a lock file, npm runs node-gyp for better-sqlite3. That needs Python and make, which the slim image lacks.
+# A lock file from Node.js 20 has a better-sqlite3 that may need a compiler, which the slim image lacks.
 FROM node:24 AS build
 WORKDIR /app
 COPY package*.json perdure-*.tgz ./

@@ -1,11 +1,12 @@
 /** What `perdure init orders` writes is complete. test/scenarios/order-service/init.test.ts installs and runs it. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { writeOrdersProject } from '#runtime/tools/cli/init/orders-project.js'
 import { upgradeOrdersProject } from '#runtime/tools/cli/init/orders-upgrade.js'
+import { findPackageManager } from '#runtime/tools/cli/init/package-manager.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { readPage, root } from '#test/support/manual.js'
 
@@ -88,6 +89,17 @@ test('an upgrade says why it refuses a directory', () => {
   const dependencies = { 'perdure-orders': 'file:perdure-orders-1.tgz' }
   writeFileSync(join(path, 'package.json'), JSON.stringify({ dependencies }))
   assert.throws(() => upgradeOrdersProject(path), /perdure-orders-1\.tgz is missing/)
+})
+
+test('an upgrade takes the declared package manager, or that of the nearest and newest lock file', () => {
+  const shop = join(path, 'workspace/shop')
+  mkdirSync(shop, { recursive: true })
+  writeFileSync(join(shop, '../pnpm-lock.yaml'), '')
+  assert.equal(findPackageManager(shop).name, 'pnpm')
+  for (const lock of ['package-lock.json', 'yarn.lock']) writeFileSync(join(shop, lock), '')
+  utimesSync(join(shop, 'package-lock.json'), 1, 1)
+  assert.equal(findPackageManager(shop).name, 'yarn')
+  assert.equal(findPackageManager(shop, 'pnpm@12.0.0').name, 'pnpm')
 })
 
 test('a directory that has one of its files is refused, and stays as it was', () => {

@@ -13,10 +13,7 @@ export function initCommand(): Command {
     .addArgument(new Argument('<template>', 'what the project runs').choices(['orders']))
     .argument('<dir>', 'its directory, which is created if necessary')
     .option('--no-source', 'run the service from a package, instead of copying its source')
-    .option(
-      '--upgrade',
-      "upgrade a project without source to this copy of Perdure, and run 'npm install' there",
-    )
+    .option('--upgrade', 'upgrade a project without source to this copy of Perdure, with its package manager')
     .action((_template: string, directory: string, options: { source: boolean; upgrade?: true }) =>
       options.upgrade ? upgrade(directory) : init(directory, options.source),
     )
