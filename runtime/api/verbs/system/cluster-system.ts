@@ -34,7 +34,7 @@ const SHARD_MS_MAX = 4_000
 type Part = SystemView | string
 
 export function clusterSystem(deps: ClusterSystemDeps): () => Promise<SystemView> {
-  const lags = new LagCounter(deps.readEvents)
+  const lags = new LagCounter(deps.readEvents, deps.clock)
   return async () => {
     const notices: string[] = []
     const orNotice = (what: string) => (error: unknown) =>

@@ -4,6 +4,7 @@ import { joined } from '#actors/codec/split-bytes.js'
 import type { StuckGroup } from '#actors/contract/problems.js'
 import type { GroupView, ScheduleView, SystemView } from '#actors/contract/system.js'
 import { type Address, idOf } from '#actors/model/address.js'
+import type { Clock } from '#actors/ports/clock.js'
 import type { Journal, TimeSliced } from '#actors/ports/journal.js'
 import { defined } from '#actors/util/defined.js'
 import { readableState } from '#machines/index.js'
@@ -26,15 +27,17 @@ const TICKS_SHOWN = 3
 interface SystemDeps {
   journal(): Journal
   now(): number
+  /** Of a running runtime, which counts lags only until a deadline. */
+  readonly clock?: Clock
   scan<Result>(slices: TimeSliced<Result>): Promise<Result>
 }
 
 /** Returns a function that reads the stored part of the response. */
 export function storedSystem(
-  { journal, now, scan }: SystemDeps,
+  { journal, now, clock, scan }: SystemDeps,
   queued = () => new QueuedLetters(journal()),
 ): () => Promise<SystemView> {
-  const lags = new LagCounter((type, after) => scan(pageSlice(journal, type, after)))
+  const lags = new LagCounter((type, after) => scan(pageSlice(journal, type, after)), clock)
   return async () => {
     const schedules = await scan(viewsOf(SCHEDULE_TYPE, journal, scheduleView))
     const groups = await scan(viewsOf(GROUP_TYPE, journal, groupView))
