@@ -31,6 +31,8 @@ x-member: &member
     PORT: "3000"
     PROBE_PORT: "9464"
     DRAIN_SECONDS: "5"
+  # With an empty disk, a member first loads all orders. It counts as healthy as soon as the image's check passes.
+  healthcheck: { start_period: 1h }
   depends_on:
     nats-1: { condition: service_healthy }
     nats-2: { condition: service_healthy }
