@@ -13,6 +13,7 @@ import {
   withoutFurtherItems,
 } from './plain-orders.js'
 import { learnNumber, learnTime, numberIn, type Spelling, timeIn } from './spellings.js'
+import { isAbandoned } from './statuses.js'
 
 /** One row of the input. `ts` is in UTC, `YYYY-MM-DD hh:mm:ss`. */
 export interface OrderRecord {
@@ -35,7 +36,7 @@ const UNDATED = '2026-01-01 12:00:00'
  * @throws InputError with the position of the first row that is wrong or ambiguous.
  */
 export function recordsOf(rows: readonly Row[]): OrderRecord[] {
-  return Array.from(recordsWithRows(rows), ([record]) => record)
+  return Array.from(recordsWithRows(rows.filter(row => !isAbandoned(row))), ([record]) => record)
 }
 
 /** As `recordsOf`, one at a time, for a reader that wants further columns of a record's row. */

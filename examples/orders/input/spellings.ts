@@ -77,7 +77,8 @@ function moment(year: string, month: string, day: string, clock = '0:00'): numbe
   return at + Math.floor(Number(`0.${fraction}`) * 1000) - offsetMs(zone)
 }
 
-function offsetMs(zone: string): number {
+/** Of a zone such as `+02:00`; 0 for any other text. */
+export function offsetMs(zone: string): number {
   const [, sign, hours, minutes = '0'] = /^([+-])(\d\d):?(\d\d)?$/.exec(zone) ?? []
   if (sign === undefined) return 0
   return (sign === '-' ? -1 : 1) * (Number(hours) * 60 + Number(minutes)) * 60_000

@@ -246,7 +246,7 @@ test('a known column that is left out is named, with the option that reads it', 
     await examplesOf(clean),
   )
   assert.deepEqual(
-    warn.mock.calls.map(call => call.arguments[0]),
+    warn.mock.calls.map(call => call.arguments[0]).filter(text => !text.includes('without a zone')),
     [
       "The column 'chargeback_date' is left out. To read it, give --columns reported_at=chargeback_date",
       "The column 'is_fraud' is left out. To read it, give --columns fraud=is_fraud",

@@ -1,0 +1,30 @@
+/** What the status in an export of a shop or gateway says about a row's money. An unknown one says nothing. */
+import type { Row } from './input-rows.js'
+import { isThere, NAMES, plainOrderIn } from './plain-orders.js'
+
+const statusColumns = ['financial_status', 'payment_status', 'transaction_status', 'order_status', 'status']
+
+/** WooCommerce writes `wc-failed` as well as `Failed`. */
+function hasStatus({ fields }: Row, pattern: RegExp): boolean {
+  return statusColumns.some(
+    name => isThere(fields[name]) && pattern.test(String(fields[name]).trim().replace(/^wc-/i, '')),
+  )
+}
+
+export const hasFailed = (row: Row): boolean =>
+  hasStatus(row, /^(failed|declined|denied|requires_(payment_method|source|action|confirmation))$/i)
+
+/** The shop has kept no money, so no chargeback could have come. */
+export const isUndone = (row: Row): boolean =>
+  hasStatus(row, /^(refunded|void(ed)?|cancell?ed|expired|reversed)$/i)
+
+/** Stripe's export gives no id to a payment that was begun and never made. */
+export function isAbandoned(row: Row): boolean {
+  if (NAMES.id.some(name => isThere(row.fields[name]))) return false
+  const isUnpaid = hasFailed(row) || hasStatus(row, /^(cancell?ed|expired|incomplete|unpaid|pending)$/i)
+  return isUnpaid && plainOrderIn({ ...row.fields, type: undefined })?.id === undefined
+}
+
+/** An inquiry that was closed has never become a chargeback. */
+export const isDisputeWon = ({ fields }: Row): boolean =>
+  isThere(fields.dispute_status) && /^\s*(won|warning_closed)\s*$/i.test(String(fields.dispute_status))

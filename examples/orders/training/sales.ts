@@ -1,0 +1,115 @@
+/** Tells the sales in an export from its other rows, such as failed payments and refunds. */
+import { roundToCents } from '../actors/order/facts.js'
+import type { Row } from '../input/input-rows.js'
+import { isThere, plainOrderIn, withoutFurtherItems } from '../input/plain-orders.js'
+import { learnNumber, numberIn, type Spelling } from '../input/spellings.js'
+import { hasFailed, isAbandoned, isUndone } from '../input/statuses.js'
+import { textIn } from './cells.js'
+import { type Columns, originalOf, type RenamedRow } from './columns.js'
+import { printable } from './progress.js'
+
+/** PayPal lists every change of the balance, and can repeat a payment for each of its items. */
+const transferTypes =
+  /conversion|\bhold\b|release|deposit|withdrawal|authorization|cart item|(fee|chargeback) reversal/i
+
+const reasons = {
+  abandoned: 'unpaid and without an id',
+  failed: 'failed payments',
+  transfer: 'transfers, holds or items',
+  refund: 'refunds or other negative amounts',
+}
+type Reason = keyof typeof reasons
+
+export class Sales {
+  readonly rows: RenamedRow[] = []
+  readonly #amountColumn: string
+  readonly #spelling: Spelling = {}
+  readonly #leftOut = new Map<Reason, number>()
+  /** By the id of their order. */
+  readonly #refunds = new Map<string, Row[]>()
+
+  /** @param isMarked whether a row is marked as fraud or as rejected */
+  constructor(rows: readonly Row[], columns: Columns, isMarked: (row: Row) => boolean) {
+    this.#amountColumn = columns.of('amount') ?? ''
+    for (const { fields } of rows) learnNumber(fields[this.#amountColumn], this.#spelling)
+    for (const renamed of withoutFurtherItems(columns.rename(rows))) {
+      const row = originalOf(renamed)
+      const reason = isAbandoned(renamed) ? 'abandoned' : this.#findReason(row)
+      if (reason === undefined || (this.#canBeOrder(row) && isMarked(row))) {
+        this.rows.push(renamed)
+        continue
+      }
+      this.#leftOut.set(reason, (this.#leftOut.get(reason) ?? 0) + 1)
+      if (reason !== 'refund') continue
+      const id = textIn(
+        row.fields.reference_txn_id ?? plainOrderIn({ ...renamed.fields, type: undefined })?.id,
+      )
+      if (!this.#refunds.has(id)) this.#refunds.set(id, [])
+      this.#refunds.get(id)!.push(row)
+    }
+  }
+
+  refundsOf(orderId: string): readonly Row[] {
+    return this.#refunds.get(orderId) ?? []
+  }
+
+  /** Whether the order was voided or refunded in full, by its status, its own columns or the rows of its refunds. */
+  isUndone(orderId: string, row: Row): boolean {
+    if (isUndone(row)) return true
+    const { fields } = row
+    const stated = this.#sizeOf(
+      fields.amount_refunded ?? fields.refunded_amount ?? fields.order_refund_amount,
+    )
+    // Stripe states it in the currency of `amount`, also if the converted amounts are read.
+    if (stated > 0) return stated >= this.#sizeOf(fields.amount ?? fields[this.#amountColumn])
+    const listed = this.refundsOf(orderId).reduce(
+      (sum, one) => sum + this.#sizeOf(one.fields[this.#amountColumn]),
+      0,
+    )
+    return listed > 0 && roundToCents(listed) >= this.#sizeOf(fields[this.#amountColumn])
+  }
+
+  printWarnings(): void {
+    for (const [reason, count] of this.#leftOut) console.warn(`Rows left out as ${reasons[reason]}: ${count}`)
+    const isConverted = this.#amountColumn === 'converted_amount'
+    const currencies = new Set<string>()
+    for (const { fields } of this.rows) {
+      const currency = isConverted
+        ? fields.converted_currency
+        : (fields.currency ?? fields.order_currency ?? fields.currency_code)
+      if (isThere(currency)) currencies.add(textIn(currency).toUpperCase().slice(0, 10))
+    }
+    if (currencies.size < 2) return
+    const advice =
+      "Keep the rows of one, or name a column in one currency, as in --columns 'amount=Converted Amount'"
+    const names = [...currencies].slice(0, 10).join(', ')
+    console.warn(
+      printable(`The file has several currencies (${names}), whose amounts count as if in one. ${advice}`),
+    )
+  }
+
+  #findReason(row: Row): Reason | undefined {
+    const { type, event_type, gross } = row.fields
+    if (hasFailed(row)) return 'failed'
+    if (isThere(gross) && transferTypes.test(textIn(type))) return 'transfer'
+    return this.#isNegative(row) || /^(payment )?refund$/i.test(textIn(event_type ?? type))
+      ? 'refund'
+      : undefined
+  }
+
+  #canBeOrder(row: Row): boolean {
+    return !this.#isNegative(row) && !/cart item/i.test(textIn(row.fields.type))
+  }
+
+  /** Such as `-$5.00`, `$-5.00` or `($5.00)`. */
+  #isNegative({ fields }: Row): boolean {
+    const text = textIn(fields[this.#amountColumn])
+    return /^\D{0,4}[-−(]/.test(text) && this.#sizeOf(text) > 0
+  }
+
+  /** An amount without its sign, or 0 if the cell has none. */
+  #sizeOf(cell: unknown): number {
+    const size = isThere(cell) && numberIn(textIn(cell).replace(/[-−()]/g, ''), this.#spelling)
+    return typeof size === 'number' ? size : 0
+  }
+}
