@@ -48,6 +48,11 @@ export function lossesAfter(journal: LossesDeps['journal'], entries: number): re
     )
 }
 
+/** Whether no attempt was running at the journal's last commit, as after a stop or during a pause. */
+export function endsOrderly(journal: LossesDeps['journal']): boolean {
+  return new LostAttempts({ journal, limits }).until === 0
+}
+
 /** Whether the next owner of that journal counts no attempt as lost. */
 export function losesNoAttempt(journal: LossesDeps['journal']): boolean {
   const lostAttempts = new LostAttempts({ journal, limits })
