@@ -9,10 +9,10 @@ import { toErrorValue } from '#actors/codec/codec.js'
 import { DOUBLE_CLICK } from '#actors/errors/double-click.js'
 import { DeadLetterNotFoundError } from '#actors/errors/errors.js'
 import { stepFailed } from '#actors/errors/wire-error.js'
-import type { Command, DeadLetterOperation, InvocationToken, OperatorCommand } from '#actors/model/command.js'
+import type { Command, InvocationToken } from '#actors/model/command.js'
 import type { CommandOutcome } from '#actors/ports/inbox.js'
 import { defined } from '#actors/util/defined.js'
-import { isDeadLetterOperation } from '../step/apply-operation.js'
+import { type DeadLetterCommand, isDeadLetterCommand } from '../step/apply-operation.js'
 import { awaits } from '../step/apply-result.js'
 import { isDoubleClick, markIfListed } from '../step/early-events.js'
 import { repetition } from '../step/recent-commands.js'
@@ -22,10 +22,6 @@ import type { Extension, Steps } from './extension.js'
 import type { OpenCommit } from './open-commit.js'
 import { addDeadLetter, orHeld, refusedBy } from './unapplied.js'
 
-interface DeadLetterCommand extends OperatorCommand {
-  readonly order: DeadLetterOperation
-}
-
 export const redrives: Extension = {
   intercept(command, delivery, stepper) {
     if (!isDeadLetterCommand(command)) return false
@@ -33,10 +29,6 @@ export const redrives: Extension = {
     stepper.open.reply(delivery, resolveDeadLetter(command, stepper))
     return true
   },
-}
-
-export function isDeadLetterCommand(command: Command): command is DeadLetterCommand {
-  return command.kind === 'operator' && isDeadLetterOperation(command.order)
 }
 
 /** Drops or redrives a dead letter, and returns the reply. If the redriven command is refused, the letter stays. */

@@ -60,11 +60,12 @@ export function droppedDebts(queued: () => QueuedEvents): Extension {
       const dropped = limitedDebts(address, debts.flat(), stops.length > DEBTORS_MAX)
       return dropped.length === 0 ? undefined : dropped
     },
+    dropped: reportDropped,
   }
 }
 
-/** Call it once the entry has its audit record, if any. An erasure reports its debts itself, without the key. */
-export function reportDropped(entry: JournalEntry, dropped: readonly Debt[], open: OpenCommit): void {
+/** An erasure reports its debts itself, without the key. */
+function reportDropped(entry: JournalEntry, dropped: readonly Debt[], open: OpenCommit): void {
   if (isOfErasure(entry)) return
   const line = { level: 'warn', fields: { operation: droppingIn(entry), dropped }, message: DROPPED } as const
   open.deferred.push({ address: entry.address, line })

@@ -1,0 +1,25 @@
+/** Removes the fields of a command that only matter on its way to the step. */
+
+import type { Command } from '#actors/model/command.js'
+
+/** Removes the fields that only steer a command during a deploy or while its shard catches up, and are not recorded. */
+export function withoutDeployFields(command: Command): Command {
+  if (command.heldAs === undefined && command.callerVersion === undefined && command.storedAt === undefined)
+    return command
+  const { heldAs: _, callerVersion: __, storedAt: ___, ...rest } = command
+  return rest
+}
+
+/**
+ * The command as it is held or queued. It is checked again when it is applied, but these parts of a condition change by
+ * the wait itself.
+ */
+export function withLastingCondition(command: Command): Command {
+  const { idleSince: _, quarantined: __, retrying: ___, ...onlyIf } = command.onlyIf ?? {}
+  return { ...command, onlyIf }
+}
+
+/** Removes `onlyIf`, which is neither stepped nor recorded. */
+export function withoutCondition({ onlyIf: _, ...command }: Command): Command {
+  return command
+}
