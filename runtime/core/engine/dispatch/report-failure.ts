@@ -6,7 +6,7 @@ import { errorOf } from '#actors/errors/wire-error.js'
 import { identityOf } from '#actors/model/address.js'
 import { inEmptyContext } from '../../util/async-context.js'
 import type { FailureReport } from '../commit/failure-report.js'
-import type { HourlyReports } from '../commit/stuck-calls.js'
+import type { HourlyReports } from '../extensions/stuck-calls.js'
 import type { ShardOptions } from '../ports/shard-options.js'
 
 export function reportFailure(

@@ -13,7 +13,7 @@ const page = readFileSync(join(root, 'docs/reference/errors.md'), 'utf8')
 const ofMachines = /^Perdure itself gives these codes:(.*?)^#/ms.exec(page)?.[1] ?? ''
 
 test('the docs list every error code that the engine passes to a machine', () => {
-  const sources = ['step', 'dispatch', 'commit', 'inbox'].flatMap(folder => {
+  const sources = ['step', 'dispatch', 'commit', 'extensions', 'inbox'].flatMap(folder => {
     const directory = join(root, 'runtime/core/engine', folder)
     return readdirSync(directory).map(file => readFileSync(join(directory, file), 'utf8'))
   })

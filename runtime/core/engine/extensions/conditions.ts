@@ -12,13 +12,13 @@ import { type Attributes, storedAttributes } from '#actors/model/attributes.js'
 import { type Command, isIfActive } from '#actors/model/command.js'
 import { listedActor, matches } from '#journal/index.js'
 import { runDeterministically } from '#machines/index.js'
+import type { Extension } from '../commit/extension.js'
+import type { OpenCommit } from '../commit/open-commit.js'
+import { indexOf } from '../commit/open-commit.js'
+import { refuse, refusedBy } from '../commit/unapplied.js'
 import { type ActorInstance, copiedSnapshot } from '../step/actor-instance.js'
 import { repetition } from '../step/recent-commands.js'
 import { assertKnownState, versionedChild } from '../step/until.js'
-import type { Extension } from './extension.js'
-import type { OpenCommit } from './open-commit.js'
-import { indexOf } from './open-commit.js'
-import { refuse, refusedBy } from './unapplied.js'
 
 export const conditions: Extension = {
   intercept(command, delivery, { open }) {

@@ -9,9 +9,9 @@ import type { JournalEntry } from '#actors/model/commit.js'
 import { anonymousDebtText, type Debt, debtText } from '#actors/model/debt.js'
 import { FORMAT_OF } from '#actors/model/formats.js'
 import { defined } from '#actors/util/defined.js'
+import type { Extension } from '../commit/extension.js'
+import type { OpenCommit } from '../commit/open-commit.js'
 import { rulesOf } from '../step/apply-operation.js'
-import type { Extension } from './extension.js'
-import type { OpenCommit } from './open-commit.js'
 
 const PROGRAM: Caller = { via: 'program' }
 const DETAIL_CHARS_MAX = 200

@@ -15,12 +15,12 @@ import type { Command, InvocationToken, ResultCommand } from '#actors/model/comm
 import { FORMAT_OF } from '#actors/model/formats.js'
 import { invocationIn } from '#actors/model/record.js'
 import { carried } from '#actors/model/trace-context.js'
+import type { Extension, Steps } from '../commit/extension.js'
+import type { OpenCommit } from '../commit/open-commit.js'
+import { leftError, refuse } from '../commit/unapplied.js'
 import { currentTask } from '../step/apply-result.js'
 import { noAnswer, reportCommand } from '../step/attempt-commands.js'
 import { sourceOf, taskSource } from '../step/policies.js'
-import type { Extension, Steps } from './extension.js'
-import type { OpenCommit } from './open-commit.js'
-import { leftError, refuse } from './unapplied.js'
 
 /** Whether the ask waits outside the record of its actor: for room, or for a member that has the code. */
 type IsQueued = (asked: Address, token: InvocationToken) => boolean

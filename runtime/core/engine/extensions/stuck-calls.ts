@@ -8,10 +8,10 @@ import { causeOf, FAMILY_MESSAGES_MAX, familyOf } from '#actors/model/problem.js
 import { callNameOf, type Invocation, invocationIn, type Task, taskAt } from '#actors/model/record.js'
 import { STUCK_MS, settleCommandLine } from '#actors/model/settlement.js'
 import { BoundedMap } from '#actors/util/bounded-map.js'
+import type { Extension } from '../commit/extension.js'
+import type { FailureReport } from '../commit/failure-report.js'
+import type { OpenCommit } from '../commit/open-commit.js'
 import { type ActorWork, policyOf } from '../step/lost-attempts.js'
-import type { Extension } from './extension.js'
-import type { FailureReport } from './failure-report.js'
-import type { OpenCommit } from './open-commit.js'
 
 const QUIET_MS = 3_600_000
 const FAMILIES_MAX = 1_000

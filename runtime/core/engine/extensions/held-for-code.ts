@@ -33,14 +33,14 @@ import type { StoredDeadLetter } from '#actors/ports/journal.js'
 import { BoundedMap } from '#actors/util/bounded-map.js'
 import { required } from '#actors/util/invariant.js'
 import { Queue } from '../../util/queue.js'
+import { withoutDeployFields } from '../commit/command-fields.js'
+import type { Extension } from '../commit/extension.js'
+import type { OpenCommit } from '../commit/open-commit.js'
+import { isInRecord, refuse, refusedBy } from '../commit/unapplied.js'
 import type { ShardOptions } from '../ports/shard-options.js'
 import { isDeadLetterCommand } from '../step/apply-operation.js'
 import { mayReopen } from '../step/create-actor.js'
 import { commandHash } from '../step/recent-commands.js'
-import { withoutDeployFields } from './command-fields.js'
-import type { Extension } from './extension.js'
-import type { OpenCommit } from './open-commit.js'
-import { isInRecord, refuse, refusedBy } from './unapplied.js'
 
 interface Held {
   /** The id of the dead letter that stores the command. It is set once that letter is durable. */

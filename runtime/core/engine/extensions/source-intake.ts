@@ -29,12 +29,12 @@ import {
 } from '#actors/model/source.js'
 import type { CommandOutcome, Delivery, InputState } from '#actors/ports/inbox.js'
 import { Wakeup } from '#actors/util/listeners.js'
+import type { Extension, Host, Steps } from '../commit/extension.js'
+import type { OpenCommit } from '../commit/open-commit.js'
+import { refusedBy } from '../commit/unapplied.js'
 import type { ShardOptions } from '../ports/shard-options.js'
 import { isDeadLetterCommand } from '../step/apply-operation.js'
 import { awaitHeldSchemas } from '../step/parse-command.js'
-import type { Extension, Host, Steps } from './extension.js'
-import type { OpenCommit } from './open-commit.js'
-import { refusedBy } from './unapplied.js'
 
 /** The reader of a source, as its home shard sees it. */
 export interface AttachedReader {

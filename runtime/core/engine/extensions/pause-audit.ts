@@ -7,10 +7,10 @@ import { WHOLE_RUNTIME } from '#actors/contract/audit.js'
 import type { AuditRecord } from '#actors/model/audit.js'
 import type { Caller } from '#actors/model/caller.js'
 import { FORMAT_OF } from '#actors/model/formats.js'
+import type { Extension, Host } from '../commit/extension.js'
+import type { OpenCommit } from '../commit/open-commit.js'
 import type { ShardOptions } from '../ports/shard-options.js'
 import { pauseRecord } from './audit-records.js'
-import type { Extension, Host } from './extension.js'
-import type { OpenCommit } from './open-commit.js'
 
 export class PauseAudit implements Extension {
   readonly #options: ShardOptions

@@ -29,13 +29,13 @@ import type { Command } from '#actors/model/command.js'
 import type { Commit } from '#actors/model/commit.js'
 import type { Timer } from '#actors/model/record.js'
 import { type Delivery, type InputState, NORMAL_LAG_MS } from '#actors/ports/inbox.js'
+import type { Extension, Host } from '../commit/extension.js'
+import type { OpenCommit } from '../commit/open-commit.js'
+import { storedTimeOf } from '../commit/stored-time.js'
+import { mayHaveTimerBelow } from '../commit/tree-timers.js'
 import { PunctualTimers } from '../inbox/punctual-timers.js'
 import type { ShardOptions } from '../ports/shard-options.js'
 import type { Applied } from '../step/step-result.js'
-import type { Extension, Host } from './extension.js'
-import type { OpenCommit } from './open-commit.js'
-import { storedTimeOf } from './stored-time.js'
-import { mayHaveTimerBelow } from './tree-timers.js'
 
 const CHECK_MS = 1_000
 const WARN_MS = 10_000

@@ -16,6 +16,8 @@ import type { ActorEvent, Command } from '#actors/model/command.js'
 import type { JournalEntry } from '#actors/model/commit.js'
 import { type Debt, DROPPED } from '#actors/model/debt.js'
 import { hasTask } from '#actors/model/record.js'
+import type { Extension } from '../commit/extension.js'
+import type { OpenCommit } from '../commit/open-commit.js'
 import { type ActorInstance, revive } from '../step/actor-instance.js'
 import { applyCommand } from '../step/apply-command.js'
 import { BY_STARTER } from '../step/apply-operation.js'
@@ -36,8 +38,6 @@ import {
 } from '../step/debts.js'
 import type { Applied } from '../step/step-result.js'
 import { auditDropped } from './audit-records.js'
-import type { Extension } from './extension.js'
-import type { OpenCommit } from './open-commit.js'
 
 type Dropping = 'cancel' | 'terminate' | 'reset' | 'upgrade' | 'start' | 'spawn'
 
