@@ -18,7 +18,7 @@ import type { OpenCommit } from '../commit/open-commit.js'
 import { addDeadLetter, orHeld, refusedBy } from '../commit/unapplied.js'
 import { type DeadLetterCommand, isDeadLetterCommand } from '../step/apply-operation.js'
 import { awaits } from '../step/apply-result.js'
-import { isDoubleClick, markIfListed } from '../step/early-events.js'
+import { isDoubleClick, markIfListed } from '../step/deferred-events.js'
 import { repetition } from '../step/recent-commands.js'
 import type { StepResult } from '../step/step-result.js'
 

@@ -11,7 +11,7 @@ import { BoundedMap } from '#actors/util/bounded-map.js'
 import type { Extension } from '../commit/extension.js'
 import type { FailureReport } from '../commit/failure-report.js'
 import type { OpenCommit } from '../commit/open-commit.js'
-import { type ActorWork, policyOf } from '../step/lost-attempts.js'
+import { type ActorWork, policyOf } from '../step/crash-counts.js'
 
 const QUIET_MS = 3_600_000
 const FAMILIES_MAX = 1_000

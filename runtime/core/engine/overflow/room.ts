@@ -8,7 +8,7 @@ import { type ActorInstance, recordBytesOf } from '../step/actor-instance.js'
 /** Events may fill this share of a state or record. A mailbox that was refilled to the limit would fail the actor's next step. */
 const EVENTS_SHARE = 7 / 8
 
-/** Less than a step allows (step/early-events.ts), since a schema may make an event larger. */
+/** Less than a step allows (step/deferred-events.ts), since a schema may make an event larger. */
 const EARLY_EVENTS_SHARE = 1 / 2
 
 /**

@@ -9,7 +9,7 @@ import type { Command, InvocationToken } from '#actors/model/command.js'
 import type { ActivityPolicy } from '#actors/model/logic.js'
 import type { Invocation, InvocationChange } from '#actors/model/record.js'
 import type { Delivery } from '#actors/ports/inbox.js'
-import type { ActorWork } from '../step/lost-attempts.js'
+import type { ActorWork } from '../step/crash-counts.js'
 
 /** The owner of this shard runs the coordinator. */
 export const COORDINATOR_SHARD = 0

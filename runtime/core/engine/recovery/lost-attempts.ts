@@ -26,7 +26,7 @@ import type { Extension } from '../commit/extension.js'
 import type { OpenCommit } from '../commit/open-commit.js'
 import type { ShardOptions } from '../ports/shard-options.js'
 import { currentTask } from '../step/apply-result.js'
-import { type ActorWork, policyOf, withLosses } from '../step/lost-attempts.js'
+import { type ActorWork, policyOf, withLosses } from '../step/crash-counts.js'
 
 type LossesDeps = Pick<ShardOptions, 'journal' | 'limits' | 'wasStoppedCleanly' | 'format'>
 

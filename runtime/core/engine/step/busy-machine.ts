@@ -1,4 +1,4 @@
-/** Reads whether a machine is busy, and whether an event of its `defer` list must wait (early-events.ts). */
+/** Reads whether a machine is busy, and whether an event of its `defer` list must wait (deferred-events.ts). */
 
 import { copyKnown } from '#actors/codec/codec.js'
 import type { ActorEvent, Command } from '#actors/model/command.js'

@@ -1,4 +1,4 @@
-/** Takes deferred events (early-events.ts) out of a record: at their turn, at the machine's end, and in a reset. */
+/** Takes deferred events (deferred-events.ts) out of a record: at their turn, at the machine's end, and in a reset. */
 
 import type { Command, OperationOf } from '#actors/model/command.js'
 import { FORMAT_OF } from '#actors/model/formats.js'

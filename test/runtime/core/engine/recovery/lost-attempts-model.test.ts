@@ -22,7 +22,7 @@ import { PendingWorkScan } from '#runtime/core/engine/recovery/pending-work-scan
 import type { ActorInstance } from '#runtime/core/engine/step/actor-instance.js'
 import { applyCommand } from '#runtime/core/engine/step/apply-command.js'
 import { Bindings } from '#runtime/core/engine/step/bindings.js'
-import type { ActorWork } from '#runtime/core/engine/step/lost-attempts.js'
+import type { ActorWork } from '#runtime/core/engine/step/crash-counts.js'
 import { runs } from '#test/support/effort.js'
 import { DEPRECATED_NAMES, NEW_NAMES } from '#test/support/names.js'
 
