@@ -8,7 +8,7 @@ import { limits } from '#actors/limits/limits.js'
 import type { Commit } from '#actors/model/commit.js'
 import type { ActorRecord, RecentCommand } from '#actors/model/record.js'
 import { commitForm, openJournal } from '#journal/index.js'
-import { byMember } from '#runtime/core/engine/commit/extension.js'
+import { groupByHook } from '#runtime/core/engine/commit/extension.js'
 import { durableState, OpenCommit } from '#runtime/core/engine/commit/open-commit.js'
 import { Stepper } from '#runtime/core/engine/commit/stepper.js'
 import { Bindings } from '#runtime/core/engine/step/bindings.js'
@@ -94,7 +94,7 @@ test('commits hold all ids while a member reads only format 6', () => {
     const packed = [...'abcdefghijkl'].map(letter => {
       const open = new OpenCommit({ bindings, limits }, base, 1, format)
       const event = { type: 'ADD', n: 1 }
-      new Stepper(open, byMember([])).take({
+      new Stepper(open, groupByHook([])).take({
         kind: 'message',
         commandId: `id-${letter}`,
         target: 'counter/c',

@@ -15,10 +15,10 @@ import { defined } from '#actors/util/defined.js'
 import { doubleClickError } from '../commit/double-clicks.js'
 import type { Extension, Steps } from '../commit/extension.js'
 import type { OpenCommit } from '../commit/open-commit.js'
-import { addDeadLetter, orHeld, refusedBy } from '../commit/unapplied.js'
+import { addDeadLetter, holdOrRefuse, refusedBy } from '../commit/unapplied.js'
 import { type DeadLetterCommand, isDeadLetterCommand } from '../step/apply-operation.js'
 import { awaits } from '../step/apply-result.js'
-import { isDoubleClick, markIfListed } from '../step/deferred-events.js'
+import { isDoubleClick, markIfDeferrable } from '../step/deferred-events.js'
 import { repetition } from '../step/recent-commands.js'
 import type { StepResult } from '../step/step-result.js'
 
@@ -53,7 +53,9 @@ function resolveDeadLetter(request: DeadLetterCommand, stepper: Steps): CommandO
   // Both halves of a double click may have become dead letters for another reason, such as a bug. The machine
   // need not be busy now, since that only depends on how fast the letters are retried.
   const actor = original.kind === 'message' ? open.tryActor(target) : undefined
-  const marked = actor ? markIfListed(original, actor, open.stepDeps(), original.at ?? letter.at) : original
+  const marked = actor
+    ? markIfDeferrable(original, actor, open.stepDeps(), original.at ?? letter.at)
+    : original
   if (
     actor &&
     marked.kind === 'message' &&
@@ -68,7 +70,7 @@ function resolveDeadLetter(request: DeadLetterCommand, stepper: Steps): CommandO
   }
   const command = stepper.observe({ ...marked, redriven: letter.id })
   const stepped = stepAgain(command, stepper)
-  const stepResult = stepped.kind === 'refused' ? stepped : orHeld(open, stepped, command)
+  const stepResult = stepped.kind === 'refused' ? stepped : holdOrRefuse(open, stepped, command)
   if (stepResult.kind === 'refused') {
     open.observer?.stepped(command, stepResult)
     return { ok: false, error: stepResult.error }

@@ -68,7 +68,7 @@ export function droppedDebts(queued: () => QueuedEvents): Extension {
 function reportDropped(entry: JournalEntry, dropped: readonly Debt[], open: OpenCommit): void {
   if (isOfErasure(entry)) return
   const line = { level: 'warn', fields: { operation: droppingIn(entry), dropped }, message: DROPPED } as const
-  open.deferred.push({ address: entry.address, line })
+  open.afterCommit.push({ address: entry.address, line })
   auditDropped(entry, dropped, open)
 }
 
@@ -173,15 +173,15 @@ function droppedEvents(how: Dropping, before: ActorInstance, step: Applied, queu
   // A shield or a compensation may still receive.
   if (!isOver) return returning([...own, ...queue])
   // Held events are stepped after the end, so they may become dead letters or reopen the actor.
-  const early = eventsIn(earlyEvents)
-  const held = new Set([...early, ...eventsIn(quarantine?.held)])
+  const deferred = eventsIn(earlyEvents)
+  const held = new Set([...deferred, ...eventsIn(quarantine?.held)])
   // A client's event that has suspended the actor did reach its code, and is kept as a dead letter.
   const unreceived = quarantine?.held.filter(
     ({ commandId, sender }) => sender !== undefined || commandId !== quarantine.suspension?.commandId,
   )
   return [
     ...gone(own.filter(event => !held.has(event))),
-    ...returning([...early, ...eventsIn(unreceived), ...queue]),
+    ...returning([...deferred, ...eventsIn(unreceived), ...queue]),
   ]
 }
 

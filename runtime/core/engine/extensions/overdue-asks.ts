@@ -28,7 +28,7 @@ type IsQueued = (asked: Address, token: InvocationToken) => boolean
 /** @param startedAt when the shard began to run here */
 export function overdueAsks(startedAt: number, isQueued: IsQueued): Extension {
   return {
-    defer(command, _, steps, wasHeld) {
+    holdBeforeStep(command, _, steps, wasHeld) {
       if (wasHeld) return refuseIfStopped(command, steps.open)
       if (command.kind !== 'result' || command.outcome.status !== 'error') return false
       return extendIfDefault(command, steps)

@@ -9,7 +9,7 @@ import { type ActorInstance, recordBytesOf } from '../step/actor-instance.js'
 const EVENTS_SHARE = 7 / 8
 
 /** Less than a step allows (step/deferred-events.ts), since a schema may make an event larger. */
-const EARLY_EVENTS_SHARE = 1 / 2
+const DEFERRED_EVENTS_SHARE = 1 / 2
 
 /**
  * Whether that many more events fit into the hold of a stopped actor, into the mailbox of a workflow, or among the
@@ -25,7 +25,7 @@ export function hasRoom(actor: ActorInstance, count: number, bytes: number, limi
   if (actor.binding.defer !== undefined)
     return (
       (earlyEvents?.length ?? 0) + count <= limits.heldCommandsMax &&
-      isRecordWithin(actor, EARLY_EVENTS_SHARE * limits.recordBytesMax - bytes)
+      isRecordWithin(actor, DEFERRED_EVENTS_SHARE * limits.recordBytesMax - bytes)
     )
   const mailbox = actor.binding.logic.mailbox?.(actor.state)
   if (mailbox === undefined) return true

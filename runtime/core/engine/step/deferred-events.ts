@@ -1,8 +1,8 @@
 /**
  * Lets a machine defer an event that comes early, such as `CONFIRM` while a booking still charges its deposit.
  *
- * 1. `markIfListed` gives `listedAt` to a command whose event is in the definition's `defer`.
- * 2. If a busy machine does not take that event, `deferIfEarly` holds the command in `ActorRecord.earlyEvents`.
+ * 1. `markIfDeferrable` gives `listedAt` to a command whose event is in the definition's `defer`.
+ * 2. If a busy machine does not take that event, `deferIfBusy` holds the command in `ActorRecord.earlyEvents`.
  * 3. After each step the stepper asks `nextUndefer` for a command that need not wait any longer, and steps it.
  *
  * Invariants: an event that the state takes is never held. A replay does not read the options, since the history has
@@ -41,7 +41,7 @@ export class NoRoomToDeferError extends PerdureError {
  *
  * @param storedAt when the command was stored, if that was before now
  */
-export function markIfListed(
+export function markIfDeferrable(
   command: Command,
   actor: ActorInstance,
   { format, now }: StepDeps,
@@ -74,8 +74,8 @@ function clickHash(record: ActorRecord, command: Command): string {
   return contentHash(timerAsMessage(record, command)) + (command.sender ?? '')
 }
 
-/** Notes a listed event that the machine takes or holds. A deferred event was noted when it arrived. */
-export function noteListed(draft: Draft, command: Command): void {
+/** Notes a deferrable event that the machine takes or holds. A deferred event was noted when it arrived. */
+export function recordDeferrable(draft: Draft, command: Command): void {
   if (
     command.listedAt !== undefined &&
     draft.mayUse(FORMAT_OF.deferredEvents) &&
@@ -88,11 +88,11 @@ export function noteListed(draft: Draft, command: Command): void {
  * Holds a marked command that the machine has not taken, if it is early.
  * @param command as its schema has returned it
  */
-export function deferIfEarly(actor: ActorInstance, command: Command, deps: StepDeps): StepResult | undefined {
+export function deferIfBusy(actor: ActorInstance, command: Command, deps: StepDeps): StepResult | undefined {
   const { record } = actor
   const type = deferrableEventOf(command, actor)?.type
   if (type === undefined || !busyFor(type, actor) || isDoubleClick(actor, command)) return undefined
-  if (hasRoomFor(command, record, deps)) return holdEarly(actor, command, deps)
+  if (hasRoomFor(command, record, deps)) return deferEvent(actor, command, deps)
   return {
     kind: 'refused',
     error: new NoRoomToDeferError(record.address, type, record.earlyEvents?.length ?? 0),
@@ -113,7 +113,7 @@ function hasRoomFor(command: Command, record: ActorRecord, { limits }: StepDeps)
 }
 
 /** A command that comes back, as after a suspension, regains its place. */
-export function holdEarly(before: ActorInstance, command: Command, deps: StepDeps): Applied {
+export function deferEvent(before: ActorInstance, command: Command, deps: StepDeps): Applied {
   const draft = new Draft(before, command, deps)
   const { record } = draft
   const { earlyEvents = [] } = record
@@ -122,7 +122,7 @@ export function holdEarly(before: ActorInstance, command: Command, deps: StepDep
   const index = earlyEvents.findLastIndex(held => held.deferredSeq! <= deferredSeq) + 1
   record.earlyEvents = earlyEvents.toSpliced(index, 0, kept)
   if (command.kind === 'timer') record.timers = record.timers.filter(({ number }) => number !== command.timer)
-  noteListed(draft, command)
+  recordDeferrable(draft, command)
   draft.addSize(kept)
   return draft.finish(draft.entry(command, 'held'))
 }

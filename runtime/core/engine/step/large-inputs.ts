@@ -31,7 +31,7 @@ export function failIfInputIsLarge(
   thrown: unknown,
   apply: (draft: Draft, effect: Effect) => void,
 ): void {
-  const { command, deps, record, sends, deferred, outgoingBytes } = draft
+  const { command, deps, record, sends, afterCommit, outgoingBytes } = draft
   const { id } = call
   const isOfInput = thrown instanceof TooLargeError && thrown.details?.what === `the input of '${id}'`
   if (!isOfInput || command.kind !== 'result' || deps.format < FORMAT_OF.failureHints) throw thrown
@@ -40,7 +40,7 @@ export function failIfInputIsLarge(
   const limits = { ...deps.limits, payloadBytesMax: bytes, stepSendsBytesMax: outgoingBytes + 2 * bytes }
   draft.deps = { ...deps, limits }
   apply(draft, call)
-  Object.assign(draft, { deps, sends, deferred, outgoingBytes })
+  Object.assign(draft, { deps, sends, afterCommit, outgoingBytes })
 
   const count = Number(FAILURE_COUNT.exec(command.commandId)?.[1] ?? 0) + 1
   if (count > FAILURES_IN_A_ROW_MAX || !handlesError(draft, id) || !draft.fits()) {

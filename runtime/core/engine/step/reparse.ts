@@ -163,7 +163,7 @@ export async function awaitReparsing({ record, binding }: ActorInstance, to: Beh
   }
   to.migration.workflow?.convert(old, checking, upgradesByReplay(old.behavior, to))
   convertDelayed(old.record.timers, checking)
-  convertEarly([...(record.earlyEvents ?? []), ...(record.quarantine?.held ?? [])], checking)
+  convertDeferred([...(record.earlyEvents ?? []), ...(record.quarantine?.held ?? [])], checking)
   await Promise.all(checks)
 }
 
@@ -177,7 +177,7 @@ export function convertDelayed(timers: readonly Timer[], conversion: Conversion)
 }
 
 /** Converts the events that a machine has deferred. Other held commands are parsed when they are released. */
-export function convertEarly(commands: readonly Command[], conversion: Conversion): readonly Command[] {
+export function convertDeferred(commands: readonly Command[], conversion: Conversion): readonly Command[] {
   return commands.map(command =>
     command.kind === 'message' && command.deferredSeq !== undefined
       ? { ...command, event: conversion.event(command.event, 'that was deferred') }

@@ -16,7 +16,7 @@ export function undefer(draft: Draft, { commandId }: OperationOf<'undefer'>): vo
 }
 
 /** A machine that has ended gets all of them, so they are treated like any event that comes after its end. */
-export function releaseAllEarly(draft: Draft): void {
+export function releaseDeferredEvents(draft: Draft): void {
   draft.released = [...(draft.record.earlyEvents ?? []), ...draft.released]
   delete draft.record.earlyEvents
 }
@@ -25,7 +25,7 @@ export function releaseAllEarly(draft: Draft): void {
  * The record for a reset or retry to that entry. Deferred events stay, except those of timers that have fired since:
  * the earlier state has those timers again. An undone event may be sent again at once, so the last click is forgotten.
  */
-export function withEarlyEventsFor(seq: number, { lastListed: _, ...record }: ActorRecord): ActorRecord {
+export function withDeferredEventsFor(seq: number, { lastListed: _, ...record }: ActorRecord): ActorRecord {
   const isKept = ({ sender, deferredSeq = 0 }: Command): boolean =>
     sender !== record.address || deferredSeq <= seq
   for (const field of ['earlyEvents', 'undelivered'] as const) {

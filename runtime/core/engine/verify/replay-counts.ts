@@ -23,11 +23,13 @@ export class ReplayCounts {
 
 /** New invocations and children raise `epoch`, new timers raise `timer`. All other effects are dispatched. */
 function hasEffects(
-  { instance: { record }, sends, published, deferred }: Applied,
+  { instance: { record }, sends, published, afterCommit }: Applied,
   before: ActorInstance | undefined,
 ): boolean {
   const { epoch, timer } = before?.record ?? { epoch: 0, timer: 0 }
   return (
-    sends.length + published.length + deferred.length > 0 || record.epoch !== epoch || record.timer !== timer
+    sends.length + published.length + afterCommit.length > 0 ||
+    record.epoch !== epoch ||
+    record.timer !== timer
   )
 }

@@ -4,7 +4,7 @@ import type { AuditView } from '#actors/contract/audit.js'
 import type { VerbName } from '#actors/contract/contract.js'
 import { limits } from '#actors/limits/limits.js'
 import { debtText } from '#actors/model/debt.js'
-import { byMember } from '#runtime/core/engine/commit/extension.js'
+import { groupByHook } from '#runtime/core/engine/commit/extension.js'
 import { durableState, OpenCommit } from '#runtime/core/engine/commit/open-commit.js'
 import { Stepper } from '#runtime/core/engine/commit/stepper.js'
 import { auditLog } from '#runtime/core/engine/extensions/audit-records.js'
@@ -99,7 +99,10 @@ test('neither callers nor records are written while a member reads only format 4
   const written = (format: number) => {
     const bindings = new Bindings([note])
     const base = { position: 0, pending: [], state: durableState(new MemoryJournal(), () => undefined) }
-    const stepper = new Stepper(new OpenCommit({ bindings, limits }, base, 1, format), byMember([auditLog]))
+    const stepper = new Stepper(
+      new OpenCommit({ bindings, limits }, base, 1, format),
+      groupByHook([auditLog]),
+    )
     const envelope = { target: 'note/n', caller: { name: 'ann', via: 'http' } } as const
     stepper.take({ ...envelope, kind: 'start', commandId: 'a', input: undefined })
     stepper.take({
