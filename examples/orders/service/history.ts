@@ -1,19 +1,16 @@
 /** The service's side of `npm run import`: it stores the profiles that the command has computed. */
 import { isDeepStrictEqual } from 'node:util'
-import { type Context, Hono } from 'hono'
+import { Hono } from 'hono'
 import { type Client, PerdureError } from 'perdure'
 import { z } from 'zod'
 import { erasedOrdersFeed, historyImport, type ImportRecord } from '../actors/fraud/history-import.js'
 import { purchasesMax } from '../actors/fraud/risk-features.js'
 import { type CustomerImport, emptyProfile, mayBeErased, noHistory } from '../actors/fraud/risk-profile.js'
 import { customersMax, emptySignal, type SignalProfile } from '../actors/fraud/signal-features.js'
-import { bodyOf } from './body.js'
+import { parseBody } from './body.js'
 import { feed, riskProfile, signalProfile } from './definitions.js'
-import { BadMessage } from './intake/bad-message.js'
-import { messageBytesMax } from './intake/decode.js'
 import { isKey } from './intake/fields.js'
 import { fingerprintKey } from './intake/signals.js'
-import { issuesOf } from './issues.js'
 import { readModel } from './providers/trained-model.js'
 import type { Settings } from './settings.js'
 import { needs } from './tokens.js'
@@ -82,16 +79,6 @@ export function historyRoutes(client: Client, settings: Settings): Hono {
     return c.json(await Promise.all(entries.map(entry => importSignal(client, entry))))
   })
   return app
-}
-
-async function parseBody<Body>(c: Context, schema: z.ZodType<Body>): Promise<Body> {
-  const bytes = await bodyOf(c)
-  if (bytes === undefined) throw new BadMessage(`expected at most ${messageBytesMax} bytes`)
-  try {
-    return schema.parse(JSON.parse(new TextDecoder().decode(bytes)))
-  } catch (error) {
-    throw new BadMessage(error instanceof z.ZodError ? issuesOf(error) : 'expected JSON')
-  }
 }
 
 async function readStatus(client: Client, { SIGNAL_KEY, RETAIN_DAYS }: Settings): Promise<HistoryStatus> {
