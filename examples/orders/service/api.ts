@@ -5,7 +5,7 @@ import type { Client } from 'perdure'
 
 const callers = new WeakMap<object, string>()
 
-/** The caller of a request that `callApi` has made. */
+/** The caller of a request that this module has made. */
 export const callerOf = (request: object): string | undefined => callers.get(request)
 
 /** Posts to a verb of an actor. Without a verb, it reads the actor. */
@@ -16,12 +16,25 @@ export async function callApi<Reply>(
   body: object = {},
 ): Promise<Reply> {
   if (/^\.\.?$/.test(key))
-    throw new Error(`a URL cannot name the order '${key}', so an operator must use the console`)
-  const url = `http://localhost/actors/${type}/${encodeURIComponent(key)}`
+    throw new Error(`a URL cannot name the ${type} '${key}', so an operator must use the console`)
+  const path = `/actors/${type}/${encodeURIComponent(key)}`
+  return await (verb === undefined
+    ? requestApi(client, caller, path)
+    : requestApi(client, caller, `${path}/${verb}`, body))
+}
+
+/** A POST if it has a body, and otherwise a GET. */
+export async function requestApi<Reply>(
+  client: Client,
+  caller: string,
+  path: string,
+  body?: object,
+): Promise<Reply> {
+  const url = `http://localhost${path}`
   const request =
-    verb === undefined
+    body === undefined
       ? new Request(url)
-      : new Request(`${url}/${verb}`, {
+      : new Request(url, {
           method: 'POST',
           headers: { 'content-type': 'application/json' },
           body: JSON.stringify(body),

@@ -41,7 +41,9 @@ export const model2: FraudModel = {
 }
 
 /** Signals whose value belongs to one person or household. Strangers may share any other, such as an IP address. */
-const personal = ['card', 'email', 'phone', 'device']
+export const personalSignals = ['card', 'email', 'phone', 'device']
+
+export const isPersonal = (signal: string): boolean => personalSignals.includes(signal)
 
 /** Enough to send an otherwise ordinary order to a person. */
 const doubt = 5.7
@@ -56,12 +58,10 @@ const limits = {
 }
 
 function doubtsAbout(name: string, features: SignalFeatures): Reason[] {
-  return Object.entries(personal.includes(name) ? limits.personal : limits.shared).flatMap(
-    ([feature, limit]) => {
-      const value = features[feature as keyof SignalFeatures]
-      return value > limit ? { signal: `${name}.${feature}`, weight: doubt, value } : []
-    },
-  )
+  return Object.entries(isPersonal(name) ? limits.personal : limits.shared).flatMap(([feature, limit]) => {
+    const value = features[feature as keyof SignalFeatures]
+    return value > limit ? { signal: `${name}.${feature}`, weight: doubt, value } : []
+  })
 }
 
 /** Model 2 with rules on the purchase's signals. They may send an order to a person, but never reject it. */

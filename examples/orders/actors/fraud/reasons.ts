@@ -9,6 +9,9 @@ const words = new Map(
     underpaid:
       'The payments are less than the items cost. If a coupon was used, the shop must list it as an item with a negative price',
     largeAmount: 'A person decides on every order of this amount',
+    blockedCustomer: 'The staff has blocked this customer',
+    allowedCustomer: 'The staff has allowed this customer',
+    earlierFraud: 'This customer has had a chargeback for fraud',
     amount: 'The amount',
     dear: 'A high amount',
     unlikeBefore: 'Much more than this customer usually spends',
@@ -34,6 +37,7 @@ const words = new Map(
 /** Of a signal, whose name follows. */
 const signalWords = new Map(
   Object.entries({
+    blocked: 'The staff has blocked this',
     ordersHour: 'Orders in about an hour with this',
     ordersDay: 'Orders in about a day with this',
     ordersMonth: 'Orders in about a month with this',
@@ -52,6 +56,8 @@ const signalNames = new Map([
   ['phone', 'phone number'],
 ])
 
+export const signalInWords = (name: string): string => signalNames.get(name) ?? name
+
 /**
  * For example `Accounts in about a month with this card: 10`. A name that only a shop's own model knows stays as it is.
  */
@@ -59,7 +65,7 @@ export function reasonInWords({ signal, value, category }: Reason): string {
   const [, name = '', feature = ''] = /^(\w+)\.(\w+)$/.exec(signal) ?? []
   const ofSignal = signalWords.get(feature)
   const text = ofSignal
-    ? `${ofSignal} ${signalNames.get(name) ?? name}`
+    ? `${ofSignal} ${signalInWords(name)}`
     : (words.get(signal) ?? signal.replace(shopPrefix, "The shop's input "))
   if (category !== undefined) return category === '' ? `${text} is missing` : `${text}: ${category}`
   if (value === undefined || signal === 'night' || signal === 'hastyNewcomer') return text

@@ -2,11 +2,12 @@
  * A customer's risk profile, as an @xstate/store. Each order of the customer asks it (`asks` in ../order/setup.ts): the
  * event contains the new purchase, and the answer is the profile before it.
  *
- * It stores purchases, and chargebacks for fraud. The outcomes of other orders would make the score depend on the speed
- * of their activities.
+ * It stores purchases, chargebacks for fraud, and the staff's mark. The outcomes of other orders would make the score
+ * depend on the speed of their activities.
  */
 import { createStore } from '@xstate/store'
 import { addCounts, counted, type FadingCount, noCount, rounded } from './fading-count.js'
+import { addMark, createMark, type Marked, type MarkRequest, type ProfileAnswers } from './marks.js'
 import {
   featuresAt,
   filePurchase,
@@ -19,7 +20,7 @@ import {
 export const riskProfileType = 'risk-profile'
 export const riskQuestion = 'features'
 
-export interface RiskProfile {
+export interface RiskProfile extends Marked {
   readonly purchases: readonly KeptPurchase[]
   /** Time of the customer's first purchase, in milliseconds since 1970. */
   readonly firstAt: number | undefined
@@ -105,15 +106,41 @@ export function afterReport<Profile extends { readonly chargebacks?: FadingCount
   return { ...profile, chargebacks: counted(profile.chargebacks ?? noCount, at, count) }
 }
 
+/** @param asksForFraud stored orders have not, and their answers must replay */
+export function answerOrder(
+  profile: RiskProfile,
+  now: number,
+  asksForFraud?: boolean,
+): ProfileAnswers | undefined {
+  const answer = profile.features && addMark(profile.features, profile, now)
+  // Unlike the feature, the stored counts have faded only up to their last report.
+  const hasFraud =
+    asksForFraud && [profile, profile.imported].some(part => rounded(part?.chargebacks?.month ?? 0) > 0)
+  return answer && hasFraud ? { ...answer, hasFraud } : answer
+}
+
+const removeMark = ({ mark: _, ...profile }: RiskProfile): RiskProfile => profile
+
+/** A chargeback for fraud ends an allowance that was given before it became known. */
+function endAllowance(profile: RiskProfile, knownAt = 0): RiskProfile {
+  return profile.mark?.kind === 'allow' && profile.mark.at <= knownAt ? removeMark(profile) : profile
+}
+
 export const riskProfileStore = createStore({
   context: emptyProfile,
   on: {
     PURCHASE: (profile: RiskProfile, event: Omit<RiskProfileEvent, 'type'>) => afterPurchase(profile, event),
-    CHARGEBACK: (profile: RiskProfile, event: Omit<FraudReport, 'type'>) => afterReport(profile, event),
+    CHARGEBACK: (profile: RiskProfile, event: Omit<FraudReport, 'type'>) =>
+      afterReport(event.count > 0 ? endAllowance(profile, Number.POSITIVE_INFINITY) : profile, event),
     IMPORT: (profile: RiskProfile, event: CustomerImport): RiskProfile => ({
-      ...profile,
+      ...endAllowance(profile, event.imported.chargebacks?.at),
       customer: event.customer,
       ...(!mayBeErased(profile, event) && { imported: event.imported }),
     }),
+    MARK: (profile: RiskProfile, event: MarkRequest): RiskProfile => ({
+      ...profile,
+      mark: createMark(event),
+    }),
+    UNMARK: removeMark,
   },
 })

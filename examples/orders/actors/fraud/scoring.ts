@@ -36,6 +36,8 @@ export interface FraudVerdict {
   /** What increased the probability, strongest first. */
   readonly reasons: readonly Reason[]
   readonly model: string
+  /** The model's own decision, if a mark or an earlier fraud is among the reasons. */
+  readonly modelDecision?: FraudVerdict['decision']
 }
 
 /** Scores one purchase. @param more further contributions to `z` */

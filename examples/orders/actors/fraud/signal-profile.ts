@@ -4,6 +4,15 @@
  */
 import { defineMachine } from 'perdure'
 import { assign, setup } from 'xstate'
+import {
+  activeMark,
+  addMark,
+  createMark,
+  type Marked,
+  type MarkRequest,
+  markAttributes,
+  markSchemas,
+} from './marks.js'
 import { afterReport, type FraudReport } from './risk-profile.js'
 import {
   afterUse,
@@ -16,7 +25,7 @@ import {
   signalProfileType,
 } from './signal-features.js'
 
-type Context = SignalProfile & {
+interface Context extends SignalProfile, Marked {
   /** When its last event arrived. The counts have the shop's times, which may be long past. */
   readonly usedAt: number
   /** From the shop's file. Absent until the first import, so that stored profiles replay to the same state. */
@@ -29,15 +38,22 @@ export interface SignalImport {
   readonly imported: SignalProfile
 }
 
+type MarkEvent = ({ readonly type: 'MARK' } & MarkRequest) | { readonly type: 'UNMARK' }
+
 const unused: Context = { ...emptySignal, usedAt: 0 }
 
-const isIdle = ({ context }: { context: Context }): boolean => Date.now() - context.usedAt >= idleMs
+const isIdle = ({ context }: { context: Context }): boolean =>
+  Date.now() - context.usedAt >= idleMs && !activeMark(context, Date.now())
+
+/** At most `idleMs`, since a mark may be removed before its expiry. */
+function untilIdle({ context: { usedAt, mark } }: { context: Context }): number {
+  const unusedMs = usedAt === 0 ? idleMs : usedAt + idleMs - Date.now()
+  return mark ? Math.max(unusedMs, Math.min(idleMs, mark.until - Date.now())) : unusedMs
+}
 
 const machine = setup({
-  types: { context: {} as Context, events: {} as SignalUse | FraudReport | SignalImport },
-  delays: {
-    untilIdle: ({ context }) => (context.usedAt === 0 ? idleMs : context.usedAt + idleMs - Date.now()),
-  },
+  types: { context: {} as Context, events: {} as SignalUse | FraudReport | SignalImport | MarkEvent },
+  delays: { untilIdle },
 }).createMachine({
   id: signalProfileType,
   context: unused,
@@ -52,6 +68,8 @@ const machine = setup({
           actions: assign(({ context, event }) => ({ ...afterReport(context, event), usedAt: Date.now() })),
         },
         IMPORT: { actions: assign(({ event }) => ({ imported: event.imported, usedAt: Date.now() })) },
+        MARK: { actions: assign(({ event }) => ({ mark: createMark(event), usedAt: Date.now() })) },
+        UNMARK: { actions: assign({ mark: undefined }) },
       },
       // An order does not set the timer anew, which would be a write. When the timer fires, it is set for the rest.
       after: {
@@ -80,8 +98,14 @@ export const signalProfile = defineMachine({
   keep: { entries: 32, ms: '7d' },
   onBug: 'wait',
   exportEvents: false,
+  schemas: { events: markSchemas },
+  attributes: ({ context }) => markAttributes(context),
   selectors: {
-    features: ({ context }) =>
-      signalFeatures(context.imported ? mergeSignals(context, context.imported) : context),
+    features: ({ context }, now) =>
+      addMark(
+        signalFeatures(context.imported ? mergeSignals(context, context.imported) : context),
+        context,
+        now,
+      ),
   },
 })

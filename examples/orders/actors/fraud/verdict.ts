@@ -6,7 +6,9 @@
 import { type ActivityArguments, activity } from 'perdure'
 import { alwaysRetry } from '../order/activities.js'
 import type { Purchase } from '../order/facts.js'
+import { type ProfileAnswers, stripMarks } from './marks.js'
 import { scoreBundled } from './models.js'
+import { applyRules } from './rules.js'
 import type { FraudVerdict } from './scoring.js'
 import type { FraudCase } from './signals.js'
 
@@ -30,20 +32,10 @@ export function isUnderpaid({ amount, listed }: Purchase): boolean {
 }
 
 /** Undefined if the shop's model has to be asked. */
-export function bundledVerdict(facts: FraudCase): FraudVerdict | undefined {
-  if (isUnderpaid(facts.purchase)) return underpaid
-  return facts.purchase.intake?.scorer === undefined
-    ? byAmount(scoreBundled(facts), facts.purchase)
-    : undefined
-}
-
-/** The reason of a review that only a person may answer. */
-export const largeAmount = 'largeAmount'
-
-/** A person decides on a large order, whatever its model has said. */
-export function byAmount(verdict: FraudVerdict, { intake }: Purchase): FraudVerdict {
-  if (!intake?.isLarge) return verdict
-  return { ...verdict, decision: 'review', reasons: [{ signal: largeAmount, weight: 0 }, ...verdict.reasons] }
+export function bundledVerdict(purchase: Purchase, answers: ProfileAnswers): FraudVerdict | undefined {
+  if (isUnderpaid(purchase)) return underpaid
+  if (purchase.intake?.scorer !== undefined) return undefined
+  return applyRules(scoreBundled({ purchase, features: stripMarks(answers) }), purchase, answers)
 }
 
 /** If a deploy removes the shop's model, the bundled one scores the orders that were waiting for it. */

@@ -1,5 +1,5 @@
 /** The context of the order machine, and its output. */
-import type { RiskFeatures } from '../fraud/risk-features.js'
+import type { ProfileAnswers } from '../fraud/marks.js'
 import type { FraudVerdict } from '../fraud/scoring.js'
 import type { Amount, RefundSummary } from './events.js'
 import type { Facts, Purchase } from './facts.js'
@@ -12,7 +12,7 @@ export interface OrderContext {
   readonly at: number
   readonly purchase: Purchase | undefined
   /** Kept only until the verdict, which contains the relevant signals. */
-  readonly features: RiskFeatures | undefined
+  readonly features: ProfileAnswers | undefined
   readonly verdict: FraudVerdict | undefined
   readonly review: Review | undefined
   readonly charges: readonly Charge[]

@@ -30,10 +30,12 @@ const isNewFact = ({ context, event }: Step): boolean => isNew(context.facts, co
 const isEarlyFact = (step: Step): boolean =>
   isNewFact(step) && isEarly(withHandover(step.context.facts, step.event), step.event)
 const isShipmentFact = (step: Step): boolean => isNewFact(step) && shipmentOf(step.event) !== undefined
+const mayCancel = (step: StepOf<'CANCEL'>): boolean =>
+  isNewFact(step) && (step.event.reviewer === undefined || handedOverShipments(step.context).length === 0)
 const isWholeCancel = (step: StepOf<'CANCEL'>): boolean =>
-  isNewFact(step) && step.event.onlyShipment === undefined
+  mayCancel(step) && step.event.onlyShipment === undefined
 const isNewPartCancel = (step: StepOf<'CANCEL'>): boolean =>
-  isNewFact(step) && step.event.onlyShipment !== step.context.partCancel?.shipment
+  mayCancel(step) && step.event.onlyShipment !== step.context.partCancel?.shipment
 const isOpenCase = ({ context, event }: StepOf<'CLOSE_CASE'>): boolean =>
   closableCases(context).some(({ id }) => id === event.case)
 
@@ -53,7 +55,11 @@ const onShipmentFact = (entry: OrderEntryType) => ({
   guard: isShipmentFact,
 })
 
-const cancelAccepted = publish('CANCEL_ACCEPTED', 'customer', ({ reason }) => ({ reason }))
+const cancelAccepted = publish(
+  'CANCEL_ACCEPTED',
+  (_, event) => (event.type === 'CANCEL' && event.reviewer ? `reviewer:${event.reviewer}` : 'customer'),
+  ({ reason }) => ({ reason }),
+)
 
 /**
  * Decides on a CANCEL that names a shipment, as soon as the purchase tells how many there are. With one, it cancels the

@@ -13,14 +13,21 @@ export const orderOptions = {
   selectors: { sale: saleOf },
 }
 
+/** An order has the hash of each signal as an attribute, such as `signal_card`. */
+export const signalPrefix = 'signal_'
+
 /** What the staff can search orders by. */
 export function orderAttributes(snapshot: TaggedOrder) {
   const { purchase, verdict } = snapshot.context
+  const signals = Object.entries(purchase?.intake?.signals ?? {})
   return {
     customer: purchase?.customer,
     amount: purchase?.amount,
     risk: verdict?.probability,
     ...caseAttributes(casesOfOrder(snapshot)),
+    // An order that lacks this has not been indexed since 1.2.
+    signalCount: signals.length,
+    ...Object.fromEntries(signals.map(([name, hash]) => [signalPrefix + name, hash])),
   }
 }
 

@@ -8,6 +8,8 @@ export interface Answer {
   /** The text of its button, and its value in the form. */
   readonly label: string
   readonly needsNote: boolean
+  /** Whether it also blocks the order's customer and personal signals. */
+  readonly blocks?: boolean
   event(by: string, note: string, caseId: string): OrderEvent
 }
 
@@ -17,6 +19,12 @@ const close: Answer = {
   event: (by, note, caseId) => ({ type: 'CLOSE_CASE', case: caseId, by, note }),
 }
 
+const refuse: Answer = {
+  label: 'Refuse',
+  needsNote: true,
+  event: (by, reason) => ({ type: 'REFUSE', by, reason }),
+}
+
 const decisions: Partial<Record<CaseKind, readonly Answer[]>> = {
   review: [
     {
@@ -24,7 +32,8 @@ const decisions: Partial<Record<CaseKind, readonly Answer[]>> = {
       needsNote: false,
       event: (by, note) => ({ type: 'APPROVE', by, ...(note && { note }) }),
     },
-    { label: 'Refuse', needsNote: true, event: (by, reason) => ({ type: 'REFUSE', by, reason }) },
+    refuse,
+    { ...refuse, label: 'Refuse and block', blocks: true },
   ],
   unresolved: [
     {

@@ -5,21 +5,23 @@ import { html } from 'hono/html'
 import { HTTPException } from 'hono/http-exception'
 import type { Client } from 'perdure'
 import { type CaseKind, caseKinds } from '../../actors/cases.js'
-import { callApi } from '../api.js'
-import { bodyOf } from '../body.js'
 import { afterSale, order } from '../definitions.js'
 import { isKey } from '../intake/fields.js'
 import type { Settings } from '../settings.js'
 import { needs } from '../tokens.js'
 import { describeTrial } from '../trial.js'
-import { answersTo, noteLengthMax } from './answers.js'
 import { readCaseQueue } from './case-queue.js'
+import { marksPage, searchPage } from './findings.js'
+import { type Form, formOf } from './forms.js'
 import { addHistory } from './history.js'
 import { page, pageHeaders, type Visit } from './layout.js'
 import { createLinks } from './links.js'
+import { changeMark, listMarks, parseSignalKey, type Subject } from './marks.js'
 import { readOrderFile, recentOrders } from './open-cases.js'
+import { submitForm } from './order-actions.js'
 import { orderPage } from './order-page.js'
 import { type CaseList, listPage, signInPage } from './pages.js'
+import { OrderSearch } from './search.js'
 import { reviewerOf, signIn, signOut } from './sessions.js'
 
 const listedMax = 1_000
@@ -30,46 +32,33 @@ type WithReviewer = { Variables: { reviewer: string } }
 export function reviewRoutes(client: Client, settings: Settings): Hono<WithReviewer> {
   const app = new Hono<WithReviewer>().basePath('/reviews')
   const links = createLinks(settings)
+  const orderSearch = new OrderSearch(client, settings.SIGNAL_KEY)
   const visitOf = (c: Context<WithReviewer>, notice?: string): Visit => ({
     signedIn: settings.STAFF_TOKEN && c.var.reviewer,
+    isAdmitted: c.var.reviewer !== undefined,
     notice,
   })
 
-  async function showOrder(c: Context<WithReviewer>, status: 200 | 400 | 409, notice?: string) {
+  async function showOrder(c: Context<WithReviewer>, status: HTTPException['status'], notice?: string) {
     const file = await readOrderFile(client, orderIdOf(c))
     if (!file.order && !file.afterSale) throw new HTTPException(404, { message: 'There is no such order.' })
-    const [full, others] = await Promise.all([
+    const [full, others, related] = await Promise.all([
       addHistory(client, file),
       recentOrders(client, file).then(files => Promise.all(files.map(one => addHistory(client, one)))),
+      orderSearch.findRelated(file),
     ])
-    return c.html(orderPage(visitOf(c, notice), full, others, links), status)
+    return c.html(orderPage(visitOf(c, notice), full, others, related, links), status)
   }
 
-  async function takeAnswer(c: Context<WithReviewer>) {
+  async function takeForm(c: Context<WithReviewer>) {
     const form = await formOf(c)
-    const { cases } = await readOrderFile(client, orderIdOf(c))
-    const open = cases.find(({ id }) => id === form('case'))
-    const answer = open && answersTo(open.kind).find(({ label }) => label === form('answer'))
-    if (!open || !answer)
-      return await showOrder(c, 409, 'Your answer was not saved: the case is no longer open.')
-    // A browser counts a line break as one character, and sends two.
-    const note = form('note').replaceAll('\r\n', '\n')
-    if ((answer.needsNote && note === '') || note.length > noteLengthMax)
-      return await showOrder(c, 400, `This answer needs a note, of up to ${noteLengthMax} characters.`)
-    const { reviewer } = c.var
-    const event = answer.event(reviewer, note, open.id)
-    const { handled } = await callApi<{ handled: boolean }>(
-      client,
-      reviewer,
-      [open.heldBy, open.orderId, 'send'],
-      event,
-    )
-    if (handled) return c.redirect(`/reviews?${new URLSearchParams({ answered: open.orderId })}`, 303)
-    return await showOrder(
-      c,
-      409,
-      'Your answer had no effect. Somebody else has answered first, or an operator must upgrade or repair the order.',
-    )
+    const file = await readOrderFile(client, orderIdOf(c))
+    try {
+      return c.redirect(await submitForm({ client, reviewer: c.var.reviewer, file, form }), 303)
+    } catch (error) {
+      if (!(error instanceof HTTPException)) throw error
+      return await showOrder(c, error.status, error.message)
+    }
   }
 
   const staffOnly = needs('STAFF_TOKEN', settings.STAFF_TOKEN)
@@ -84,7 +73,7 @@ export function reviewRoutes(client: Client, settings: Settings): Hono<WithRevie
   })
   app.post('/sign-in', async c => {
     const form = await formOf(c)
-    const next = /^\/reviews(\/order)?\?[!-~]*$/.test(form('next')) ? form('next') : '/reviews'
+    const next = /^\/reviews(\/marks|(\/order)?\?[!-~]*)$/.test(form('next')) ? form('next') : '/reviews'
     if (await signIn(c, settings, form('token'))) return c.redirect(next, 303)
     return c.html(signInPage({ notice: 'This token is not known.' }, next), 401)
   })
@@ -112,7 +101,22 @@ export function reviewRoutes(client: Client, settings: Settings): Hono<WithRevie
     return c.html(listPage(visitOf(c), { ...list, answered, trial: describeTrial(settings) }))
   })
   app.get('/order', c => showOrder(c, 200))
-  app.post('/order', takeAnswer)
+  app.post('/order', takeForm)
+  app.get('/search', c => c.redirect('/reviews'))
+  app.post('/search', async c => {
+    const form = await formOf(c)
+    const text = form('text').slice(0, 1_000)
+    const findings = await (text ? orderSearch.findText(text) : orderSearch.findSubject(subjectIn(form)))
+    return c.html(searchPage(visitOf(c), findings, text))
+  })
+  app.get('/marks', async c => {
+    const marks = await listMarks(client, shownMax + 1)
+    return c.html(marksPage(visitOf(c), marks.slice(0, shownMax), marks.length > shownMax))
+  })
+  app.post('/marks', async c => {
+    await changeMark(client, c.var.reviewer, subjectIn(await formOf(c)), undefined)
+    return c.redirect('/reviews/marks', 303)
+  })
 
   return app.onError((error, c) => {
     const status = error instanceof HTTPException ? error.status : 503
@@ -150,13 +154,9 @@ function orderIdOf(c: Context): string {
   return id
 }
 
-/** Returns a function that reads a field. */
-async function formOf(c: Context): Promise<(name: string) => string> {
-  // Only for this type has `csrf` checked where the request comes from.
-  if (!c.req.header('content-type')?.startsWith('application/x-www-form-urlencoded'))
-    throw new HTTPException(415, { message: 'Expected a form.' })
-  const body = await bodyOf(c)
-  if (body === undefined) throw new HTTPException(413, { message: 'The form is too large.' })
-  const fields = new URLSearchParams(new TextDecoder().decode(body))
-  return name => fields.get(name)?.trim() ?? ''
+/** Reads the form in the row of a mark. */
+function subjectIn(form: Form): Subject {
+  if (isKey(form('customer'))) return { customer: form('customer') }
+  if (/^\w{1,32}\.[\w-]{22}$/.test(form('signal'))) return parseSignalKey(form('signal'))
+  throw new HTTPException(400, { message: 'Expected an order, a customer or a signal.' })
 }

@@ -50,7 +50,15 @@ input, textarea, button, nav a {
 input, textarea { width: 100%; max-width: 40rem; font-weight: 400; resize: vertical }
 button { font-weight: 500; cursor: pointer }
 main button:first-child { border-color: transparent; background: var(--text); color: var(--surface) }
-button[value=Refuse] { color: var(--danger) }
+button[value^=Refuse] { color: var(--danger) }
+main td button:first-child { border-color: var(--border-strong); background: none; color: inherit }
+label.row, td .row { flex-wrap: nowrap; font-weight: 400 }
+td button { white-space: nowrap }
+input[type=checkbox] { width: auto }
+summary { font-weight: 500; cursor: pointer }
+details form { padding-block: .75rem }
+[role=search] { flex: 1 18rem; justify-content: end }
+[role=search] input { flex: 1; max-width: 20rem }
 nav [aria-current] { border-color: var(--info); background: var(--info-soft); color: var(--info) }
 
 table { width: 100%; border-collapse: collapse; font-variant-numeric: tabular-nums }
@@ -65,6 +73,8 @@ tbody tr { border-top: 1px solid var(--border) }
 /* Each row of a table becomes a list. A phone would zoom into a field with smaller text. */
 @media (max-width: 42rem) {
   nav { flex-wrap: nowrap; overflow-x: auto; white-space: nowrap }
+  [role=search] { order: 1 }
+  summary { padding-block: .375rem }
   thead { display: none }
   table, tbody, tr { display: block }
   tr { padding-block: .5rem }
@@ -74,5 +84,5 @@ tbody tr { border-top: 1px solid var(--border) }
   td:has(> :empty) { display: none }
   td a { display: block }
   input, textarea { font-size: 1rem }
-  main button { flex: 1; min-height: 2.75rem }
+  main button { flex: 1; min-height: 2.75rem; white-space: nowrap }
 }`

@@ -1,0 +1,77 @@
+/** `/marks`: programs with the staff's token list, set and remove marks. */
+import { Hono } from 'hono'
+import type { Client } from 'perdure'
+import { z } from 'zod'
+import { markDays } from '../../actors/fraud/marks.js'
+import { parseBody } from '../body.js'
+import { BadMessage } from '../intake/bad-message.js'
+import { key, name, numeric } from '../intake/fields.js'
+import { allGuests } from '../intake/purchase.js'
+import { signalName, signalsOf } from '../intake/signals.js'
+import type { Settings } from '../settings.js'
+import { needs } from '../tokens.js'
+import { noteLengthMax } from './answers.js'
+import { changeMark, listMarks, mapInChunks, profileOf, type Subject } from './marks.js'
+
+/** Strict, since a misspelled `days` would give a mark another expiry. */
+const Entry = z.strictObject({
+  kind: z
+    .string()
+    .trim()
+    .toLowerCase()
+    .pipe(z.enum(['block', 'allow', 'none'])),
+  customer: key.optional(),
+  signal: signalName.optional(),
+  value: z.union([z.string().max(1_000), z.int().transform(String)], 'expected a text').optional(),
+  hash: z
+    .string()
+    .regex(/^[\w-]{22}$/, 'expected a hash from GET /marks')
+    .optional(),
+  by: name.default('staff'),
+  note: z.string().trim().max(noteLengthMax).default(''),
+  days: numeric(z.number().positive()).optional(),
+})
+const Entries = z.preprocess(body => (Array.isArray(body) ? body : [body]), z.array(Entry).max(1_000))
+
+/** A write is a PUT: it can be repeated, a page of another site cannot send it, and no value is in its URL. */
+export function markRoutes(client: Client, { STAFF_TOKEN, SIGNAL_KEY }: Settings): Hono {
+  const app = new Hono().basePath('/marks')
+  app.use(needs('STAFF_TOKEN', STAFF_TOKEN))
+  app.get('/', async c => c.json({ marks: await listMarks(client) }))
+  app.put('/', async c => {
+    const changes = (await parseBody(c, Entries)).map((entry, index) => {
+      const subject = readSubject(entry, SIGNAL_KEY)
+      if (typeof subject === 'string') throw new BadMessage(`${index}: ${subject}`)
+      const { kind, by, note, days } = entry
+      if (kind === 'none') return { subject }
+      if (note === '') throw new BadMessage(`${index}.note: expected a text that says why`)
+      if (days !== undefined && days > markDays[kind].max)
+        throw new BadMessage(`${index}.days: expected at most ${markDays[kind].max}`)
+      return { subject, request: { kind, by, note, days } }
+    })
+    const latest = new Map(changes.map(change => [profileOf(change.subject).join('/'), change]))
+    await mapInChunks([...latest.values()], one => changeMark(client, 'staff', one.subject, one.request))
+    return c.json({ subjects: changes.map(({ subject }) => subject) })
+  })
+  return app
+}
+
+/** Returns what is wrong with the entry, if it names no subject that can have its mark. */
+function readSubject(
+  { kind, customer, signal, value, hash }: z.infer<typeof Entry>,
+  signalKey: string | undefined,
+): Subject | string {
+  if (customer !== undefined && (signal ?? value ?? hash) === undefined) {
+    const isGuest = customer === allGuests || customer.startsWith('guest:')
+    return isGuest && kind !== 'none'
+      ? 'a guest has no account to mark: block a signal instead'
+      : { customer }
+  }
+  if (customer !== undefined || signal === undefined || (value === undefined) === (hash === undefined))
+    return 'expected either a customer, or a signal with either its value or its hash'
+  if (kind === 'allow') return 'only a customer can be allowed'
+  if (hash !== undefined) return { signal, hash }
+  if (signalKey === undefined) return 'to mark a signal, set SIGNAL_KEY'
+  const hashed = signalsOf([[signal, value!]], signalKey)?.[signal]
+  return hashed ? { signal, hash: hashed } : 'expected a value that is not empty'
+}

@@ -1,0 +1,117 @@
+/** Reads and changes the marks in the profiles of customers and signals. */
+import { type Client, PerdureError } from 'perdure'
+import { activeMark, type Mark, type MarkRequest, type markAttributes } from '../../actors/fraud/marks.js'
+import { isPersonal } from '../../actors/fraud/models.js'
+import { signalInWords } from '../../actors/fraud/reasons.js'
+import type { Purchase } from '../../actors/order/facts.js'
+import { callApi } from '../api.js'
+import { riskProfile, signalProfile } from '../definitions.js'
+
+/** What can have a mark. */
+export type Subject = { readonly customer: string } | { readonly signal: string; readonly hash: string }
+
+export type ListedMark = Subject & Mark
+
+/** So that a long list leaves room for orders. */
+const requestsMax = 50
+
+export function subjectsOf(purchase: Purchase | undefined): Subject[] {
+  if (!purchase) return []
+  const { customer, intake } = purchase
+  const signals = Object.entries(intake?.signals ?? {}).map(([signal, hash]) => ({ signal, hash }))
+  return intake?.isGuest ? signals : [{ customer }, ...signals]
+}
+
+/** Whether its block rejects orders. */
+export const isOfOnePerson = (subject: Subject): boolean =>
+  'customer' in subject || isPersonal(subject.signal)
+
+/** What “Refuse and block” blocks. */
+export const personalSubjectsOf = (purchase: Purchase | undefined): Subject[] =>
+  subjectsOf(purchase).filter(isOfOnePerson)
+
+export const subjectInWords = (subject: Subject): string =>
+  'customer' in subject ? 'customer' : signalInWords(subject.signal)
+
+/** The name of its checkbox. */
+export const fieldOf = (subject: Subject): string =>
+  'customer' in subject ? 'customer' : `signal.${subject.signal}`
+
+/** The type and the key of its profile. */
+export function profileOf(subject: Subject): [type: string, key: string] {
+  return 'customer' in subject
+    ? [riskProfile.type, subject.customer]
+    : [signalProfile.type, `${subject.signal}.${subject.hash}`]
+}
+
+export function parseSignalKey(key: string): Subject {
+  const [signal = '', hash = ''] = key.split('.')
+  return { signal, hash }
+}
+
+function actorOf(client: Client, subject: Subject) {
+  const [, key] = profileOf(subject)
+  return 'customer' in subject ? client.actor(riskProfile, key) : client.actor(signalProfile, key)
+}
+
+/** @param request undefined removes the mark */
+export async function changeMark(
+  client: Client,
+  caller: string,
+  subject: Subject,
+  request: MarkRequest | undefined,
+): Promise<void> {
+  const actor = actorOf(client, subject)
+  const before = await actor.getSnapshot()
+  if (!request && !before?.context.mark) return
+  if ('customer' in subject && before?.version === '1') await actor.upgrade()
+  const event = request ? { type: 'MARK', ...request } : { type: 'UNMARK', by: caller }
+  const { handled } = await callApi<{ handled: boolean }>(
+    client,
+    caller,
+    [...profileOf(subject), 'send'],
+    event,
+  )
+  if (!handled)
+    throw new PerdureError(
+      'NotHandled',
+      'a profile has not taken its mark: an operator must upgrade all members to 1.3, or repair the profile',
+    )
+}
+
+/** Those that have not expired. */
+export async function readMarks(client: Client, subjects: readonly Subject[]): Promise<ListedMark[]> {
+  const marks = await mapInChunks(subjects, async subject => {
+    const snapshot = await actorOf(client, subject).getSnapshot()
+    const mark = snapshot && activeMark(snapshot.context, Date.now())
+    return mark ? [{ ...subject, ...mark }] : []
+  })
+  return marks.flat()
+}
+
+/** Newest first. */
+export async function listMarks(client: Client, limit = Number.POSITIVE_INFINITY): Promise<ListedMark[]> {
+  const lists = [riskProfile, signalProfile].map(async definition => {
+    const subjects: Subject[] = []
+    // A condition on the expiry would log a warning until the first mark is set.
+    const marked = client.list<ReturnType<typeof markAttributes>>(definition, { orderBy: '-markedAt' })
+    for await (const { key, attributes } of marked) {
+      if (attributes.markedUntil! > Date.now())
+        subjects.push(definition === riskProfile ? { customer: key } : parseSignalKey(key))
+      if (subjects.length === limit) break
+    }
+    return await readMarks(client, subjects)
+  })
+  const marks = (await Promise.all(lists)).flat()
+  return marks.sort((a, b) => b.at - a.at).slice(0, limit)
+}
+
+export async function mapInChunks<Item, Result>(
+  items: readonly Item[],
+  request: (item: Item) => Promise<Result>,
+): Promise<Result[]> {
+  const results: Result[] = []
+  for (let from = 0; from < items.length; from += requestsMax)
+    results.push(...(await Promise.all(items.slice(from, from + requestsMax).map(request))))
+  return results
+}

@@ -1,0 +1,99 @@
+/** What the forms of an order's page do. An HTTPException is shown on that page. */
+import { HTTPException } from 'hono/http-exception'
+import type { Client } from 'perdure'
+import { markDays } from '../../actors/fraud/marks.js'
+import type { OrderEvent } from '../../actors/order/events.js'
+import { roundToCents } from '../../actors/order/facts.js'
+import { handedOverShipments } from '../../actors/order/sale.js'
+import { callApi } from '../api.js'
+import { order } from '../definitions.js'
+import { answersTo } from './answers.js'
+import { type Form, readNote } from './forms.js'
+import { orderPath } from './layout.js'
+import { changeMark, fieldOf, personalSubjectsOf, subjectsOf } from './marks.js'
+import type { OrderFile } from './open-cases.js'
+
+interface Submission {
+  readonly client: Client
+  readonly reviewer: string
+  readonly file: OrderFile
+  readonly form: Form
+}
+
+/** Returns the path of the next page. */
+export function submitForm(submission: Submission): Promise<string> {
+  const { form } = submission
+  if (form('mark')) return setMarks(submission)
+  return form('cancel') ? cancelOrder(submission) : answerCase(submission)
+}
+
+async function answerCase(submission: Submission): Promise<string> {
+  const { client, reviewer, file, form } = submission
+  const open = file.cases.find(({ id }) => id === form('case'))
+  const answer = open && answersTo(open.kind).find(({ label }) => label === form('answer'))
+  if (!open || !answer) refuse(409, 'Your answer was not saved: the case is no longer open.')
+  const note = readNote(form, answer.needsNote)
+  if (!(await send(submission, open.heldBy, answer.event(reviewer, note, open.id))))
+    refuse(
+      409,
+      'Your answer had no effect. Somebody else has answered first, or an operator must upgrade or repair the order.',
+    )
+  if (!answer.blocks) return `/reviews?${new URLSearchParams({ answered: file.orderId })}`
+  // After the refusal, so that nobody is blocked whom another reviewer has just approved.
+  const block = { kind: 'block', by: reviewer, note } as const
+  await Promise.all(
+    personalSubjectsOf(file.purchase).map(one => changeMark(client, reviewer, one, block)),
+  ).catch(error =>
+    refuse(503, `The order is refused, but a block is missing (${error.message}). Set it below.`),
+  )
+  return orderPath(file.orderId)
+}
+
+async function setMarks({ client, reviewer, file, form }: Submission): Promise<string> {
+  const kind = form('mark') === 'allow' ? 'allow' : 'block'
+  const subjects = subjectsOf(file.purchase).filter(one =>
+    kind === 'allow' ? 'customer' in one : form(fieldOf(one)),
+  )
+  if (subjects.length === 0)
+    refuse(400, kind === 'allow' ? 'A guest cannot be allowed.' : 'Select what to block.')
+  const { usual, max } = markDays[kind]
+  const days = Number(form('days') || usual)
+  if (!(days > 0 && days <= max)) refuse(400, `Give a number of days from 1 to ${max}.`)
+  const request = { kind, by: reviewer, note: readNote(form), days } as const
+  await Promise.all(subjects.map(one => changeMark(client, reviewer, one, request)))
+  return orderPath(file.orderId)
+}
+
+/** The most that a cancellation would refund; undefined if the staff cannot cancel the order. */
+export function refundOnCancel({ order }: OrderFile): number | undefined {
+  if (order?.status !== 'active' || !order.matches('open')) return undefined
+  const { purchase, facts, afterSale } = order.context
+  if (!purchase || purchase.intake?.isShadow || 'CANCEL' in facts) return undefined
+  if (handedOverShipments(order.context).length > 0) return undefined
+  return Math.max(0, roundToCents(purchase.amount - (afterSale?.refunded ?? 0)))
+}
+
+async function cancelOrder(submission: Submission): Promise<string> {
+  const { reviewer, file, form } = submission
+  const tooLate = 'You cannot cancel this order: a carrier has it, or it is canceled or has ended.'
+  const refund = refundOnCancel(file) ?? refuse(409, tooLate)
+  if (form('refund') !== String(refund))
+    refuse(409, 'The order was not canceled. Confirm the amount of its refund, which may have changed.')
+  // The shop may show the reason to its customer, so the note stays out of it.
+  const event = { type: 'CANCEL', reason: 'canceled by the staff', reviewer, note: readNote(form) } as const
+  if (!(await send(submission, order.type, event))) refuse(409, tooLate)
+  return orderPath(file.orderId)
+}
+
+/** Returns whether the actor has handled the event. */
+async function send(
+  { client, reviewer, file }: Submission,
+  type: string,
+  event: OrderEvent,
+): Promise<boolean> {
+  return (await callApi<{ handled: boolean }>(client, reviewer, [type, file.orderId, 'send'], event)).handled
+}
+
+function refuse(status: 400 | 409 | 503, message: string): never {
+  throw new HTTPException(status, { message })
+}

@@ -1,0 +1,61 @@
+/** The forms with which a reviewer blocks, allows and cancels. order-actions.ts takes them. */
+import { html } from 'hono/html'
+import { type MarkKind, markDays } from '../../actors/fraud/marks.js'
+import { isFullyCharged } from '../../actors/order/sale.js'
+import { noteField } from './forms.js'
+import { amountText, type Html, orderPath, section } from './layout.js'
+import { fieldOf, isOfOnePerson, subjectInWords, subjectsOf } from './marks.js'
+import type { OrderFile } from './open-cases.js'
+import { refundOnCancel } from './order-actions.js'
+
+export function actionsSection(file: OrderFile): Html | undefined {
+  const forms = Object.entries({
+    'Cancel this order': cancelFields(file),
+    'Block further orders': blockFields(file),
+    'Allow this customer': allowFields(file),
+  }).flatMap(([title, fields]) =>
+    fields
+      ? html`<details><summary>${title}</summary>
+  <form class="stack" method="post" action="${orderPath(file.orderId)}">${fields}</form>
+</details>`
+      : [],
+  )
+  return forms.length > 0 ? section('Actions', html`${forms}`) : undefined
+}
+
+function cancelFields(file: OrderFile): Html | undefined {
+  const refund = refundOnCancel(file)
+  if (refund === undefined) return undefined
+  const amount = amountText(refund, file.purchase?.currency)
+  const byService = isFullyCharged(file.order!.context)
+    ? `Refund ${amount}`
+    : `Refund what gets charged of ${amount}`
+  const confirmation = file.purchase?.intake?.isPaidElsewhere
+    ? `I will refund ${amount} at the shop’s platform`
+    : byService
+  return html`<p>No carrier has reported it yet. Make sure that its parcel does not leave.</p>
+${noteField('Why do you cancel?')}
+<label class="row"><input type="checkbox" name="refund" value="${refund}" required> ${confirmation}</label>
+<div class="row"><button name="cancel" value="order">Cancel the order</button></div>`
+}
+
+function blockFields({ purchase }: OrderFile): Html | undefined {
+  const boxes = subjectsOf(purchase).map(
+    one => html`<label class="row"><input type="checkbox" name="${fieldOf(one)}" ${isOfOnePerson(one) && 'checked'}>
+  This ${subjectInWords(one)}: ${isOfOnePerson(one) ? 'reject them' : 'ask a person'}</label>`,
+  )
+  return boxes.length > 0 ? html`${boxes}${markFields('block', 'Block')}` : undefined
+}
+
+function allowFields({ purchase }: OrderFile): Html | undefined {
+  if (!purchase || purchase.intake?.isGuest) return undefined
+  return html`<p>Their further orders are accepted instead of reviewed, and reviewed instead of rejected. This does not
+apply to large amounts, or if a signal such as their email address has a block or a chargeback.</p>${markFields('allow', 'Allow')}`
+}
+
+function markFields(kind: MarkKind, button: string): Html {
+  const { usual, max } = markDays[kind]
+  return html`${noteField(`Why do you ${kind}?`)}
+<label>Days <input name="days" type="number" min="1" max="${max}" value="${usual}" required></label>
+<div class="row"><button name="mark" value="${kind}">${button}</button></div>`
+}

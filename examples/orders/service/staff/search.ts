@@ -1,0 +1,112 @@
+/** Finds orders by their id, customer or signals. The index has only the hashes of signals. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Client } from 'perdure'
+import { personalSignals } from '../../actors/fraud/models.js'
+import { signalPrefix } from '../../actors/order/options.js'
+import { requestApi } from '../api.js'
+import { order } from '../definitions.js'
+import { isKey } from '../intake/fields.js'
+import { signalsOf } from '../intake/signals.js'
+import { type ListedMark, mapInChunks, readMarks, type Subject, subjectsOf } from './marks.js'
+import { type OrderFile, readOrderFile } from './open-cases.js'
+
+export const matchesMax = 20
+const signalNamesMax = 100
+const indexCheckMs = 1_000
+
+export interface Findings {
+  /** Newest first. */
+  readonly orders: readonly OrderFile[]
+  readonly subjects: readonly Subject[]
+  readonly marks: readonly ListedMark[]
+  /** After an upgrade, the signals of earlier orders are indexed in the background. */
+  readonly mayBeIncomplete: boolean
+}
+
+export class OrderSearch {
+  readonly #client: Client
+  readonly #signalKey: string | undefined
+  /** A check that is running, or that has found the index complete. */
+  #indexCheck: Promise<boolean> | undefined
+
+  constructor(client: Client, signalKey: string | undefined) {
+    this.#client = client
+    this.#signalKey = signalKey
+  }
+
+  /** The marks of an order's customer and signals, and the other orders with those signals. */
+  findRelated({ orderId, purchase }: OrderFile): Promise<Findings> {
+    const subjects = subjectsOf(purchase)
+    return this.#find(
+      subjects,
+      subjects.filter(one => 'signal' in one),
+      orderId,
+    )
+  }
+
+  findSubject(subject: Subject): Promise<Findings> {
+    return this.#find([subject], [subject])
+  }
+
+  /** Tries the text as an order's id, as a customer, and as the value of each signal. */
+  async findText(text: string): Promise<Findings> {
+    const names = await this.#listSignalNames()
+    const values = this.#signalKey
+      ? [...names, ...personalSignals, 'ip'].map(name => [name, text] as const)
+      : []
+    const signals = Object.entries(signalsOf(values, this.#signalKey) ?? {}).map(([signal, hash]) => ({
+      signal,
+      hash,
+    }))
+    const customers = isKey(text) ? [{ customer: text }] : []
+    const indexed = signals.filter(({ signal }) => names.includes(signal))
+    const [found, file] = await Promise.all([
+      this.#find([...customers, ...signals], [...customers, ...indexed], text),
+      isKey(text) ? readOrderFile(this.#client, text) : undefined,
+    ])
+    return file?.order || file?.afterSale ? { ...found, orders: [file, ...found.orders] } : found
+  }
+
+  async #find(subjects: Subject[], queried: Subject[], exceptId?: string): Promise<Findings> {
+    // Before the queries, since the indexing may end while they run.
+    const mayBeIncomplete = subjects.some(one => 'signal' in one) && !(await this.#isIndexed())
+    const [marks, ids] = await Promise.all([
+      readMarks(this.#client, subjects),
+      mapInChunks(queried, one => this.#listOrders(one, exceptId)),
+    ])
+    const orders = await mapInChunks([...new Set(ids.flat())], id => readOrderFile(this.#client, id))
+    orders.sort((a, b) => (b.purchase?.at ?? 0) - (a.purchase?.at ?? 0))
+    return { orders, subjects, marks, mayBeIncomplete }
+  }
+
+  async #listOrders(subject: Subject, exceptId?: string): Promise<string[]> {
+    const where = 'customer' in subject ? subject : { [signalPrefix + subject.signal]: subject.hash }
+    const ids: string[] = []
+    for await (const { key } of this.#client.list(order, { where, order: 'newest', limit: matchesMax + 1 }))
+      if (key !== exceptId) ids.push(key)
+    return ids.slice(0, matchesMax)
+  }
+
+  async #listSignalNames(): Promise<string[]> {
+    const path = `/suggestions/${order.type}?prefix=${signalPrefix}&limit=${signalNamesMax}`
+    const { attributes } = await requestApi<{ attributes: string[] }>(this.#client, 'staff', path)
+    return attributes.map(name => name.slice(signalPrefix.length))
+  }
+
+  /** Counting a large shop's orders takes seconds, so a page does not wait for the end of that. */
+  #isIndexed(): Promise<boolean> {
+    this.#indexCheck ??= this.#compareCounts()
+      .catch(() => false)
+      .then(isComplete => {
+        if (!isComplete) this.#indexCheck = undefined
+        return isComplete
+      })
+    return Promise.race([this.#indexCheck, sleep(indexCheckMs, false, { ref: false })])
+  }
+
+  async #compareCounts(): Promise<boolean> {
+    const { version } = order
+    const all = await this.#client.count(order, { version })
+    return (await this.#client.count(order, { version, where: { signalCount: { gte: 0 } } })) >= all
+  }
+}

@@ -1,0 +1,16 @@
+/** The state of an order, in words for the staff. */
+import type { StateValue } from 'xstate'
+import { unreversedChargebacks } from '../../actors/after-sale/context.js'
+import type { OrderFile } from './open-cases.js'
+
+/** Such as `awaiting carrier, charged back`. */
+export function stateInWords({ order, afterSale }: OrderFile): string {
+  const words = stageOf(order?.value ?? 'deleted').replace(/[A-Z]/g, letter => ` ${letter.toLowerCase()}`)
+  return afterSale && unreversedChargebacks(afterSale).length > 0 ? `${words}, charged back` : words
+}
+
+function stageOf(value: StateValue): string {
+  if (typeof value === 'string') return value
+  const inner = value.open ?? value.stage
+  return inner ? stageOf(inner) : Object.keys(value)[0]!
+}
