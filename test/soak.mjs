@@ -4,7 +4,7 @@
  * A part begins rounds until its budget is spent, and lets those finish that have begun. It runs at least one, so `--minutes 0` repeats the
  * round of a seed. Without `--seed`, it takes one from the clock.
  */
-import { spawn } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
@@ -67,8 +67,10 @@ function readArguments() {
 
 /** @returns the command that repeats each failed round */
 async function runPart(name, minutes, first) {
-  const { seeds, isAlone, round } = PARTS[name]
+  const { seeds, isAlone, check, round } = PARTS[name]
   console.log(`npm run soak -- ${name} --minutes ${minutes} --seed ${first}`)
+  if (check && spawnSync(process.execPath, check, { stdio: 'inherit' }).status !== 0)
+    return [`npm run soak -- ${name}`]
   const began = performance.now()
   const minutesSpent = () => (performance.now() - began) / 60_000
   const failures = []

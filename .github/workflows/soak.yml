@@ -33,6 +33,7 @@ jobs:
           - ledger
           - simulation
           - cluster-simulation
+          - network
     env:
       PART: ${{ matrix.part }}
       SEED: ${{ inputs.seed }}
@@ -46,4 +47,15 @@ jobs:
       - run: npm ci
       # Missing programs are installed with apt and conda.
       - run: sudo apt-get update && npm run test:install
-      - run: npm run soak -- "$PART" ${SEED:+--seed "$SEED"}
+      - if: matrix.part != 'network'
+        run: npm run soak -- "$PART" ${SEED:+--seed "$SEED"}
+      # Its namespaces need root.
+      - if: matrix.part == 'network'
+        run: |
+          sudo apt-get install -y nftables vde-switch vde-wirefilter
+          sudo env "PATH=$PATH" "HOME=$HOME" npm run soak -- network ${SEED:+--seed "$SEED"}
+      - if: failure() && matrix.part == 'network'
+        uses: actions/upload-artifact@v4
+        with:
+          name: timelines
+          path: dist/timelines

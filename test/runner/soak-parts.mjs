@@ -4,6 +4,7 @@
  * - `minutes`: its default budget.
  * - `seeds`: how many seeds a round takes, beginning with its own.
  * - `isAlone`: load would disturb it, so one round runs at a time.
+ * - `check`: the arguments of `node` for a program that fails, and says why, if the machine cannot run the part.
  * - `round`: the arguments of `node` for a seed, and further environment variables.
  */
 import { listTests, SUITES } from './suites.mjs'
@@ -39,6 +40,10 @@ export const PARTS = {
     10,
     (from, count) => `simulation/run.js --cluster --workers 1 --seeds ${count} --from ${from}`,
   ),
+  network: {
+    ...program(75, 1, seed => `scenarios/network/run.js --seed ${seed}`),
+    check: ['dist/test/scenarios/network/run.js', '--check'],
+  },
 }
 
 /** A round runs one test file with the soak's effort. Consecutive seeds take the files in turn. */

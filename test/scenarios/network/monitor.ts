@@ -1,0 +1,131 @@
+/** What a proxy and an operator see of the members and the servers. */
+import { Agent, request } from 'node:http'
+import { text } from 'node:stream/consumers'
+import { Scrape } from '#test/support/prometheus-text.js'
+import { type Deployment, type Member, PORTS, TOKEN } from './deployment.js'
+import { HOSTS } from './network.js'
+import { repeat } from './timeline.js'
+
+/** In messages. Under load, a copy is never quite up to date. */
+const LAG_MAX = 300
+
+interface Stream {
+  readonly name: string
+  readonly cluster?: {
+    readonly leader?: string
+    /** `active` is the time since it was last heard of, in nanoseconds. */
+    readonly replicas?: { active: number; lag?: number }[]
+  }
+}
+
+/** The hosts that have a shard in each role. */
+interface Roles {
+  readonly owners: number[]
+  readonly standbys: number[]
+}
+
+export class Monitor {
+  /** By host: the streams that its server leads, and the names of its clients. */
+  readonly led = new Map<number, Stream[]>()
+  readonly clients = new Map<number, string[]>()
+  readonly #deployment: Deployment
+  readonly #streamNames = new Set<string>()
+  readonly #agent = new Agent({ keepAlive: true, timeout: 4000 })
+
+  constructor(deployment: Deployment) {
+    this.#deployment = deployment
+    for (const member of [...deployment.members, ...deployment.labelMembers])
+      void repeat(1, () => this.#probe(member))
+    for (const host of HOSTS) void repeat(2, () => this.#readServer(host))
+  }
+
+  /** Without a response, the status is 0. */
+  ask(host: number, port: number, path: string, seconds = 2, message?: object) {
+    const options = {
+      agent: this.#agent,
+      method: message ? 'POST' : 'GET',
+      headers: { authorization: `Bearer ${TOKEN}`, 'content-type': 'application/json' },
+      signal: AbortSignal.timeout(seconds * 1000),
+    }
+    return new Promise<{ status: number; body: string }>(resolve => {
+      const fail = (error: Error) => resolve({ status: 0, body: error.message })
+      request(`http://${this.#deployment.network.addressOf(host)}:${port}${path}`, options, response =>
+        text(response).then(body => resolve({ status: response.statusCode!, body }), fail),
+      )
+        .on('error', fail)
+        .end(JSON.stringify(message))
+    })
+  }
+
+  /** By shard. A standby counts only if it has caught up. */
+  async readRoles(members: readonly Member[]): Promise<Roles[]> {
+    const { shards } = this.#deployment.layout
+    const roles = Array.from({ length: shards }, (): Roles => ({ owners: [], standbys: [] }))
+    for (const { host, probePort } of members) {
+      const { status, body } = await this.ask(host, probePort, '/metrics', 5)
+      if (status !== 200) continue
+      const scrape = new Scrape(body.match(/^.*perdure_cluster_(shard|standby).*\n/gm)!.join(''))
+      const epochs = scrape.byLabels('perdure_cluster_shard_epoch', 'shard')
+      const lags = scrape.byLabels('perdure_cluster_standby_lag_messages', 'shard')
+      for (const [shard, { owners, standbys }] of roles.entries()) {
+        if (shard in epochs) owners.push(host)
+        else if (lags[shard]! < LAG_MAX) standbys.push(host)
+      }
+    }
+    return roles
+  }
+
+  /** Empty if each member is ready, and each shard has its owner and its standby. */
+  async findDefects(): Promise<string[]> {
+    const { members, labelMembers, timeline } = this.#deployment
+    const defects: string[] = []
+    for (const [cluster, ofCluster] of Object.entries({ orders: members, labels: labelMembers })) {
+      const unready = ofCluster.filter(member => !member.isReady)
+      defects.push(...unready.map(({ name }) => `${name} is not ready`))
+      if (ofCluster.length === 0 || unready.length > 0) continue
+      for (const [shard, { owners, standbys }] of (await this.readRoles(ofCluster)).entries())
+        if (owners.length !== 1 || standbys.length === 0)
+          defects.push(
+            `shard ${shard} of ${cluster} has the owners [${owners}] and the standbys [${standbys}]`,
+          )
+    }
+    timeline.noteChange('defects', defects.join('; ') || 'none')
+    return defects
+  }
+
+  /** The streams that lack a leader or a replica. */
+  findWeakStreams(): string[] {
+    const whole = [...this.led.values()]
+      .flat()
+      .filter(({ cluster }) =>
+        cluster?.replicas?.every(({ active, lag = 0 }) => active < 3e9 && lag < LAG_MAX),
+      )
+    return [...this.#streamNames].filter(name => !whole.some(stream => stream.name === name))
+  }
+
+  async #probe(member: Member): Promise<void> {
+    const { status, body } = await this.ask(member.host, member.probePort, '/readyz')
+    member.isReady = status === 200
+    member.hasStarted ||= member.isReady
+    this.#deployment.timeline.noteChange(`${member.name} /readyz`, `${status} ${body.trim()}`)
+  }
+
+  async #readServer(host: number): Promise<void> {
+    const read = async (path: string) => {
+      const { status, body } = await this.ask(host, PORTS.monitor, path)
+      return status === 200 ? JSON.parse(body) : {}
+    }
+    const server = `nats-${host}`
+    const [jsz, connz] = await Promise.all([read('/jsz?streams=true'), read('/connz')])
+    const streams: Stream[] = jsz.account_details?.[0]?.stream_detail ?? []
+    const led = streams.filter(({ cluster }) => cluster?.leader === server)
+    const connections: { name?: string; ip: string }[] = connz.connections ?? []
+    const clients = connections.flatMap(({ name, ip }) => (name ? `${name} on host ${ip.at(-1)}` : []))
+    for (const { name } of streams) this.#streamNames.add(name)
+    this.led.set(host, led)
+    this.clients.set(host, clients)
+    const names = [...led.map(({ name }) => name), ...(jsz.meta_cluster?.leader === server ? ['meta'] : [])]
+    this.#deployment.timeline.noteChange(`${server} leads`, names.sort().join(' '))
+    this.#deployment.timeline.noteChange(`${server} serves`, clients.sort().join(', '))
+  }
+}
