@@ -1,0 +1,35 @@
+/**
+ * The consumer group `subjects` also sends the follow-ups of canceled orders. If it skips the entries from before a move,
+ * those orders get theirs here, while new entries are published.
+ */
+import type { Client } from 'perdure'
+import { feed, order } from './definitions.js'
+import { sendFollowUp } from './follow-up.js'
+import { keepTrying } from './keep-trying.js'
+
+/** It is on while follow-ups are owed, so that the next start finishes them, whatever its settings. */
+const movedOrdersFeed = 'moved-orders'
+
+/** Call it before the group is created. */
+export async function recordMovedOrders(client: Client): Promise<void> {
+  const record = client.actor(feed, movedOrdersFeed)
+  if ((await record.getSnapshot()) === undefined) await record.send({ type: 'TURN_ON', at: Date.now() })
+}
+
+export async function followUpMovedOrders(client: Client): Promise<void> {
+  const record = client.actor(feed, movedOrdersFeed)
+  const sent = new Set<string>()
+  await keepTrying('subjects', async () => {
+    if ((await record.getSnapshot())?.context.since === undefined) return
+    let failure: unknown
+    for await (const { key } of client.list(order, { state: 'cancelled' }))
+      try {
+        if (!sent.has(key)) await sendFollowUp(client, key, 'holds', 'lateShipments', 'mayChange')
+        sent.add(key)
+      } catch (error) {
+        failure ??= error
+      }
+    if (failure !== undefined) throw failure
+    await record.send({ type: 'TURN_OFF' })
+  })
+}
