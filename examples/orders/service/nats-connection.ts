@@ -8,6 +8,7 @@ import {
   type NatsConnection,
   wsconnect,
 } from '@nats-io/transport-node'
+import { leaveDeadServers } from 'perdure/nats'
 
 /** @param servers separated by commas; `user:password@` or `token@` may precede a host */
 export async function connectNats(
@@ -32,12 +33,16 @@ export async function connectNats(
       // Credentials may expire shortly before they are renewed.
       ignoreAuthErrorAbort: true,
       pingInterval: 5_000,
+      timeout: 5_000,
       noAsyncTraces: true,
       ignoreClusterUpdates: true,
     }
     const probe = await open(options)
     // Servers behind a proxy advertise addresses that cannot be reached from here.
-    if (isWebSocket) return probe
+    if (isWebSocket) {
+      leaveDeadServers(probe)
+      return probe
+    }
     // Servers that refuse a login advertise each other, so without that probe the client would try them forever.
     await probe.close()
     const nats = await open({ ...options, ignoreClusterUpdates: false })
@@ -46,6 +51,7 @@ export async function connectNats(
     const advertised = known()
     nats.setServers(addresses)
     nats.setServers([...new Set([...known(), ...advertised])])
+    leaveDeadServers(nats)
     return nats
   } catch (error) {
     throw new Error(`cannot connect to NATS_URL (${addresses.join(', ')}): ${Object(error).message}`)
