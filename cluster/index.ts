@@ -27,14 +27,15 @@ export { DeniedError, type NatsRole, permissionsOf } from './connection/permissi
 export { Stalls } from './connection/stalls.js'
 export { StreamErasure, type StreamMarks } from './erasure.js'
 export { CommandsRetention } from './inbox/commands-retention.js'
-export { commandsFromStart, positionsAfterNewLog } from './inbox/read-position.js'
+export { assertPosition, commandsFromStart, positionsAfterNewLog } from './inbox/read-position.js'
 export { StreamInbox } from './inbox/stream-inbox.js'
 export { ClusterCommitLog, sendThroughLog } from './log/commit-log.js'
 export type { CommitForm } from './log/commit-messages.js'
-export { followCommits } from './log/commit-reader.js'
+export { followCommits, type ReaderDeps } from './log/commit-reader.js'
 export type { ClusterObserver, LogAppendReport } from './log/in-flight-commits.js'
 export { unexportedError, waitingReaders } from './log/omissions.js'
 export {
+  assertLogNotReplaced,
   isLongerJournal,
   type JournalLength,
   type LogSurvey,

@@ -33,15 +33,7 @@ export async function surveyLog(
   shard: number,
   own: Iterator<KeptCommit>,
 ): Promise<LogSurvey> {
-  const { names, journalCreated } = deps.layout
-  const created = (await logState(deps))?.created ?? 'an unknown time'
-  if (created !== journalCreated)
-    throw new LogMismatchError(
-      'another stream',
-      { stream: names.journalStream, shard },
-      `the stream created at ${journalCreated}`,
-      `one created at ${created}`,
-    )
+  await assertLogNotReplaced(deps, shard)
   const comparison = new Comparison(own)
   const reader = followCommits(deps, shard, 'anything', ({ commit }) => {
     if (commit !== undefined) comparison.add(commit)
@@ -53,6 +45,19 @@ export async function surveyLog(
   }
   const { first, last, agreed } = comparison
   return { first, last, agreed }
+}
+
+/** @throws LogMismatchError when the stream is not the one that this member has started with; UnavailableError. */
+export async function assertLogNotReplaced(deps: ReaderDeps, shard: number): Promise<void> {
+  const { names, journalCreated } = deps.layout
+  const created = (await logState(deps))?.created ?? 'an unknown time'
+  if (created !== journalCreated)
+    throw new LogMismatchError(
+      'another stream',
+      { stream: names.journalStream, shard },
+      `the stream created at ${journalCreated}`,
+      `one created at ${created}`,
+    )
 }
 
 class Comparison implements LogSurvey {

@@ -88,7 +88,7 @@ export async function appendToReplica(
 /** @throws LogMismatchError when the commit does not begin where the journal ends. */
 export function assertNext(
   { first }: Pick<Commit, 'first'>,
-  { position }: Journal,
+  { position }: Pick<Journal, 'position'>,
   where: { readonly stream: string; readonly shard: number },
 ): void {
   if (first > position + 1) throw beginsLate(where.stream, where.shard, first)

@@ -17,6 +17,8 @@ async function repairWith(survey: () => Promise<void>) {
     lostTails: { get: async () => undefined, note: async () => {}, forget: async () => {} },
     logger: { warn() {}, error() {} },
     acceptLogLoss: false,
+    suspectedLosses: { noteMismatch() {}, isConfirmed: () => true },
+    findMismatch: async () => undefined,
     wasStartedEmpty: async () => false,
     openJournal: () => journal,
     survey: async () => {

@@ -1,0 +1,58 @@
+/** Makes the checks of a takeover without changing anything. */
+import { LogMismatchError } from '#actors/errors/errors.js'
+import type { InboxPosition } from '#actors/model/commit.js'
+import type { Journal } from '#actors/ports/journal.js'
+import { assertLogNotReplaced, assertPosition, followCommits, type ReaderDeps } from '#cluster/index.js'
+import { assertNext } from '../shards/replicated-log.js'
+
+export interface JournalEnd extends Pick<Journal, 'position' | 'logPosition'> {
+  readonly taken: readonly InboxPosition[]
+}
+
+/**
+ * Resolves with undefined if the log holds the journal's last commit and all later ones, and the inboxes can be read on.
+ * @throws the servers' error, or one when they do not reply.
+ */
+export async function findMismatch(
+  deps: ReaderDeps,
+  shard: number,
+  end: JournalEnd,
+): Promise<LogMismatchError | undefined> {
+  const { commandsStream, journalStream } = deps.layout.names
+  try {
+    if (end.logPosition === undefined) await assertLogNotReplaced(deps, shard)
+    for (const position of await readLatestPositions(deps, shard, end)) {
+      const stream = position.inbox === 'commands' ? commandsStream : journalStream
+      if (position.sequence > 0) await assertPosition(deps.connection, stream, shard, position)
+    }
+    return undefined
+  } catch (error) {
+    if (error instanceof LogMismatchError) return error
+    throw error
+  }
+}
+
+/** The journal's own positions may be outdated, since a later owner purges the commands that it has read. */
+async function readLatestPositions(
+  deps: ReaderDeps,
+  shard: number,
+  end: JournalEnd,
+): Promise<InboxPosition[]> {
+  const where = { stream: deps.layout.names.journalStream, shard }
+  const latest = new Map(end.taken.map(taken => [taken.inbox, taken]))
+  let { position } = end
+  // Whoever found the mismatch first has waited for a lagging leader.
+  const limits = { ...deps.limits, clusterLagMsMax: 0 }
+  const reader = followCommits({ ...deps, limits }, shard, end.logPosition, ({ commit }) => {
+    if (commit === undefined) return
+    assertNext(commit, { position }, where)
+    position += commit.entries.length
+    for (const taken of commit.taken ?? []) latest.set(taken.inbox, taken)
+  })
+  try {
+    await reader.caughtUp()
+  } finally {
+    await reader.stop()
+  }
+  return [...latest.values()].filter(({ inbox }) => inbox === 'commands' || inbox === 'sends')
+}

@@ -1,0 +1,53 @@
+/**
+ * Tells a loss of data in NATS from a stale reply. A leader that is cut off answers for up to 20 s after the others have
+ * replaced it, and its streams then seem to have lost their ends.
+ */
+import type { Limits } from '#actors/limits/limits.js'
+import type { Clock } from '#actors/ports/clock.js'
+
+/** In intervals of `mismatchCheckMs`: how long a finding must last, and the longest gap in it. */
+const LASTING_INTERVALS = 6
+const GAP_INTERVALS_MAX = 3
+
+interface Finding {
+  readonly stream: unknown
+  readonly since: number
+  readonly last: number
+}
+
+export class SuspectedLosses {
+  readonly #clock: Clock
+  readonly #intervalMs: number
+  readonly #startedAt: number
+  /** Has every shard that has matched its streams since the member's start. */
+  readonly #findings = new Map<number, Finding | undefined>()
+
+  constructor({ clock, limits }: { readonly clock: Clock; readonly limits: Limits }) {
+    this.#clock = clock
+    this.#intervalMs = limits.mismatchCheckMs
+    this.#startedAt = clock.now()
+  }
+
+  /** @param at when the shard is known to have matched its streams, in ms since 1970 */
+  noteMatch(shard: number, at = this.#clock.now()): void {
+    if (at >= this.#startedAt) this.#findings.set(shard, undefined)
+  }
+
+  noteMismatch(shard: number, stream: unknown): void {
+    if (this.isConfirmed(shard)) return
+    const last = this.#clock.elapsed()
+    const known = this.#findings.get(shard)
+    const isSame =
+      known !== undefined &&
+      known.stream === stream &&
+      last - known.last <= GAP_INTERVALS_MAX * this.#intervalMs
+    this.#findings.set(shard, { stream, since: isSame ? known.since : last, last })
+  }
+
+  /** Whether a mismatch of the shard counts as a loss. At a member's start it does at once, since an operator may be waiting. */
+  isConfirmed(shard: number): boolean {
+    const finding = this.#findings.get(shard)
+    if (finding === undefined) return !this.#findings.has(shard)
+    return finding.last - finding.since >= LASTING_INTERVALS * this.#intervalMs
+  }
+}
