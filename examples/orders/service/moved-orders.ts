@@ -1,5 +1,5 @@
 /**
- * The consumer group `subjects` also sends the follow-ups of canceled orders. If it skips the entries from before a move,
+ * The consumer group `subjects` also sends the follow-ups of ended orders. If it skips the entries from before a move,
  * those orders get theirs here, while new entries are published.
  */
 import type { Client } from 'perdure'
@@ -22,13 +22,14 @@ export async function followUpMovedOrders(client: Client): Promise<void> {
   await keepTrying('subjects', async () => {
     if ((await record.getSnapshot())?.context.since === undefined) return
     let failure: unknown
-    for await (const { key } of client.list(order, { state: 'cancelled' }))
-      try {
-        if (!sent.has(key)) await sendFollowUp(client, key, 'holds', 'lateShipments', 'mayChange')
-        sent.add(key)
-      } catch (error) {
-        failure ??= error
-      }
+    for (const state of ['cancelled', 'rejected'] as const)
+      for await (const { key } of client.list(order, { state }))
+        try {
+          if (!sent.has(key)) await sendFollowUp(client, key, 'holds', 'lateShipments', 'mayChange')
+          sent.add(key)
+        } catch (error) {
+          failure ??= error
+        }
     if (failure !== undefined) throw failure
     await record.send({ type: 'TURN_OFF' })
   })
