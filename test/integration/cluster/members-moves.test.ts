@@ -176,3 +176,21 @@ test('a member that has lost a shard asks for it only when it has caught up agai
   catchUp(lagging)
   await until('b has both back', () => isSettled([a, b]))
 })
+
+test('an owner stops trusting its lease a margin before others may take its shards', async t => {
+  const leaseMs = 3_600_000
+  const leaseMarginMs = 600_000
+  const fixture = await OwnersFixture.open(t, { shards: 1, limits: { leaseMs, leaseMarginMs } })
+  const owner = await fixture.join('a')
+  await until('it owns the shard', () => owner.owned.length === 1)
+  // Only the wall clock advances while a machine sleeps.
+  const ownedAfterSleep = (ms: number) => {
+    const wakesAt = Date.now() + ms
+    const now = t.mock.method(Date, 'now', () => wakesAt)
+    const { owned } = owner
+    now.mock.restore()
+    return owned
+  }
+  assert.deepEqual(ownedAfterSleep(leaseMs / 2), [0])
+  assert.deepEqual(ownedAfterSleep(leaseMs - leaseMarginMs / 2), [])
+})
