@@ -204,8 +204,7 @@ export class PoisonDetector implements Extension, Chooser {
     // A step may take pending commands (commit/tree-timers.ts), but no other suspect.
     const others = rest.splice(0, progress.suspects - 1)
     open.pending.replace(rest)
-    const released: Command[] = []
-    stepper.released = released
+    const collected = stepper.collectReleased()
     // A command admitted by an earlier process has no delivery here.
     const delivery = this.#takeDelivery(head)
     if (progress.isMarked) stepper.take(head, delivery)
@@ -214,8 +213,8 @@ export class PoisonDetector implements Extension, Chooser {
       this.#letters.forget()
     }
     // Commands that the actor has held are suspects too. No client waits for them.
-    const suspects = released.map((command): Command => ({ ...command, unheard: true }))
-    if (stepper.isPostponed) {
+    const suspects = collected.released.map((command): Command => ({ ...command, unheard: true }))
+    if (collected.isPostponed) {
       // The earlier crashes were not caused by the postponed message, so its count starts again.
       const { attempts: _, ...postponed } = withoutDeployFields(head)
       suspects.push(postponed)
