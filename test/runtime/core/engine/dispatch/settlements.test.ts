@@ -633,3 +633,46 @@ test('pauseAfterMs may depend on the input, and a function that fails pauses its
     [6, 30],
   )
 })
+
+suite('an attempt that was handed off after a lost response', () => {
+  async function handedOff(t: TestContext) {
+    const tokens: string[] = []
+    const pay = activity<{ id: string }, undefined>(
+      ({ token, elsewhere }) =>
+        tokens.push(token) === 1 ? Promise.reject(new Error('socket hang up')) : elsewhere(),
+      { attemptMs: '3d' },
+    )
+    const definition = defineWorkflow({
+      type: 'payout',
+      version: '1',
+      actors: { pay },
+      *run({ pay }) {
+        return (yield* pay(undefined)).id
+      },
+    })
+    const run = await started(t, definition)
+    await run.rt.advance('1h')
+    return { ...run, tokens, complete: () => run.rt.attempt(tokens[1]!).complete({ id: 'by token' }) }
+  }
+
+  test('can only be settled as done, which may be repeated and ends its token', async t => {
+    const { rt, actor, tokens, complete } = await handedOff(t)
+    for (const as of ['failed', 'sameKey', 'newKey'] as const)
+      await assert.rejects(actor.settle('pay', { as, reason }), /handed off/)
+    await actor.settle('pay', { ...DONE, id: 'callback' })
+    await rt.crash()
+    await actor.settle('pay', { ...DONE, id: 'callback' })
+    await assert.rejects(complete(), { code: 'NotFound' })
+    await rt.advance('7d')
+    assert.deepEqual([await actor.output(), tokens.length], ['by hand', 2])
+  })
+
+  test('keeps a result that a quarantine holds', async t => {
+    const { actor, complete } = await handedOff(t)
+    await actor.quarantine(reason)
+    await complete()
+    await assert.rejects(actor.settle('pay', DONE), /has its outcome already/)
+    await actor.release()
+    assert.equal(await actor.output(), 'by token')
+  })
+})
