@@ -1,10 +1,28 @@
 /** Mistakes that would lose money or strand an actor get a warning with the remedy, and correct programs get none. */
 import assert from 'node:assert/strict'
+import { hash } from 'node:crypto'
 import { test } from 'node:test'
+import type { UIMessage } from 'ai'
+import { MockLanguageModelV4 } from 'ai/test'
 import { setup } from 'xstate'
-import { activity, defineMachine, defineWorkflow, saga, sleep, starts, step, undo } from '#runtime/index.js'
+import { defineAgent } from '#machines/agent/index.js'
+import {
+  activity,
+  createRuntime,
+  defineMachine,
+  defineWorkflow,
+  type Step,
+  saga,
+  sleep,
+  starts,
+  step,
+  undo,
+  type WorkflowSteps,
+} from '#runtime/index.js'
 import { createTestRuntime } from '#runtime/tools/testing/index.js'
 import { Deploys, orderWith } from '#test/support/edited-code.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { testLimits } from '#test/support/timeouts.js'
 
 function warningsWith(text: string) {
   const found: Record<string, string>[] = []
@@ -89,3 +107,103 @@ for (const hasCancelEvent of [false, true])
       hasCancelEvent ? [0, []] : [1, ['payment/o charge']],
     )
   })
+
+test('a finally block that continueAsNew skips', async () => {
+  function* locked(work: () => Step<unknown>) {
+    try {
+      yield* work()
+    } finally {
+      yield* step('unlock', () => {})
+    }
+  }
+  const bodies: Record<
+    string,
+    (restart: () => Step<never>, steps: Pick<WorkflowSteps, 'all' | 'begin'>) => Step<unknown>
+  > = {
+    inTry: restart => locked(restart),
+    inBranch: (restart, { all }) => locked(() => all([restart()])),
+    *inCatch(restart) {
+      try {
+        throw new Error('busy')
+      } catch {
+        yield* restart()
+      } finally {
+        yield* sleep('1s')
+      }
+    },
+    *afterTry(restart) {
+      yield* locked(() => sleep('1s'))
+      yield* restart()
+    },
+    *withoutFinally(restart) {
+      try {
+        yield* restart()
+      } catch {}
+    },
+    *besideTask(restart, { begin }) {
+      yield* begin(locked(() => sleep('1d')))
+      yield* sleep('1s')
+      yield* restart()
+    },
+  }
+  const actors = Object.entries(bodies).map(([type, body]) =>
+    defineWorkflow({
+      type,
+      version: '1',
+      *run({ continueAsNew, all, begin }, page: number) {
+        if (page < 2) yield* body(() => continueAsNew(page + 1), { all, begin })
+        return page
+      },
+    }),
+  )
+  const { found, logger } = warningsWith('skipped a finally')
+  await using runtime = await createTestRuntime({ actors, logger, skipTime: true })
+  for (const definition of actors)
+    for (const key of ['a', 'b']) {
+      await runtime.actor(definition, key).start(0)
+      assert.equal(await runtime.actor(definition, key).output(), 2)
+    }
+  assert.deepEqual(
+    found.map(({ actor }) => actor),
+    ['inTry/a', 'inBranch/a', 'inCatch/a'],
+  )
+})
+
+test("a blob that is served under a redact without '$blob'", async t => {
+  const upload = defineWorkflow({ type: 'upload', version: '1', *run(_, _file: Blob) {} })
+  const text = '{"card":"4242"}'
+  const download = async (redact: string[]) => {
+    const { found, logger } = warningsWith("add '$blob'")
+    const { path, remove } = temporaryDirectory()
+    t.after(remove)
+    await using runtime = await createRuntime({
+      actors: [upload],
+      path,
+      limits: testLimits,
+      logger,
+      redact,
+      authorize: (_, { role }) => role === 'view' && 'reader',
+    })
+    await runtime.actor(upload, 'u').start(new Blob([text]))
+    const get = () => runtime.fetch(new Request(`http://localhost/blobs/${hash('sha256', text)}`))
+    await (await get()).text()
+    return { isServed: (await (await get()).text()) === text, warnings: found.length }
+  }
+  assert.deepEqual(await download(['card']), { isServed: true, warnings: 1 })
+  assert.deepEqual(await download(['card', '$blob']), { isServed: false, warnings: 0 })
+  assert.deepEqual(await download([]), { isServed: true, warnings: 0 })
+})
+
+test("an assistant's message that is ignored, unless useChat has posted it back", async () => {
+  const support = defineAgent({ type: 'support', version: '1', model: new MockLanguageModelV4() })
+  const { found, logger } = warningsWith("role 'assistant'")
+  await using runtime = await createTestRuntime({ actors: [support], logger })
+  const send = (...parts: UIMessage['parts']) =>
+    runtime.actor(support, 'c').send({ type: 'MESSAGE', message: { id: 'm', role: 'assistant', parts } })
+  await send({ type: 'tool-locate', toolCallId: '1', state: 'output-available', input: {}, output: 'Rome' })
+  assert.equal(found.length, 0)
+  await send({ type: 'step-start' }, { type: 'text', text: 'On Friday' })
+  assert.equal(found.length, 1)
+  await send({ type: 'text', text: 'On Monday' })
+  assert.equal(found.length, 1)
+})
