@@ -4,12 +4,12 @@ import { test } from 'node:test'
 import { promisify } from 'node:util'
 
 /** Runs a test of a workflow that sleeps for a week, as a program of its own. */
-function run(ending: string): Promise<{ stdout: string; stderr: string }> {
+function run(ending: string, options = ''): Promise<{ stdout: string; stderr: string }> {
   const program = `
     import { defineWorkflow } from 'perdure'
     import { createTestRuntime } from 'perdure/testing'
     const trial = defineWorkflow({ type: 'trial', version: '1', *run({ sleep }) { yield* sleep('7d'); return 'over' } })
-    const runtime = await createTestRuntime({ actors: [trial] })
+    const runtime = await createTestRuntime({ actors: [trial], ${options} })
     const actor = runtime.actor(trial, 't-1')
     await actor.start()
     ${ending}`
@@ -26,11 +26,15 @@ test('a wait that needs the clock to move is explained before Node exits, and ca
   assert.equal(stdout, 'over\n')
 })
 
-test('it is also explained after a crash', async () => {
-  const { stderr } = await run(`
+test('it is also explained after a crash, and to a logger of the test', async () => {
+  const { stdout, stderr } = await run(
+    `
     actor.output().catch(() => {})
     await runtime.crash()
-    process.once('beforeExit', () => runtime.stop())`)
+    process.once('beforeExit', () => runtime.stop())`,
+    'logger: { warn: console.log, error() {} }',
+  )
+  assert.match(stdout, /its clock stands still/)
   assert.match(stderr, /its clock stands still/)
 })
 

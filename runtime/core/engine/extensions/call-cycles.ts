@@ -1,0 +1,98 @@
+/**
+ * Warns of actors that wait for each other's replies to `calls`, which has no time limit by default. A cycle may cross
+ * shards, so this only notes who has waited long, and asks the verb `whyEach` about them. Nothing is stored: after a
+ * start, the scan of pending work notes the callers again.
+ */
+
+import type { Address } from '#actors/model/address.js'
+import type { Commit } from '#actors/model/commit.js'
+import { type ActorRecord, earliestTasks, type Invocation } from '#actors/model/record.js'
+import { STUCK_MS } from '#actors/model/settlement.js'
+import { BoundedMap } from '#actors/util/bounded-map.js'
+import type { Extension } from '../commit/extension.js'
+import type { ShardOptions } from '../ports/shard-options.js'
+
+const CALLERS_MAX = 100_000
+const CHECK_EVERY_MS = 60_000
+/** Few enough that one request can also follow their links. */
+const CALLERS_PER_REQUEST = 20
+const MESSAGE =
+  "actors have waited for each other's replies for 15 minutes: cancel one of them. To prevent it, give 'calls' a timeoutMs, or use 'sends' in one direction"
+
+export class CallCycles implements Extension {
+  isChecking = false
+  readonly #options: ShardOptions
+  /** For each caller that is still to be checked, when its oldest open call began. */
+  readonly #callers = new Map<Address, number>()
+  /** The same for those that were found in a cycle. */
+  readonly #reported = new BoundedMap<Address, number>(CALLERS_MAX)
+  #cancelCheck: (() => void) | undefined
+
+  constructor(options: ShardOptions) {
+    this.#options = options
+  }
+
+  /** Call it for the invocations of a committed record, oldest first. */
+  note(address: Address, invocation: Invocation): void {
+    if (!isOpenCall(invocation) || this.#callers.has(address) || this.#callers.size >= CALLERS_MAX) return
+    this.#callers.set(address, invocation.startedAt)
+    this.#scheduleCheck()
+  }
+
+  committed({ records }: Commit): void {
+    if (this.#callers.size === 0) return
+    for (const { record } of records) if (this.#callers.has(record.address)) this.#update(record)
+    // A test's clock would skip to a check that is left over.
+    if (this.#callers.size === 0) this.stop()
+  }
+
+  stop(): void {
+    this.#callers.clear()
+    this.#cancelCheck?.()
+    this.#cancelCheck = undefined
+  }
+
+  #update({ address, invocations }: ActorRecord): void {
+    for (const invocation of invocations)
+      if (isOpenCall(invocation)) return void this.#callers.set(address, invocation.startedAt)
+    this.#callers.delete(address)
+  }
+
+  #scheduleCheck(): void {
+    const { clock } = this.#options
+    this.#cancelCheck ??= (clock.inBackground ?? clock.after).call(clock, CHECK_EVERY_MS, async () => {
+      if (this.isChecking) return
+      this.isChecking = true
+      // If a shard cannot be reached, its callers stay for the next check.
+      await this.#check().catch(() => {})
+      this.isChecking = false
+      this.#cancelCheck?.()
+      this.#cancelCheck = undefined
+      if (this.#callers.size > 0) this.#scheduleCheck()
+    })
+  }
+
+  /** Checking a call once is enough, since the call that closes a cycle gets its own check. */
+  async #check(): Promise<void> {
+    const { clock, logger, whyEach } = this.#options
+    const before = clock.now() - STUCK_MS
+    const due = [...this.#callers].filter(([, since]) => since <= before)
+    while (due.length > 0 && this.#callers.size > 0) {
+      const batch = new Map(due.splice(-CALLERS_PER_REQUEST))
+      for (const { id, kind, sentence } of (await whyEach?.({ addresses: [...batch.keys()] })) ?? []) {
+        if (kind !== 'cycle' || this.#reported.get(id) === batch.get(id)) continue
+        this.#reported.keep(id, batch.get(id)!)
+        logger.warn({ actor: id, why: sentence }, MESSAGE)
+      }
+      for (const [address, since] of batch)
+        if (this.#callers.get(address) === since) this.#callers.delete(address)
+    }
+  }
+}
+
+function isOpenCall(invocation: Invocation): boolean {
+  return (
+    !Number.isFinite(invocation.deadlineAt) &&
+    earliestTasks(invocation).some(({ state }) => state === 'asked')
+  )
+}
