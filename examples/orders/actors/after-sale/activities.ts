@@ -57,8 +57,12 @@ declare module 'perdure' {
 
 const quickRetries = { retry: { initialMs: 100, maxMs: '10s' } } as const
 
+/** Until 1.2, the recorded result for an order that exists was `true`. */
+export type OrderSearch = 'found' | boolean
+
 export const findOrder = activity(
-  ({ input, services }: ActivityArguments<string>) => alwaysRetry(() => services.lookUps!.hasOrder(input)),
+  ({ input, services }: ActivityArguments<string>) =>
+    alwaysRetry<OrderSearch>(async () => (await services.lookUps!.hasOrder(input)) && 'found'),
   quickRetries,
 )
 

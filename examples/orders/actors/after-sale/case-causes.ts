@@ -7,13 +7,14 @@ import type { Sale } from '../order/sale.js'
 import {
   type AfterSale,
   isChargedBack,
+  openCases,
   openDisputeIds,
   type Refund,
   reviewReasonOf,
   unmatchedClaims,
   unreversedChargebacks,
 } from './context.js'
-import { countedParts, remainingCharges } from './money.js'
+import { amountHeld, countedParts, remainingCharges } from './money.js'
 
 type CaseId = CaseKind | `${CaseKind}:${string}`
 
@@ -33,7 +34,10 @@ export function findCaseCauses(context: AfterSale, now: number): string[] {
     ...incidents,
     ...(sale?.isCharged ? findSaleCauses(sale, context) : []),
   ])
-  return [...causes]
+  const { closesRefundCasesFrom: from } = context
+  if (from === undefined || amountHeld(context) !== 0) return [...causes]
+  const earlier = openCases(context).filter(({ since }) => since < from)
+  return [...causes].filter(id => !id.startsWith('unpaidRefund') || earlier.some(one => one.id === id))
 }
 
 function* findSaleCauses(sale: Sale, context: AfterSale): Generator<CaseId> {

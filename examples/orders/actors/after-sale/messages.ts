@@ -1,5 +1,5 @@
 /** The transitions that record the messages of an after-sale actor. They leave no state. */
-import { assign, enqueueActions, stateIn } from 'xstate'
+import { assign, enqueueActions, raise, stateIn } from 'xstate'
 import { addIncident } from './case-causes.js'
 import {
   type AfterSale,
@@ -103,6 +103,7 @@ export const onMessages = afterSaleSetup.createStateConfig({
           else enqueue({ type: 'applyFailure', params: failure })
           enqueue.assign({ incidents: addIncident(context, `unpaidRefund:${failure.refundId}`) })
           enqueue({ type: 'count', params: { what: 'refund', outcome: 'failed', by: 'gateway' } })
+          if (asksOrderFirst) enqueue('beginClosingRefundCases')
           if (context.sale || !asksOrderFirst) enqueue('updateCases')
         },
       ),
@@ -151,6 +152,7 @@ export const onMessages = afterSaleSetup.createStateConfig({
         enqueue('updateCases')
       }),
     },
+    GATEWAY_ALERT: { actions: raise(({ event }) => ({ ...event, type: 'GATEWAY_NOTICE' })) },
     ORDER_CANCELLED: {
       actions: [assign({ sale: ({ event }) => event.sale }), 'placeExternal', 'updateCases'],
     },

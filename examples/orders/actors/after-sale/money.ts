@@ -20,6 +20,7 @@ import {
   firstRefund,
   isChargedBack,
   isLost,
+  isReturned,
   openDisputeIds,
   type Refund,
   unreversedChargebacks,
@@ -77,6 +78,25 @@ export function remainingCharges(
     )
   }
   return left
+}
+
+/**
+ * What the shop holds of the order, once the refunds that have begun are paid. Undefined if the books cannot tell: before
+ * the charge, and after a failed refund that has no amount or belongs to no charge.
+ */
+export function amountHeld(context: AfterSale): number | undefined {
+  const { sale, refunds, failures = [] } = context
+  if (!sale?.isCharged) return undefined
+  const isUnknown = ({ reference, returned }: Failure) =>
+    filterByReference(reference, sale.kept, sale).length > 0 ? !returned : !isReturned(context, reference)
+  if (failures.some(isUnknown)) return undefined
+  const replacements = refunds.filter(one => one.isReplacement && one.status === 'paid')
+  const unreplaced = replacements.reduce(
+    (left, { amount }) => left - amount,
+    failedCancellationAmount(context),
+  )
+  const left = sumAmounts(remainingCharges(unreversedChargebacks(context), context, sale))
+  return roundToCents(left + Math.max(0, unreplaced))
 }
 
 function refundableCharges(context: AfterSale, sale: Sale): Charge[] {

@@ -4,11 +4,17 @@ import { BadMessage } from '../intake/bad-message.js'
 import type { Gateway } from '../providers/gateway.js'
 import { hasFractions } from './amounts.js'
 
+/** The default of STRIPE_MARK, and the key of purchases that have recorded none. */
+export const defaultMark = 'perdure_order'
+
 /** A client secret begins with its intent's id, and must not be stored. */
 const isIntentId = (reference = ''): boolean => /^pi_\w+$/.test(reference) && !reference.includes('_secret_')
 
 export const isPaymentIntent = ({ reference }: { readonly reference?: string }): boolean =>
   isIntentId(reference)
+
+export const isPaidWith = (purchase: Purchase | undefined, reference: string): boolean =>
+  purchase?.instruments.some(one => one.reference === reference) ?? false
 
 /** Sends the calls for a PaymentIntent to Stripe, and the rest to the other gateway. */
 export function combineGateways(stripe: Required<Gateway>, other: Gateway | undefined): Required<Gateway> {

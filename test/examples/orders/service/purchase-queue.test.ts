@@ -3,6 +3,7 @@ import { type TestContext, test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { createTestRuntime } from 'perdure/testing'
 import { instantServices } from '#examples/demo/instant-services.js'
+import { unstoredPurchases } from '#examples/orders/service/counters.js'
 import { actors } from '#examples/orders/service/definitions.js'
 import { PurchaseQueue } from '#examples/orders/service/purchase-queue.js'
 import { routesOf } from '#examples/orders/service/routes.js'
@@ -14,6 +15,7 @@ const PLACES = 16
 function createQueue(t: TestContext) {
   t.mock.timers.enable({ apis: ['setTimeout', 'Date'] })
   t.mock.method(Object.getPrototypeOf(performance), 'now', () => Date.now())
+  const warnings = t.mock.method(console, 'warn', () => {}).mock
   const queue = new PurchaseQueue()
   const admitted = new Map<number, () => void>()
   const refused: number[] = []
@@ -31,7 +33,7 @@ function createQueue(t: TestContext) {
     for (let left = seconds; left > 0; left--) t.mock.timers.tick(1_000)
     await nextTurn()
   }
-  return { queue, admitted, refused, callers, arrive, passSeconds }
+  return { queue, admitted, refused, callers, arrive, passSeconds, warnings }
 }
 
 test('purchases wait in order of arrival, and leave when their caller does', async t => {
@@ -41,6 +43,19 @@ test('purchases wait in order of arrival, and leave when their caller does', asy
   for (const number of [5, 5, 2]) admitted.get(number)!()
   await nextTurn()
   assert.deepEqual([[...admitted.keys()].slice(PLACES), refused], [[PLACES + 1, PLACES + 2], [PLACES]])
+})
+
+test('purchases that are not stored are counted, and logged once a minute', async t => {
+  const { refused, callers, arrive, passSeconds, warnings } = createQueue(t)
+  const readCounts = async () => (await unstoredPurchases.get()).values.map(({ value }) => value)
+  const before = await readCounts()
+  await arrive(500)
+  callers.at(-1)!.abort()
+  await passSeconds(60)
+  assert.equal(warnings.callCount(), 1)
+  await arrive(2, 2 ** 27)
+  assert.equal(warnings.callCount(), 2)
+  assert.deepEqual(await readCounts(), [before[0]! + refused.length - 1, before[1]! + 1])
 })
 
 test('writes that hang give up their places but stay bounded, and a purchase waits for 10 s', async t => {

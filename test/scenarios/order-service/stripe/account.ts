@@ -6,6 +6,7 @@
  * - An intent of Checkout can be canceled only while it is a hold, and one that is processing only in rare cases.
  * - A refund takes at most what is left, and may fail or be canceled later. A charged-back payment takes none.
  * - An inquiry has the events of a dispute, but moves no money. A lost dispute can still be won.
+ * - A returned debit is a dispute that takes no answer (`due_by` is 0). An appeal is a status of its dispute.
  * - Funds are also reinstated for the refunded part of a lost dispute.
  * - A review stops no capture. It ends with an approval, a refund, a dispute or a cancellation (`Reviews`).
  * - An early fraud warning is actionable until a dispute or a full refund (`EarlyFraudWarnings`). No event is promised
@@ -46,6 +47,7 @@ export class Account {
   readonly reviews: Review[] = []
   /** The intents whose refunds the account's balance does not cover. */
   readonly uncovered = new Set<Intent>()
+  readonly unrefundable = new Set<Intent>()
   onEvent: (type: Stripe.Event.Type, object: { id: string }) => void = () => {}
 
   /** It waits for the customer, as for 3-D Secure. */
@@ -104,6 +106,7 @@ export class Account {
     if (this.#withdrawn(intent) > 0) return refusal('charge_disputed')
     if (left === 0) return refusal('charge_already_refunded')
     if (amount > left) return refusal('amount_too_large')
+    if (this.unrefundable.has(intent)) return refusal('charge_not_refundable')
     if (this.uncovered.has(intent)) return refusal('balance_insufficient')
     const id = `re_${this.refunds.length + 1}`
     const refund: Refund = {
@@ -140,13 +143,25 @@ export class Account {
       status,
       created: Math.floor(Date.now() / 1_000),
       balance_transactions: [],
-      evidence_details: { due_by: Math.floor(Date.now() / 1_000) + 10 * 86_400 },
+      evidence_details: { due_by: status === 'lost' ? 0 : Math.floor(Date.now() / 1_000) + 10 * 86_400 },
     }
     this.disputes.push(dispute)
     this.closeReview(intent, 'disputed')
-    if (status === 'needs_response') this.moveFunds(dispute, -dispute.amount)
+    if (status === 'needs_response' || status === 'lost') this.moveFunds(dispute, -dispute.amount)
     this.onEvent('charge.dispute.created', dispute)
     return dispute
+  }
+
+  returnDebit(intent: Intent): Dispute {
+    const dispute = this.dispute(intent, 'lost')
+    this.onEvent('charge.dispute.closed', dispute)
+    return dispute
+  }
+
+  offerAppeal(dispute: Dispute): void {
+    dispute.status = 'appeal_needs_response'
+    dispute.evidence_details.due_by! += 30 * 86_400
+    this.onEvent('charge.dispute.updated', dispute)
   }
 
   escalate(inquiry: Dispute): void {

@@ -69,7 +69,7 @@ test("the manual's shop with Checkout", async t => {
     SHOP_WEBHOOK_URL: `http://127.0.0.1:${port}/order-entries`,
     SHOP_WEBHOOK_SECRET: `whsec_${'shop'.repeat(8)}`,
   })
-  stripe.serviceUrl = () => service.url
+  stripe.services.push(service)
   await service.start()
   const page = await importShop({ ...service.env, ORDERS_URL: service.url, CHECKOUT_WEBHOOK_SECRET }, port)
 

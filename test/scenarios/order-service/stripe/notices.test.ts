@@ -6,20 +6,18 @@ import type { AddressInfo } from 'node:net'
 import { after, before, describe, test } from 'node:test'
 import { untilCostly } from '#test/support/until.js'
 import { type Intent, refusal } from './account.js'
-import { type Cart, Checkout, LARGE, Shop } from './shop.js'
+import { type Cart, Checkout, hoursAgo, LARGE, Shop } from './shop.js'
 
 const shop = new Shop()
 const { stripe, service } = shop
-const { NODE_OPTIONS = '' } = process.env
-// The service begins four days ago, so that the last test can restart it today.
-const earlierClock = `const now = Date.now; Date.now = () => now() - ${4 * 86_400_000}`
 const giftCardsThatAreDown = createServer((_, response) => response.writeHead(503).end())
 before(async () => {
   await once(giftCardsThatAreDown.listen(0, '127.0.0.1'), 'listening')
   await shop.open({
     STRIPE_REVIEWS: 'wait',
     GATEWAY_URL: `http://127.0.0.1:${(giftCardsThatAreDown.address() as AddressInfo).port}`,
-    NODE_OPTIONS: `${NODE_OPTIONS} --import=data:text/javascript,${encodeURIComponent(earlierClock)}`,
+    // The last test restarts it today.
+    ...hoursAgo(96),
   })
 })
 after(async () => {
@@ -180,6 +178,86 @@ describe('a case opens and closes itself for', together, () => {
   )
 })
 
+describe('a dispute leaves an open case', together, () => {
+  story('if it is a returned debit', { intent: captured }, async (order, intent) => {
+    await order.buy()
+    await order.send('DELIVERED')
+    await order.assertCases(caseOf('finalDispute', stripe.returnDebit(intent)))
+    await order.assertBalance(0)
+  })
+
+  story('if it is about a second payment that was refunded', {}, async (order, { metadata }) => {
+    await order.buy()
+    const second = stripe.createIntent({ amount: 10_000, metadata, ...captured })
+    stripe.authorize(second)
+    stripe.refund(second)
+    const dispute = stripe.dispute(second)
+    await order.deliverEvents(second)
+    await order.assertCases(caseOf('unnamedDispute', dispute))
+    stripe.close(dispute, 'won')
+    await order.assertCases()
+  })
+
+  story('if it can be appealed', {}, async (order, intent) => {
+    await order.buy()
+    await order.send('DELIVERED')
+    const dispute = stripe.dispute(intent)
+    stripe.close(dispute, 'lost')
+    await order.assertCases()
+    stripe.offerAppeal(dispute)
+    await order.assertCases(caseOf('appeal', dispute))
+    stripe.close(dispute, 'won')
+    await order.assertCases()
+  })
+})
+
+describe('a payment that is not refundable is a case', together, () => {
+  story('for a full refund and a cancellation', {}, async (order, intent) => {
+    stripe.unrefundable.add(intent)
+    await order.buy()
+    await order.send('REFUND', { id: 'r1', amount: 100 })
+    await order.reach('REFUND_FAILED')
+    await order.assertCases('unpaidRefund:r1')
+    await order.cancel()
+    await order.assertCases('unpaidRefund:r1', 'unpaidRefund')
+    await order.assertBalance(100)
+  })
+
+  story('for a release', { total: LARGE, intent: captured }, async (order, intent) => {
+    stripe.unrefundable.add(intent)
+    await order.buy()
+    await order.decide('REFUSE')
+    await order.reach('RELEASED', { released: false })
+    await order.assertCases(`unpaidRefund:${intent.id}`)
+  })
+})
+
+describe('a captured payment that comes', together, () => {
+  story(
+    'just before its purchase starts no after-sale actor',
+    { intent: captured },
+    async (order, intent) => {
+      stripe.authorize(intent)
+      await untilCostly(() => order.view())
+      await order.place()
+      await order.assertBalance(100)
+      await assert.rejects(service.get(`/actors/after-sale/${order.id}`), /NotFound/)
+    },
+  )
+
+  story(
+    'long before a purchase that names another is a case at the charge',
+    {},
+    async (order, { metadata }) => {
+      const first = stripe.createIntent({ amount: 10_000, metadata, ...captured })
+      stripe.authorize(first)
+      await order.deliverEvents(first)
+      await order.buy()
+      await order.assertCases(caseOf('unnamedPayment', first))
+    },
+  )
+})
+
 describe('a refund', together, () => {
   story('of a part that Stripe refuses is a case, and blocks no later one', {}, async (order, intent) => {
     await order.buy()
@@ -210,9 +288,10 @@ describe('a refund', together, () => {
     stripe.failRefund(failed)
     await order.deliverEvents()
     assert.equal((await order.view()).refunded, 0)
+    await order.assertCases(`unpaidRefund:${failed.id}`)
     stripe.refund(intent)
     await order.assertBalance(0)
-    await order.assertCases(`unpaidRefund:${failed.id}`)
+    await order.assertCases()
     assert.equal((await order.view()).refunded, 100)
   })
 })
@@ -231,9 +310,7 @@ test("after four days a debit ships, a gift card's charge has paused, and stray 
   await Promise.all([unmarked.reach('DECIDED'), awaitReason(gift, /503|circuit/), sendOrder(debit)])
   await awaitReason(debit, /is not paid yet/)
 
-  await service.stop('SIGKILL')
-  service.env.NODE_OPTIONS = NODE_OPTIONS
-  await service.start()
+  await shop.restart(hoursAgo(0))
   stripe.authorize(debit.intent)
   await debit.reach('BOOKED')
   await awaitReason(gift, /paused/)

@@ -42,14 +42,16 @@ export class StandIn extends Account implements AsyncDisposable {
   readonly delayed: (() => Reply)[] = []
   /** The intents whose events wait. */
   readonly muted = new Set<string>()
+  /** The intents whose events `payment_intent.*` never arrive. */
+  readonly lost = new Set<string>()
   /** The events that have not been acknowledged. */
   readonly undelivered = new Set<{ type: string; intent: string }>()
   /** The events that the webhook endpoint gets. */
   enabledEvents = /./
   /** It is restricted to PaymentIntents and refunds. */
   secretKey = SECRET_KEY
-  /** Empty while the service is down. */
-  serviceUrl = () => ''
+  /** Each gets all events. Its URL is empty while it is down. */
+  readonly services: { readonly url: string }[] = []
   eventDelayMs = () => 0
   readonly #keys = new IdempotencyKeys()
   #now = 0
@@ -63,13 +65,14 @@ export class StandIn extends Account implements AsyncDisposable {
   })
 
   override onEvent = (type: string, object: { id: string }) => {
-    if (!this.enabledEvents.test(type)) return
-    for (const _copy of [1, 2]) void this.#post(type, structuredClone(object))
+    if (!this.enabledEvents.test(type) || this.lost.has(object.id)) return
+    for (const service of this.services)
+      for (const _copy of [1, 2]) void this.#post(service, type, structuredClone(object))
   }
 
   /** Returns the service's settings. */
   async listen() {
-    await once(this.#server.listen(0, '127.0.0.1'), 'listening')
+    if (!this.#server.listening) await once(this.#server.listen(0, '127.0.0.1'), 'listening')
     return {
       GATEWAY: 'stripe',
       STRIPE_URL: `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`,
@@ -86,12 +89,16 @@ export class StandIn extends Account implements AsyncDisposable {
     this.#server.close().closeAllConnections()
   }
 
-  async #post(type: string, object: { id: string; payment_intent?: string }): Promise<void> {
+  async #post(
+    service: { readonly url: string },
+    type: string,
+    object: { id: string; payment_intent?: string },
+  ): Promise<void> {
     const event = { type, intent: object.payment_intent ?? object.id }
     this.undelivered.add(event)
     for (await delay(this.eventDelayMs()); this.#server.listening; await delay(100 + this.eventDelayMs())) {
-      if (this.muted.has(event.intent) || !this.serviceUrl()) continue
-      const [url, signed] = [`${this.serviceUrl()}/stripe/events`, signedWebhook(type, object)]
+      if (this.muted.has(event.intent) || !service.url) continue
+      const [url, signed] = [`${service.url}/stripe/events`, signedWebhook(type, object)]
       const isTaken = await fetch(url, { method: 'POST', headers: signed.headers, body: await signed.text() })
         .then(response => response.arrayBuffer().then(() => response.ok))
         .catch(() => false)

@@ -1,14 +1,16 @@
 /**
  * Generated orders on Stripe, while the service is killed within its calls, answers are lost, and events come twice and
- * out of order. The seed fixes what happens to each order, but not the timing.
+ * out of order. A tenth of the payments' events never come, and a second shop on the account has the same order ids.
+ * The seed fixes what happens to each order, but not the timing.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { EventEmitter, once } from 'node:events'
 import fc from 'fast-check'
 import { isSoak } from '#test/support/effort.js'
 import type { Fault } from '#test/support/stripe-stand-in.js'
 import { until, untilCostly } from '#test/support/until.js'
-import { Checkout, LARGE, Shop } from './shop.js'
+import { Checkout, hoursAgo, LARGE, Shop } from './shop.js'
 import type { StandIn } from './stand-in.js'
 
 const [ORDERS, seed] = isSoak ? [400, 942_090] : [50, 1]
@@ -102,7 +104,32 @@ async function beginCharge(order: Checkout): Promise<void> {
   await untilCostly(async () => /"charging"/.test(JSON.stringify(await order.view())) || undefined)
 }
 
-async function follow(shop: Shop, id: string, plan: Plan) {
+const waitsForEvent = (plan: Plan) =>
+  isPaid(plan) ? plan.method !== 'debit' : plan.start === 'paid too late'
+
+/** A tenth of all orders, chosen from those that depend on their event. */
+const unheard = [
+  ...plans.filter(plan => waitsForEvent(plan) && !isPaid(plan)).slice(0, ORDERS / 25),
+  ...plans.filter(plan => waitsForEvent(plan) && isPaid(plan)),
+].slice(0, ORDERS / 10)
+
+/** Its orders are disputed, refunded at Stripe, or left alone. */
+async function runOtherShop(shop: Shop): Promise<Checkout[]> {
+  const orders: Checkout[] = []
+  for (let n = 0; n < ORDERS / 5; n++) {
+    const order = new Checkout(shop, `o-${n}`, {
+      total: 25,
+      intent: { currency: 'gbp', ...intents.captured },
+    })
+    await order.buy()
+    if (n % 3 === 0) shop.stripe.close(shop.stripe.dispute(order.intent), 'lost')
+    if (n % 3 === 1) shop.stripe.refund(order.intent, 500)
+    orders.push(order)
+  }
+  return orders
+}
+
+async function follow(shop: Shop, id: string, plan: Plan, awaitDailyCheck: () => Promise<unknown>) {
   const [{ start, method, hasCoupon, isReviewed, later }, { stripe }] = [plan, shop]
   const total = start === 'refused' ? LARGE : 100
   const items = [
@@ -116,11 +143,14 @@ async function follow(shop: Shop, id: string, plan: Plan) {
   }
   const order = new Checkout(shop, id, cart)
   const { intent } = order
+  const isUnheard = unheard.includes(plan)
+  if (isUnheard) stripe.lost.add(intent.id)
   if (isPaid(plan)) {
     if (method === 'debit') await beginCharge(order)
     if (isReviewed) stripe.openReview(intent)
-    await order.buy(isReviewed ? 'CASE_OPENED' : 'BOOKED')
-    if (isReviewed) assert.equal((await untilCostly(() => order.view())).charged, 0)
+    await order.buy(isReviewed ? 'CASE_OPENED' : 'DECIDED')
+    if (isReviewed || isUnheard) assert.equal((await untilCostly(() => order.view())).charged, 0)
+    if (isUnheard) await awaitDailyCheck()
     stripe.closeReview(intent)
     await order.reach('BOOKED')
     if (start === 'paid') for (const [n, step] of later.entries()) await steps[step](order, stripe, n)
@@ -138,7 +168,12 @@ async function follow(shop: Shop, id: string, plan: Plan) {
   else {
     await order.place()
     await order.cancel()
+    if (isUnheard) await order.reach('RELEASED', { released: false })
     stripe.authorize(intent)
+    if (isUnheard) {
+      await awaitDailyCheck()
+      await until(() => stripe.balanceOf(intent) + intent.amount_capturable === 0 || undefined)
+    }
   }
   await order.reach('SETTLED')
   if (!order.entries.some(({ type }) => type === 'CHARGED')) await order.reach('RELEASED')
@@ -163,14 +198,20 @@ async function assertSettled(order: Checkout, plan: Plan, stripe: StandIn): Prom
     )
   for (const [n, step] of plan.later.entries())
     if (step === 'lowBalance' && order.entries.some(({ payload }) => payload.id === `uncovered${n}`))
-      assert.ok(open.includes(`unpaidRefund:uncovered${n}`), report)
+      assert.ok(open.includes(`unpaidRefund:uncovered${n}`) || stripe.balanceOf(intent) <= 0, report)
+  const isCanceled = order.entries.some(({ payload }) => payload.outcome === 'cancelled')
+  if (isCanceled && stripe.balanceOf(intent) > 0) assert.notDeepEqual(open, [], report)
+  if (stripe.balanceOf(intent) === 0) assert.ok(!open.some(one => one.startsWith('unpaidRefund')), report)
+  assert.doesNotMatch(report, /gbp/i)
   assert.ok(!open.some(one => one.startsWith('gatewayNotice:review')), report)
 }
 
 test(`each cent at Stripe is in its order's entries or in an open case, and no hold is left (seed ${seed})`, async t => {
   await using shop = new Shop()
-  await shop.open({ STRIPE_REVIEWS: 'wait' })
+  await shop.open({ STRIPE_REVIEWS: 'wait', ...hoursAgo(2) })
   const { stripe, service } = shop
+  await using otherShop = new Shop(stripe)
+  await otherShop.open({ STRIPE_MARK: 'perdure_order_uk' })
   assert.equal(await service.post({ orderId: 'gift', amount: 10, currency: 'EUR' }), 400)
 
   const faults: Fault[] = ['lost response', 'lost response', 'delayed', '500 with effect']
@@ -193,27 +234,47 @@ test(`each cent at Stripe is in its order's entries or in an open case, and no h
 
   const orders: Checkout[] = []
   const next = plans.entries()
-  const customer = async () => {
-    for (const [n, plan] of next)
-      orders[n] = await follow(shop, `o-${n}`, plan).catch(async cause => {
-        throw new Error(
-          `o-${n} did not finish ${JSON.stringify(plan)}\n${await describeOrder(shop, `o-${n}`)}`,
-          { cause },
-        )
-      })
+  const dailyCheck = new EventEmitter().setMaxListeners(ORDERS)
+  async function run(n: number, plan: Plan): Promise<void> {
+    orders[n] = await follow(shop, `o-${n}`, plan, () => once(dailyCheck, 'begun')).catch(async cause => {
+      throw new Error(
+        `o-${n} did not finish ${JSON.stringify(plan)}\n${await describeOrder(shop, `o-${n}`)}`,
+        { cause },
+      )
+    })
   }
-  await Promise.all(Array.from({ length: isSoak ? 40 : 14 }, customer))
-  stripe.faultOf = () => undefined
-  await restart
+  const customer = async () => {
+    for (const [n, plan] of next) if (!unheard.includes(plan)) await run(n, plan)
+  }
+  async function runUntilDailyCheck(): Promise<void> {
+    await Promise.all(Array.from({ length: isSoak ? 40 : 14 }, customer))
+    await until(() => dailyCheck.listenerCount('begun') === unheard.length || undefined)
+    stripe.faultOf = () => undefined
+    await restart
+    await shop.restart(hoursAgo(0))
+    dailyCheck.emit('begun')
+  }
+  const [otherOrders] = await Promise.all([
+    runOtherShop(otherShop),
+    runUntilDailyCheck(),
+    ...unheard.map(plan => run(plans.indexOf(plan), plan)),
+  ])
   for (const arrive of stripe.delayed.splice(0)) arrive()
   await until(() => stripe.undelivered.size === 0 || undefined)
 
   for (const [n, order] of orders.entries()) await assertSettled(order, plans[n]!, stripe)
+  for (const order of otherOrders) {
+    await order.assertBalance(stripe.balanceOf(order.intent) / 100)
+    await order.assertCases()
+  }
+  assert.equal(otherShop.entries.size, otherOrders.length)
   const counts = {
+    lostPayments: unheard.filter(isPaid).length,
+    lostLatePayments: unheard.filter(plan => !isPaid(plan)).length,
     coupons: plans.filter(plan => isPaid(plan) && plan.hasCoupon).length,
     debits: plans.filter(plan => isPaid(plan) && plan.method === 'debit').length,
     reviews: stripe.reviews.length,
-    secondPayments: stripe.intents.length - ORDERS,
+    secondPayments: stripe.intents.length - ORDERS - otherOrders.length,
     refusedRefunds: stripe.writes.filter(one => JSON.stringify(one).includes('balance_insufficient')).length,
     untroubled: plans.filter(({ start }) => start === 'untroubled').length,
   }

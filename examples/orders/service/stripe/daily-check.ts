@@ -1,0 +1,57 @@
+/** Reads the intents whose events the service is waiting for. Such an event may be lost, or lack the order's mark. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { windows } from '../../actors/fraud/risk-features.js'
+import { handedOverShipments } from '../../actors/order/sale.js'
+import { rethrowWithoutSecrets } from './client.js'
+import { type EventTargets, handleIntent } from './events.js'
+import { isPaymentIntent } from './payments.js'
+
+/** Abandoned checkouts may wait forever, so older orders are read only at the start, and then once in so many days. */
+const recentDays = 30
+const recentMs = recentDays * windows.dayMs
+
+/** Runs until the process ends. */
+export async function checkPaymentsDaily(targets: EventTargets): Promise<never> {
+  for (let day = 0; ; ) {
+    const isDone = await checkPayments(targets, day % recentDays === 0 ? undefined : recentMs).then(
+      () => true,
+      error => console.warn(`The daily check of payments is repeated in a minute: ${error}`),
+    )
+    if (isDone) day++
+    await sleep(isDone ? windows.dayMs : 60_000, undefined, { ref: false })
+  }
+}
+
+async function checkPayments(targets: EventTargets, newerThanMs: number | undefined): Promise<void> {
+  const { orders } = targets
+  for (const payments of [orders.findAwaitedPayments(newerThanMs), orders.findUnreleasedPayments(recentMs)])
+    for await (const payment of payments)
+      if (isPaymentIntent(payment))
+        await checkPayment(payment.orderId, payment.reference!, targets)
+          .catch(rethrowWithoutSecrets)
+          .catch(error => console.warn(`The payment ${payment.reference} was not checked: ${error}`))
+}
+
+async function checkPayment(orderId: string, reference: string, targets: EventTargets): Promise<void> {
+  const { stripe, orders, notices, marks } = targets
+  const intent = await stripe.paymentIntents.retrieve(reference)
+  const mark = await marks.check(orderId, intent)
+  if (mark === 'missing') await notices.reportUnmarked(orderId, intent)
+  if (mark !== 'own' || !['requires_capture', 'succeeded', 'canceled'].includes(intent.status)) return
+  const order = await orders.find(orderId)
+  if (order === undefined) return
+  if (order.outcome && ((await notices.checkFullRefund(orderId, intent)) || intent.status === 'canceled'))
+    return
+
+  // Until 1.2, which recorded no key, such an order waited forever. So the staff may have shipped it by hand.
+  const isUntouched =
+    (await orders.findPurchase(orderId))?.intake?.stripeMark !== undefined &&
+    handedOverShipments(order).length === 0
+  if (isUntouched) await handleIntent(intent, targets)
+  else
+    await notices.reportPayment(
+      orderId,
+      intent,
+      intent.status === 'canceled' ? 'missedCancellation' : 'missedPayment',
+    )
+}
