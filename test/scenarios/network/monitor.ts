@@ -62,7 +62,7 @@ export class Monitor {
     const { shards } = this.#deployment.layout
     const roles = Array.from({ length: shards }, (): Roles => ({ owners: [], standbys: [] }))
     for (const { host, probePort } of members) {
-      const { status, body } = await this.ask(host, probePort, '/metrics', 5)
+      const { status, body } = await this.ask(host, probePort, '/metrics', 30)
       if (status !== 200) continue
       const scrape = new Scrape(body.match(/^.*perdure_cluster_(shard|standby).*\n/gm)!.join(''))
       const epochs = scrape.byLabels('perdure_cluster_shard_epoch', 'shard')

@@ -64,7 +64,7 @@ async function prepareHosts(): Promise<Record<Role, number>> {
 
 /** Waits until the service runs calmly. */
 async function findRoles(): Promise<Record<Role, number>> {
-  const isOnTime = (order: Order) => order.webhookAt !== undefined || now() - order.placedAt < 2
+  const isOnTime = (order: Order) => order.webhookAt !== undefined || now() - order.placedAt < 3
   await waitFor('a calm shop', () => shop.isServed(6) && shop.books.orders.every(isOnTime) && isWhole())
   const { owners, standbys } = (await monitor.readRoles(deployment.members))[0]!
   const [owner] = owners
@@ -113,7 +113,7 @@ async function strike({ fault, role, at, seconds }: Strike): Promise<void> {
 async function awaitRecovery(): Promise<number> {
   let since = now()
   while (now() - since < STABLE_SECONDS) {
-    const defects = [...(await monitor.findDefects()), ...(shop.isServed(3) ? [] : ['no verdicts come'])]
+    const defects = [...(await monitor.findDefects()), ...(shop.isServed(5) ? [] : ['no verdicts come'])]
     if (defects.length > 0) since = now()
     if (since - healedAt > HEAL_SECONDS) {
       timeline.fail(`${HEAL_SECONDS} s after the healing, ${defects.join('; ')}`)

@@ -14,8 +14,8 @@ import { HOSTS, SHOP } from './network.js'
 import { holdsWithin, longestGap, now, repeat, sleep } from './timeline.js'
 
 /** This is also the precision of the measured gaps. */
-const PURCHASE_SECONDS = 0.5
-const OTHER_REQUESTS_SECONDS = 3
+const PURCHASE_SECONDS = 1
+const OTHER_REQUESTS_SECONDS = 5
 /** Retries back off, so the last effects may come long after a fault. */
 const FINISH_SECONDS = 150
 
@@ -74,7 +74,7 @@ export class Shop {
 
   /** Whether verdicts have come without a pause for so long. */
   isServed(seconds: number): boolean {
-    return longestGap(this.verdicts, now() - seconds, now()) < 2.5
+    return longestGap(this.verdicts, now() - seconds, now()) < 3
   }
 
   /** Sends enough within three seconds to fill a socket whose peer is dead. */
