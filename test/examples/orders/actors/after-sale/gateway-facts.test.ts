@@ -69,29 +69,24 @@ const stories: Record<string, [Message[], number[], number, string[]]> = {
     95,
     [],
   ],
-  'a failure frees its refund once': [
-    [refund('r', 50), failed('r'), failed('r'), cancel],
-    [70, 80],
-    0,
-    ['unpaidRefund:r'],
-  ],
+  'a failure frees its refund once': [[refund('r', 50), failed('r'), failed('r'), cancel], [70, 80], 0, []],
   'a failure frees only the part with its reference': [
     [refund('r', 50), failed('r', { reference: 'p1' }), cancel],
     [70, 40],
     0,
-    ['unpaidRefund:r'],
+    [],
   ],
   'a failure frees only the part with its key': [
     [refund('r', 50), failed('o:charge:2:refund:r'), cancel],
     [60, 80],
     0,
-    ['unpaidRefund:r'],
+    [],
   ],
   'a failure may come before its external refund': [
     [failed('e'), external('e', 30), cancel],
     [60, 40],
     0,
-    ['unpaidRefund:e'],
+    [],
   ],
   'such a failure with an amount is added once': [
     [failed('e', { amount: 30 }), external('e', 30)],
@@ -109,13 +104,13 @@ const stories: Record<string, [Message[], number[], number, string[]]> = {
     [...ended, { ...chargeback, amount: 55, reference: 'p2' }, lost, refund('r', 61), refund('s', 60)],
     [60, 0],
     -15,
-    ['unpaidRefund:r'],
+    [],
   ],
   'a loss before its chargeback bars refunds': [
     [...ended, lost, refund('r', 5), chargeback, refund('s', 70)],
     [60, 10],
     0,
-    ['unpaidRefund:r'],
+    [],
   ],
   'a cancellation withholds after a loss': [
     [handedOver, chargeback, lost, cancel],
@@ -193,7 +188,7 @@ test('a refund that an operator settles as failed frees the failed part, and SET
   await shop.send('o', cancel)
   assert.deepEqual(
     [shop.refunded('o'), await settled(shop), balanceOf(await shop.entries('o')), await shop.cases('o')],
-    [[50, 40], 100, 0, ['unpaidRefund:r']],
+    [[50, 40], 100, 0, []],
   )
 })
 
@@ -270,7 +265,7 @@ test('an own refund is known by the id that the gateway gave it, or is a case if
     [shop.refunded('o'), await books('o')],
     [
       [60, 0],
-      [0, ['unpaidRefund:r']],
+      [0, []],
     ],
   )
 

@@ -5,7 +5,7 @@ import { defineMachine } from 'perdure'
 import { createMachine } from 'xstate'
 import { type GatewayNotice, openCases, totalRefunded } from '#examples/orders/actors/after-sale/context.js'
 import { describeCase } from '#examples/orders/actors/case-details.js'
-import { actors, actorsOf } from '#examples/orders/service/definitions.js'
+import { actors, actorsOf, afterSale } from '#examples/orders/service/definitions.js'
 import { eraseCustomer, eraseOrphans } from '#examples/orders/service/erasure.js'
 import { Orders } from '#examples/orders/service/stripe/orders.js'
 import { noon } from '../order-life.js'
@@ -80,6 +80,21 @@ test('a payment without a purchase is a case after a day, which outlasts the ret
   assert.equal(await shop.later('o'), undefined)
 })
 
+test('a payment that the charge will update takes no entries while it waits for its purchase', async () => {
+  await using shop = await openShop()
+  const countEntries = async () => {
+    let count = 0
+    for await (const _entry of shop.runtime.actor(afterSale, 'o').history()) count++
+    return count
+  }
+  await notify(shop, 'o', { ...stray, isUpdatedAtCharge: true })
+  const before = await countEntries()
+  await shop.runtime.advance('1439m')
+  assert.equal(await countEntries(), before)
+  await shop.runtime.advance('1m')
+  assert.deepEqual(await shop.cases('o'), ['gatewayNotice:unnamedPayment:pi_1'])
+})
+
 test('a customer is erased only when the case has ended', async () => {
   await using shop = await openShop()
   await shop.send('o', ...bought(), cancel)
@@ -107,8 +122,8 @@ test("refunds at the gateway replace a cancellation's failed one, up to its amou
   await shop.send('o', ...bought(), delivered, cancel, { ...refund('lost', 40), type: 'REFUND_FAILED' })
   assert.match((await describeCases(shop, 'o'))[0]!.text, /Refund it at the gateway/)
   await shop.send('o', elsewhere('e1', 30), elsewhere('e2', 10), refund('returned goods', 50))
-  assert.deepEqual(await shop.cases('o'), ['unpaidRefund:lost'])
+  assert.deepEqual(await shop.cases('o'), [])
   assert.equal(totalRefunded(50, await shop.later('o')), 100)
   await shop.send('o', elsewhere('e3', 1))
-  assert.deepEqual(await shop.cases('o'), ['unpaidRefund:lost', 'gatewayRefund:e3'])
+  assert.deepEqual(await shop.cases('o'), ['gatewayRefund:e3'])
 })

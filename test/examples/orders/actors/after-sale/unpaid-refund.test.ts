@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { openCases } from '#examples/orders/actors/after-sale/context.js'
 import { describeCase } from '#examples/orders/actors/case-details.js'
-import { order } from '#examples/orders/service/definitions.js'
+import { afterSale, order } from '#examples/orders/service/definitions.js'
 import { cancel } from '../order-life.js'
 import { bought, openShop, refund } from '../shop-fixture.js'
 
@@ -29,7 +29,10 @@ test('a refund that is refused after the cancellation has counted on it shows wh
   await shop.send('o', ...bought())
   await shop.runtime.actor(order, 'o').quarantine('slow')
   await shop.send('o', refund('all', 100), { type: 'REFUNDED', id: 'e', amount: 30, reason: 'goodwill' })
-  await Promise.all([shop.runtime.actor(order, 'o').release(), shop.post('o', cancel)])
+  await shop.runtime.actor(afterSale, 'o').quarantine('slow')
+  await shop.runtime.actor(order, 'o').release()
+  await shop.send('o', cancel)
+  await shop.runtime.actor(afterSale, 'o').release()
   await shop.runtime.advance('1m')
   assert.deepEqual(
     [await shop.state('o'), shop.refunded('o'), await amountsShown(shop)],
