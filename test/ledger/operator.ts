@@ -120,14 +120,18 @@ export function terminate(scene: Scene, actor: Actor): Promise<string> {
   return outcomeOf(scene, scene.handle(actor).terminate('by the plan'))
 }
 
-export async function erase(scene: Scene, actor: Actor): Promise<string> {
-  await eraseFromStream(scene, actor)
-  // A request that is still on its way would bring the secret back.
-  if (scene.requests.some(one => one.actor === actor))
-    await outcomeOf(scene, scene.handle(actor).ask({ type: 'NOISE' }))
-  scene.skippedCleanups.push(step => isPartOf(step, actor.key))
-  await scene.host.awaited(scene.host.retried(() => scene.handle(actor).erase()))
-  scene.erased.add(actor)
+export async function erase(scene: Scene, ...actors: Actor[]): Promise<string> {
+  for (const actor of actors) {
+    await eraseFromStream(scene, actor)
+    // A request that is still on its way would bring the secret back.
+    if (scene.requests.some(one => one.actor === actor))
+      await outcomeOf(scene, scene.handle(actor).ask({ type: 'NOISE' }))
+    scene.skippedCleanups.push(step => isPartOf(step, actor.key))
+  }
+  await scene.host.awaited(
+    Promise.all(actors.map(actor => scene.host.retried(() => scene.handle(actor).erase()))),
+  )
+  for (const actor of actors) scene.erased.add(actor)
   await noteRemains(scene)
   return 'done'
 }

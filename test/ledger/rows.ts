@@ -15,6 +15,7 @@ import { correctionRows } from './corrections.js'
 import { DROPPING, dropDebts } from './debts.js'
 import { earlyEventsRow } from './early-events.js'
 import { equalPaymentsRow } from './equal-payments.js'
+import { growthRows } from './growth.js'
 import type { ClusterHost, DirectoryHost, HostKind } from './hosts.js'
 import { sendLate } from './late-events.js'
 import { messageRows } from './messages.js'
@@ -670,6 +671,7 @@ const table = {
   debts,
   pause,
   uploads,
+  ...growthRows,
   earlyEvents: earlyEventsRow(machine.crash.run),
   equalPayments: equalPaymentsRow(machine.crash.run),
 }

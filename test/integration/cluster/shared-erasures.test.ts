@@ -1,0 +1,82 @@
+/** Concurrent erasures share their checkpoints, and each still returns only when its bytes are gone. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setImmediate as turn } from 'node:timers/promises'
+import { StreamErasure } from '#cluster/index.js'
+import { limitUnsharedErasures } from '#runtime/hosts/member/api/cluster-erasure.js'
+import { person } from '#test/support/note-taker.js'
+import { RepairFixture } from '#test/support/repair-fixture.js'
+import { filesWith } from '#test/support/stored-text.js'
+import { until } from '#test/support/until.js'
+
+test('forty erasures share a purge, but one that comes after its padding gets the next', async t => {
+  const fixture = await RepairFixture.open(t, [person])
+  const a = await fixture.start('a', { shards: 1 })
+  const b = await fixture.start('b', { shards: 1 })
+  await until(
+    () =>
+      [a, b].every(
+        ({ membership, owned, shards }) =>
+          membership.members().length === 2 &&
+          shards.length === 1 &&
+          owned.join() === [...membership.wanted().own].join(),
+      ) || undefined,
+  )
+  assert.deepEqual(
+    a.membership.announcements().map(member => member.sharesErasures),
+    [true, true],
+  )
+  await a.consumerGroup('mail', person)
+  const note = (key: string) => a.actor(person, key).send({ type: 'NOTE', text: key })
+  const erase = (key: string) => b.actor(person, key).erase({ wait: true })
+  const keys = Array.from({ length: 40 }, (_, n) => `secret-${n}`)
+  await Promise.all([...keys, 'bob'].map(note))
+
+  const { purge } = StreamErasure.prototype
+  let late: Promise<unknown> | undefined
+  const purges = t.mock.method(StreamErasure.prototype, 'purge')
+  purges.mock.mockImplementationOnce(async function (this: StreamErasure, marks) {
+    await note('secret-late')
+    late = erase('secret-late')
+    // An erasure without `wait` takes the same first steps.
+    await b.actor(person, 'nobody').erase()
+    await purge.call(this, marks)
+  })
+  await Promise.all(keys.map(erase))
+  await late
+  assert.ok([2, 3].includes(purges.mock.callCount()), `${purges.mock.callCount()} purges`)
+  for (const place of [fixture.path('a'), fixture.path('b'), fixture.server.storeDir])
+    assert.deepEqual(filesWith(place, 'secret-'), [])
+  assert.equal((await b.actor(person, 'bob').getSnapshot())?.context.notes, 1)
+
+  purges.mock.mockImplementationOnce(() => Promise.reject(new Error('no space')))
+  await assert.rejects(erase('bob'), /may still hold copies \(no space\)/)
+  assert.deepEqual(await erase('bob'), { existed: false })
+  await fixture.stopAll()
+})
+
+test('beside a member that does not share them, 16 erasures run at a time', async () => {
+  for (const [sharesErasures, expected] of [
+    [true, 40],
+    [undefined, 16],
+  ] as const) {
+    let running = 0
+    let most = 0
+    const erase = limitUnsharedErasures(
+      async () => {
+        most = Math.max(most, ++running)
+        await turn()
+        running--
+        return { existed: true }
+      },
+      {
+        announcements: () => [
+          { versions: {}, sharesErasures: true },
+          { versions: {}, sharesErasures },
+        ],
+      },
+    )
+    await Promise.all(Array.from({ length: 40 }, (_, n) => erase({ address: `person/${n}`, wait: true })))
+    assert.equal(most, expected)
+  }
+})

@@ -1,0 +1,17 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { drawPlan } from './plan.js'
+import { play } from './play.js'
+
+test('the six promises hold for a group from a past time, and for concurrent erasures', async () => {
+  const happened: string[] = []
+  for (let seed = 1; seed <= 4; seed++) {
+    const plan = drawPlan(seed, 'virtual')
+    const added = (['groupFromTime', 'eraseTogether'] as const).map(row => ({ ...plan.moves[0]!, row }))
+    const { lines, findings } = await play({ ...plan, moves: [...plan.moves, ...added] })
+    assert.deepEqual(findings, [], lines.join('\n'))
+    happened.push(...lines)
+  }
+  assert.match(happened.join(), /a group begins at a past time/)
+  assert.match(happened.join(), /erases \d+ actors together/)
+})
