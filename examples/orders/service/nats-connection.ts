@@ -8,7 +8,7 @@ import {
   type NatsConnection,
   wsconnect,
 } from '@nats-io/transport-node'
-import { leaveDeadServers } from 'perdure/nats'
+import { connectWithFailover } from 'perdure/nats'
 
 /** @param servers separated by commas; `user:password@` or `token@` may precede a host */
 export async function connectNats(
@@ -37,21 +37,17 @@ export async function connectNats(
       noAsyncTraces: true,
       ignoreClusterUpdates: true,
     }
-    const probe = await open(options)
+    const probe = await connectWithFailover(open, options)
     // Servers behind a proxy advertise addresses that cannot be reached from here.
-    if (isWebSocket) {
-      leaveDeadServers(probe)
-      return probe
-    }
+    if (isWebSocket) return probe
     // Servers that refuse a login advertise each other, so without that probe the client would try them forever.
     await probe.close()
-    const nats = await open({ ...options, ignoreClusterUpdates: false })
+    const nats = await connectWithFailover(open, { ...options, ignoreClusterUpdates: false })
     // The client forgets the servers that were down at its start, which may be the only ones left later.
     const known = () => nats.getServers().map(({ listen }) => listen)
     const advertised = known()
     nats.setServers(addresses)
     nats.setServers([...new Set([...known(), ...advertised])])
-    leaveDeadServers(nats)
     return nats
   } catch (error) {
     throw new Error(`cannot connect to NATS_URL (${addresses.join(', ')}): ${Object(error).message}`)

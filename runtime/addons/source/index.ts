@@ -1,6 +1,6 @@
 /** `perdure/nats`: feeds actors from a JetStream stream. The NATS client is loaded when a runtime starts with a source. */
 
-export { leaveDeadServers } from '#cluster/connection/leave-dead-servers.js'
+export { connectWithFailover } from '#cluster/connection/failover.js'
 export type {
   RouteHandle,
   RouteTargets,
