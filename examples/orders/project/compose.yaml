@@ -25,6 +25,8 @@ x-member: &member
     SHARDS: ${SHARDS:-1}
     # Otherwise each container counts as a machine of its own.
     ZONE: this-machine
+    # The wait for a silent owner. With less, an owner is replaced while it only changes its NATS server.
+    MEMBER_AWAY_SECONDS: ${MEMBER_AWAY_SECONDS:-4}
     # The continuous backup is only for a single process.
     REPLICA_URL: ""
     HOST: 0.0.0.0
@@ -87,15 +89,28 @@ configs:
           trusted_proxies static private_ranges
         }
       }
+      (members) {
+        to orders-1:3000 orders-2:3000
+        health_uri /readyz
+        health_port 9464
+        health_interval 1s
+        lb_try_duration 10s
+      }
       :3000 {
         # The metrics need no token, and name orders. Prometheus reads them from each member's port 9464.
         # The API answers under any prefix, as in /api/metrics.
         @metrics path_regexp /metrics(/|$$)
         respond @metrics 404
-        reverse_proxy orders-1:3000 orders-2:3000 {
-          health_uri /readyz
-          health_port 9464
-          health_interval 1s
-          lb_try_duration 10s
+        # A dead member never answers. A live one may queue a purchase for 10 s, and wait 10 s for its verdict.
+        reverse_proxy /orders* {
+          import members
+          transport http {
+            dial_timeout 2s
+            response_header_timeout 25s
+          }
+        }
+        # Erasures and imports may take longer.
+        reverse_proxy {
+          import members
         }
       }
