@@ -7,14 +7,14 @@ import type { FraudVerdict, Reason } from './scoring.js'
 const ruleNames = /^(largeAmount|earlierFraud|allowedCustomer|blockedCustomer|\w+\.blocked)$/
 
 /** Only a person may answer a review that has such a reason. */
-export const isRule = ({ signal }: Reason): boolean => ruleNames.test(signal)
+export const isRule = ({ signal, weight }: Reason): boolean => weight === 0 && ruleNames.test(signal)
 
 /** What a shadow run replies, which no rule may change. */
 export function acceptWithoutRules({ probability, reasons, model }: FraudVerdict): FraudVerdict {
   return { decision: 'accept', probability, reasons: reasons.filter(reason => !isRule(reason)), model }
 }
 
-/** Applies the weakest rule first, so that the strongest decides, and leads the reasons. */
+/** Applies the weakest rule first, so that the strongest decides. */
 export function applyRules(
   scored: FraudVerdict,
   { intake }: Purchase,

@@ -42,7 +42,7 @@ export function matchesTable({ orders, subjects, mayBeIncomplete }: Findings): H
       shared.map(subjectInWords).join(', ') || undefined,
     ]
   })
-  return html`${mayBeIncomplete && html`<p role="alert">This list may be incomplete, since the index of earlier orders is being checked or rebuilt. Try again in a few minutes.</p>`}
+  return html`${mayBeIncomplete && html`<p role="alert">This page may be incomplete: earlier orders are still being indexed, or some data could not be read. Try again in a few minutes.</p>`}
 ${table(['Order', 'Customer', 'Amount', 'State', 'Same'], rows)}
 ${rows.length >= matchesMax && html`<small>These are the latest ${matchesMax} orders of each customer or signal.</small>`}`
 }

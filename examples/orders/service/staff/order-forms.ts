@@ -42,7 +42,7 @@ ${noteField('Why do you cancel?')}
 function blockFields({ purchase }: OrderFile): Html | undefined {
   const boxes = subjectsOf(purchase).map(
     one => html`<label class="row"><input type="checkbox" name="${fieldOf(one)}" ${isOfOnePerson(one) && 'checked'}>
-  This ${subjectInWords(one)}: ${isOfOnePerson(one) ? 'reject them' : 'ask a person'}</label>`,
+  ${isOfOnePerson(one) ? 'Reject' : 'Review'} orders with this ${subjectInWords(one)}</label>`,
   )
   return boxes.length > 0 ? html`${boxes}${markFields('block', 'Block')}` : undefined
 }

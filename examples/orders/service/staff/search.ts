@@ -19,7 +19,7 @@ export interface Findings {
   readonly orders: readonly OrderFile[]
   readonly subjects: readonly Subject[]
   readonly marks: readonly ListedMark[]
-  /** After an upgrade, the signals of earlier orders are indexed in the background. */
+  /** As after an upgrade, when the signals of earlier orders are indexed in the background. */
   readonly mayBeIncomplete: boolean
 }
 
@@ -37,11 +37,12 @@ export class OrderSearch {
   /** The marks of an order's customer and signals, and the other orders with those signals. */
   findRelated({ orderId, purchase }: OrderFile): Promise<Findings> {
     const subjects = subjectsOf(purchase)
-    return this.#find(
-      subjects,
-      subjects.filter(one => 'signal' in one),
-      orderId,
-    )
+    const signals = subjects.filter(one => 'signal' in one)
+    // A profile that cannot be read must not keep a reviewer from answering a case.
+    return this.#find(subjects, signals, orderId).catch(error => {
+      console.warn(`An order's page lacks its marks and related orders: ${error}`)
+      return { orders: [], subjects, marks: [], mayBeIncomplete: true }
+    })
   }
 
   findSubject(subject: Subject): Promise<Findings> {
