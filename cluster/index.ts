@@ -53,11 +53,12 @@ export {
   readStoreId,
   type StoredCluster,
 } from './members/cluster-identity.js'
-export { ignoresPauses } from './members/cluster-pause.js'
+export { ignoresPauses, writeClusterPause } from './members/cluster-pause.js'
 export { inferShards } from './members/legacy-shards.js'
 export { areApart, assertZone, distance } from './members/location.js'
 export type { MemberView } from './members/membership.js'
 export { Membership } from './members/membership.js'
+export { OperatorSettings } from './members/operator-settings.js'
 export {
   assertRestoreComplete,
   isNeededByBackup,
@@ -96,6 +97,7 @@ export {
   missingStreamsMessage,
   streamInfo,
 } from './streams/check-streams.js'
+export { isClosed, retiredMessage, StreamGates } from './streams/retirement.js'
 export { type ClusterShape, DEFAULT_SHARDS, prepareStreams } from './streams/setup.js'
 export type { ClusterLayout } from './streams/stream-plans.js'
 export { packFrame, readFrame } from './wire/reply.js'

@@ -13,6 +13,7 @@ import { RequestError, TimeoutError } from '@nats-io/transport-node'
 import { UnavailableError } from '#actors/errors/errors.js'
 import { type ClusterConnection, whileConnected } from '../connection/connection.js'
 import { messageOf } from '../connection/message-of.js'
+import { isClosed, retiredMessage } from './retirement.js'
 import type { ClusterLayout } from './stream-plans.js'
 
 /** Size of a small commit; an account with less space than that counts as full. */
@@ -72,6 +73,7 @@ export async function missingStreamsMessage(
 ): Promise<string | undefined> {
   const streams = [names.commandsStream, names.journalStream, names.eventsStream, names.checkpointsStream]
   const infos = await Promise.all(streams.map(stream => streamInfo(connection, stream)))
+  if (infos.some(info => info !== 'gone' && isClosed(info))) return retiredMessage(names)
   const gone = streams.filter((_, index) => infos[index] === 'gone')
   return gone.length === 0 ? undefined : gone.map(streamGone).join('; ')
 }

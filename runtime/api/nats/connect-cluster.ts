@@ -55,6 +55,7 @@ export interface OpenClusterOptions {
   readonly cluster: ClusterOptions
   readonly clock: Clock
   readonly limits: Limits
+  readonly mayBeRetired?: boolean | undefined
   mintId(): string
 }
 
@@ -75,13 +76,14 @@ export async function openCluster({
   cluster,
   clock,
   limits,
+  mayBeRetired,
   mintId,
 }: OpenClusterOptions): Promise<ClusterAccess> {
   const id = mintId()
   const connection = await connectCluster(cluster, `perdure-client-${id}`, limits)
   try {
     const layout = await startWithPermissions(connection, () =>
-      waitForStreams(connection, cluster.name, { mustExist: true }, { clock, limits }),
+      waitForStreams(connection, cluster.name, { mustExist: true, mayBeRetired }, { clock, limits }),
     )
     const deps = { connection, layout, id, clock, limits }
     const client = new ClusterClient({ ...deps, shardCount: new ShardCount(deps) })

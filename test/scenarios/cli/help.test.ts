@@ -66,6 +66,7 @@ const commands = [
     'resume',
     'backup',
     'restore',
+    'unretire',
     'export',
   ],
   ...['members', 'shards', 'drain', 'format', 'accept-history-loss', 'doctor', 'permissions'],

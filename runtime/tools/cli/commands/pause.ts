@@ -25,7 +25,7 @@ export function pauseCommand(): Command {
     .action(pause)
   return withHelp(withSourceOptions(command), [
     'pause --reason "the gateway charges twice"',
-    'pause --timeout 10m && perdure backup ./move',
+    'pause --timeout 10m',
   ])
 }
 

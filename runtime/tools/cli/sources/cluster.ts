@@ -30,9 +30,18 @@ export function clusterOf(flags: ClusterFlags) {
   return name === undefined ? options : { ...options, name }
 }
 
-export async function connectTo(flags: ClusterFlags): Promise<ConnectedCluster> {
+export async function connectTo(
+  flags: ClusterFlags,
+  { mayBeRetired = false } = {},
+): Promise<ConnectedCluster> {
   const clock = new SystemClock()
-  const access = await openCluster({ cluster: clusterOf(flags), clock, limits, mintId: mintCommandId })
+  const access = await openCluster({
+    cluster: clusterOf(flags),
+    clock,
+    limits,
+    mayBeRetired,
+    mintId: mintCommandId,
+  })
   const checkCluster = () => clusterFindings({ ...access, clock }, { cluster: clusterOf(flags) })
   const api = clusterApi(access.client, { limits, mintId: mintCommandId, checkCluster })
   const tables = () => readTables(access.connection, access.layout, () => clock.now())

@@ -23,6 +23,7 @@ import { Bindings, bindHistories, pauseRecord } from '#runtime/core/engine/index
 import { admitReason } from '#runtime/core/handle/admission.js'
 import { commitOffline, commitOperation, eraseOffline } from '#runtime/core/shard/offline-operations.js'
 import { readPause, writePause } from '#runtime/core/shard/pause-file.js'
+import { assertNotRetired } from '#runtime/core/shard/retired-file.js'
 import { mintCommandId } from '#runtime/core/util/command-id.js'
 import { packageVersion } from '#runtime/core/util/package-version.js'
 import { builtInDefinitions, offlineFeatures } from '#runtime/features/built-in.js'
@@ -118,6 +119,7 @@ async function withLockedJournal<Result>(
   clock: Clock,
   use: (journal: Journal) => Promise<Result>,
 ): Promise<Result> {
+  assertNotRetired(path)
   const holderFile = join(path, 'holder.json')
   const killedHolder = existsSync(holderFile) ? readFileSync(holderFile) : undefined
   const journal = openJournal({ path, ownThread: true, holder: { ...thisProcess(), since: clock.now() } })

@@ -130,7 +130,7 @@ export function withClusterAsMember<Result>(
 }
 
 /** Names the user of the operating system as the caller of each command that has none. */
-function asThisUser(api: Api): Api {
+export function asThisUser(api: Api): Api {
   const attributed = forwardingApi((name, input) => {
     const { role } = verbOf(name)
     const isRecorded = role === 'act' || role === 'operate'

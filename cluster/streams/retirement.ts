@@ -1,0 +1,81 @@
+/**
+ * A **retired** cluster stores no command and no commit, because those two streams listen on other subjects. NATS
+ * itself enforces that, so it holds for writers in any language and of any release.
+ *
+ * Invariant: the stream of commands is closed first and opened last, so it alone says whether the cluster is retired.
+ */
+import type { StreamInfo } from '@nats-io/jetstream'
+import type { ClusterConnection } from '../connection/connection.js'
+import type { Names } from '../connection/names.js'
+
+/** A token of the other subjects. Earlier releases print it when they refuse the stream. */
+const RETIRED = 'retired'
+const RUN_KEY = 'perdure.retiredBy'
+
+export function isClosed({ config }: StreamInfo): boolean {
+  return config.subjects?.some(subject => subject.split('.').includes(RETIRED, 1)) === true
+}
+
+export function retiredMessage({ name }: Names): string {
+  return (
+    `cluster '${name}' is retired, and accepts nothing: use the one that was restored from its last backup. ` +
+    "If there is none, repeat 'perdure backup --retire', or undo it with 'perdure unretire'"
+  )
+}
+
+export interface RetirementState {
+  readonly isRetired: boolean
+  readonly isLogClosed: boolean
+  /** The run of `backup --retire` that has closed the cluster, or last continued that work. */
+  readonly runId: string | undefined
+  readonly lastCommand: number
+}
+
+/** Closes and opens the two streams. Each change can be repeated. */
+export class StreamGates {
+  readonly #streams: ClusterConnection['jsm']['streams']
+  readonly #names: Names
+
+  constructor(connection: ClusterConnection, names: Names) {
+    this.#streams = connection.slow.jsm.streams
+    this.#names = names
+  }
+
+  async read(): Promise<RetirementState> {
+    const log = await this.#streams.info(this.#names.journalStream)
+    const commands = await this.#streams.info(this.#names.commandsStream)
+    return {
+      isRetired: isClosed(commands),
+      isLogClosed: isClosed(log),
+      runId: commands.config.metadata?.[RUN_KEY] || undefined,
+      lastCommand: commands.state.last_seq,
+    }
+  }
+
+  closeCommands(runId: string): Promise<void> {
+    return this.#updateCommands(RETIRED, runId)
+  }
+
+  /** The closed log still takes the cut of a backup. */
+  async closeLog(): Promise<void> {
+    const { name, journalStream } = this.#names
+    await this.#streams.update(journalStream, { subjects: [`${name}.j.${RETIRED}`, `${name}.j.*.*.cut`] })
+  }
+
+  async open(): Promise<void> {
+    const { name, journalStream } = this.#names
+    await this.#streams.update(journalStream, { subjects: [`${name}.j.>`] })
+    await this.#updateCommands('cmd', '')
+  }
+
+  async #updateCommands(token: string, runId: string): Promise<void> {
+    const { name, commandsStream } = this.#names
+    const { config } = await this.#streams.info(commandsStream)
+    const src = `${name}.${token}.*.*`
+    await this.#streams.update(commandsStream, {
+      subjects: [src],
+      subject_transform: config.subject_transform && { ...config.subject_transform, src },
+      metadata: { ...config.metadata, [RUN_KEY]: runId },
+    })
+  }
+}

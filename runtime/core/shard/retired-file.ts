@@ -1,0 +1,32 @@
+/** The marker of a data directory whose actors have moved elsewhere. No runtime starts on it. It is in no backup. */
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { SetupError } from '#actors/errors/errors.js'
+import { syncDirectory } from '#journal/index.js'
+
+const FILE = 'retired-by'
+
+/** The run of `backup --retire` that has written the marker; undefined if there is no marker. */
+export function readRetiredBy(directory: string): string | undefined {
+  const file = join(directory, FILE)
+  return existsSync(file) ? readFileSync(file, 'utf8') : undefined
+}
+
+/** Undefined removes the marker. The caller holds the directory. */
+export function writeRetiredBy(directory: string, runId: string | undefined): void {
+  const file = join(directory, FILE)
+  if (runId === undefined) rmSync(file, { force: true })
+  else writeFileSync(file, runId, { flush: true })
+  syncDirectory(file)
+}
+
+/** @throws SetupError `InvalidDefinition` */
+export function assertNotRetired(path: string): void {
+  if (readRetiredBy(path) === undefined) return
+  throw new SetupError(
+    'InvalidDefinition',
+    `${path} is retired, and runs nothing: use the directory or cluster that was restored from its last backup. ` +
+      "If there is none, repeat 'perdure backup --retire', or undo it with 'perdure unretire'",
+    { path, isRetired: true },
+  )
+}

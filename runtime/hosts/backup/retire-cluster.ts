@@ -1,0 +1,197 @@
+/** Retires a cluster: pauses it, waits for its attempts, closes its streams, and backs it up. Also undoes that. */
+import type { Api } from '#actors/contract/contract.js'
+import type { Pause } from '#actors/contract/views.js'
+import { UnavailableError } from '#actors/errors/errors.js'
+import { sourcesIn } from '#actors/model/source.js'
+import type { Journal } from '#actors/ports/journal.js'
+import {
+  assertRestoreComplete,
+  ClusterNotes,
+  OperatorSettings,
+  Reservation,
+  readTables,
+  StreamGates,
+  writeClusterPause,
+} from '#cluster/index.js'
+import { waitForServers } from '#runtime/api/nats/connect-cluster.js'
+import { endsOrderly } from '#runtime/core/engine/index.js'
+import { readAcceptedHistories } from '../member/doctor/history-findings.js'
+import { type BackupDeps, backupCluster } from './cluster-backup.js'
+import type { Move } from './move-file.js'
+import { PendingDeadlines } from './pending-deadlines.js'
+import { type CompleteBackup, MOVE_REASON, type Original, retire } from './retire.js'
+
+interface ClusterRetireDeps extends BackupDeps {
+  readonly api: Pick<Api, 'pause'>
+  /** How long to wait for running attempts. */
+  readonly timeoutMs: number | undefined
+}
+
+/** @throws UnavailableError if attempts remain, the pause was lifted or history is missing; as `backupCluster` */
+export function retireCluster(to: string, deps: ClusterRetireDeps): Promise<Move> {
+  return whileReserved(deps, async reservation => {
+    const cluster = new RetiringCluster(to, reservation, deps)
+    try {
+      return await retire(cluster, to, deps)
+    } catch (error) {
+      if (await cluster.isOnlyPaused().catch(() => false))
+        deps.warn(
+          'the cluster is not retired, but stays paused',
+          "repeat this command, or run 'perdure resume'",
+        )
+      throw error
+    }
+  })
+}
+
+/** Returns whether it was retired. It is then paused. */
+export function unretireCluster(deps: BackupDeps): Promise<boolean> {
+  const { connection, layout, clock } = deps
+  const gates = new StreamGates(connection, layout.names)
+  return whileReserved(deps, async () => {
+    const { isRetired, isLogClosed } = await waitForServers(deps, () => gates.read())
+    if (!isRetired && !isLogClosed) return false
+    const settings = new OperatorSettings({ connection, names: layout.names })
+    await waitForServers(deps, async () => {
+      await writeClusterPause(settings, { since: clock.now(), reason: MOVE_REASON }, clock.now())
+      // If this is killed midway, the last backup must no longer count as complete.
+      await gates.closeCommands('')
+      await gates.open()
+    })
+    return true
+  })
+}
+
+async function whileReserved<Result>(
+  deps: BackupDeps,
+  work: (reservation: Reservation) => Promise<Result>,
+): Promise<Result> {
+  const { connection, layout, clock, signal, onProgress } = deps
+  const notes = new ClusterNotes(connection, layout.names)
+  await waitForServers(deps, () => assertRestoreComplete(notes, layout.names.name))
+  const reservation = await Reservation.takeWhenFree(notes, clock, () => {
+    signal.throwIfAborted()
+    onProgress('waiting for another backup to end, or to expire if it was killed')
+  })
+  try {
+    return await work(reservation)
+  } finally {
+    await reservation
+      .release()
+      .catch((error: unknown) =>
+        deps.warn('could not release the reservation, which expires by itself', error),
+      )
+  }
+}
+
+class RetiringCluster implements Original {
+  readonly #to: string
+  readonly #reservation: Reservation
+  readonly #deps: ClusterRetireDeps
+  readonly #gates: StreamGates
+
+  constructor(to: string, reservation: Reservation, deps: ClusterRetireDeps) {
+    this.#to = to
+    this.#reservation = reservation
+    this.#deps = deps
+    this.#gates = new StreamGates(deps.connection, deps.layout.names)
+  }
+
+  async retiredBy(): Promise<string | undefined> {
+    const { isRetired, runId = '' } = await this.#retry(() => this.#gates.read())
+    return isRetired ? runId : undefined
+  }
+
+  async isOnlyPaused(): Promise<boolean> {
+    return !(await this.#gates.read()).isRetired && (await this.#readPause()) !== undefined
+  }
+
+  reopen(): Promise<void> {
+    return this.#change(() => this.#gates.open())
+  }
+
+  async closeAndBackUp(runId: string, complete: CompleteBackup): Promise<void> {
+    const accepted = await this.#retry(() => readAcceptedHistories(this.#deps))
+    const deadlines = new PendingDeadlines()
+    const sources: string[] = []
+    await backupCluster(this.#to, this.#deps, {
+      reservation: this.#reservation,
+      inspect(shard, journal) {
+        assertMovable(shard, journal, accepted?.[shard])
+        deadlines.addJournal(journal)
+        for (const [name, { isRestored }] of sourcesIn(journal.taken())) if (!isRestored) sources.push(name)
+      },
+      around: async (unfinished, backUp) => {
+        const pause = await this.#close(runId)
+        const before = await this.#retry(() => this.#gates.read())
+        const report = await backUp()
+        await this.#assertPaused(pause)
+        await this.#assertUnchanged(runId, before.lastCommand)
+        complete(unfinished, { sources, pause, deadlines: deadlines.list(), warnings: report.warnings })
+        return report
+      },
+    })
+  }
+
+  /** Returns the pause under which the attempts have ended. */
+  async #close(runId: string): Promise<Pause> {
+    const { isRetired, isLogClosed } = await this.#retry(() => this.#gates.read())
+    // Consumers report the end of their work by commands.
+    if (!isRetired) await this.#drain()
+    const pause = await this.#assertPaused()
+    await this.#change(() => this.#gates.closeCommands(runId))
+    // Once more, so that the senders of the last commands get their replies.
+    if (!isLogClosed) await this.#drain()
+    await this.#change(() => this.#gates.closeLog())
+    return this.#assertPaused(pause)
+  }
+
+  async #drain(): Promise<void> {
+    const { api, timeoutMs, signal, onProgress } = this.#deps
+    onProgress('waiting for running attempts')
+    const { running } = await this.#retry(() => api.pause({ reason: MOVE_REASON, timeoutMs }))
+    signal.throwIfAborted()
+    if (running > 0)
+      throw new UnavailableError(`${running} attempt(s) have not ended: wait longer with --timeout`)
+  }
+
+  async #assertPaused(expected?: Pause): Promise<Pause> {
+    const pause = await this.#readPause()
+    if (pause === undefined || pause.since !== (expected ?? pause).since)
+      throw new UnavailableError('the cluster was resumed during its retirement')
+    return pause
+  }
+
+  async #assertUnchanged(runId: string, lastCommand: number): Promise<void> {
+    await this.#retry(() => this.#reservation.confirm())
+    const state = await this.#retry(() => this.#gates.read())
+    if (state.runId !== runId || !state.isLogClosed)
+      throw new UnavailableError('another process has changed the streams during the retirement')
+    // It was on its way to the replicas when its stream was closed.
+    if (state.lastCommand !== lastCommand)
+      throw new UnavailableError('a command was stored late, and may not be in the backup')
+  }
+
+  async #readPause(): Promise<Pause | undefined> {
+    const { connection, layout, clock } = this.#deps
+    return (await this.#retry(() => readTables(connection, layout, () => clock.now()))).pause
+  }
+
+  #change(update: () => Promise<void>): Promise<void> {
+    return this.#retry(() => this.#reservation.confirm().then(update))
+  }
+
+  #retry<Result>(request: () => Promise<Result>): Promise<Result> {
+    return waitForServers(this.#deps, request)
+  }
+}
+
+function assertMovable(shard: number, journal: Journal, acceptedFrom = 1): void {
+  if (!endsOrderly(journal))
+    throw new UnavailableError(`shard ${shard} may have run attempts when its log was closed`)
+  if (journal.historyFrom > acceptedFrom)
+    throw new UnavailableError(
+      `no running member has sent the history of shard ${shard} before position ${journal.historyFrom}: ` +
+        "start one that has it, or run 'perdure accept-history-loss'",
+    )
+}

@@ -1,0 +1,83 @@
+/** Retires the data directory of a stopped runtime, and undoes that. */
+import { SetupError, UnavailableError } from '#actors/errors/errors.js'
+import { sourcesIn } from '#actors/model/source.js'
+import type { Journal } from '#actors/ports/journal.js'
+import {
+  assertNotHeldElsewhere,
+  backupJournal,
+  type Holder,
+  lockedSessions,
+  lockJournals,
+  openJournal,
+} from '#journal/index.js'
+import { readPause, writePause } from '#runtime/core/shard/pause-file.js'
+import { readRetiredBy, writeRetiredBy } from '#runtime/core/shard/retired-file.js'
+import { sourceNote } from '#runtime/core/shard/source-note.js'
+import type { Move } from './move-file.js'
+import { PendingDeadlines } from './pending-deadlines.js'
+import type { RebuildDeps } from './rebuild.js'
+import { MOVE_REASON, type Original, type RetireDeps, retire } from './retire.js'
+
+/** @throws SetupError `DirectoryHeld` while a runtime runs; as `backupJournal` */
+export function retireDirectory(path: string, to: string, deps: RebuildDeps & RetireDeps): Promise<Move> {
+  const original: Original = {
+    retiredBy: async () => readRetiredBy(path),
+    async closeAndBackUp(runId, complete) {
+      if (lockedSessions(path).length > 0)
+        throw new UnavailableError(`a former runtime of ${path} still runs attempts: wait until it has ended`)
+      const facts = readFacts(path)
+      await backupJournal(path, to, {
+        signal: deps.signal,
+        // Until then the lock keeps runtimes away.
+        async amend(unfinished) {
+          writeRetiredBy(path, runId)
+          complete(unfinished, facts)
+        },
+      })
+    },
+    reopen: async () => writeRetiredBy(path, undefined),
+  }
+  return whileLocked(path, deps.holder, () => retire(original, to, deps))
+}
+
+/** Returns whether it was retired. It is then paused. */
+export async function unretireDirectory(path: string, { holder, clock }: RebuildDeps): Promise<boolean> {
+  if (readRetiredBy(path) === undefined) return false
+  return whileLocked(path, holder, async () => {
+    writePause(path, { since: clock.now(), reason: MOVE_REASON })
+    writeRetiredBy(path, undefined)
+    return true
+  })
+}
+
+function readFacts(path: string): Omit<Move, 'runId'> {
+  const journal: Journal = openJournal({ path, readOnly: true })
+  try {
+    if (journal.logPosition !== undefined)
+      throw new SetupError('InvalidDefinition', `${path} is one shard of a cluster: retire it with --nats`, {
+        path,
+      })
+    const deadlines = new PendingDeadlines()
+    deadlines.addJournal(journal)
+    const sources = [...sourcesIn(journal.taken())]
+      .filter(([name, { isRestored }]) => !isRestored && sourceNote(path, name).exists())
+      .map(([name]) => name)
+    return { sources, pause: readPause(path), deadlines: deadlines.list(), warnings: [] }
+  } finally {
+    journal.close()
+  }
+}
+
+async function whileLocked<Result>(
+  path: string,
+  holder: Holder,
+  work: () => Promise<Result>,
+): Promise<Result> {
+  await assertNotHeldElsewhere(path)
+  const lock = lockJournals(path, holder)
+  try {
+    return await work()
+  } finally {
+    lock.release(false)
+  }
+}

@@ -1,0 +1,59 @@
+/** A member goes on running when its cluster is retired, since the last backup needs its journals. */
+import { UnavailableError } from '#actors/errors/errors.js'
+import type { Limits } from '#actors/limits/limits.js'
+import type { Clock } from '#actors/ports/clock.js'
+import { repeat } from '#actors/ports/timers.js'
+import {
+  type ClusterConnection,
+  type ClusterLayout,
+  isClosed,
+  type LongDisconnect,
+  retiredMessage,
+  streamInfo,
+  watchDisconnect,
+} from '#cluster/index.js'
+
+interface Deps {
+  readonly connection: ClusterConnection
+  readonly layout: ClusterLayout
+  readonly clock: Clock
+  readonly limits: Limits
+}
+
+/** False if the servers do not say. */
+async function findsClosed(connection: ClusterConnection, stream: string): Promise<boolean> {
+  const info = await streamInfo(connection, stream).catch(() => undefined)
+  return typeof info === 'object' && isClosed(info)
+}
+
+/** @throws UnavailableError */
+export async function assertMayResume({ connection, layout: { names } }: Deps): Promise<void> {
+  if (await findsClosed(connection, names.commandsStream))
+    throw new UnavailableError(retiredMessage(names), undefined, false)
+}
+
+/** As `watchDisconnect`. A closed log counts at once: a stopping member would wait for its commits in vain. */
+export function watchLogOutage({ connection, layout, clock, limits }: Deps, ms: number): LongDisconnect {
+  const disconnect = watchDisconnect(connection, clock, ms)
+  let isLogClosed = false
+  let stopChecking = (): void => {}
+  const closed = new Promise<void>(resolve => {
+    const check = async (): Promise<void> => {
+      if (!(await findsClosed(connection, layout.names.journalStream))) return
+      isLogClosed = true
+      resolve()
+    }
+    stopChecking = repeat(clock, limits.streamsCheckMs, check)
+    void check()
+  })
+  return {
+    lasted: Promise.race([disconnect.lasted, closed]),
+    get hasLasted() {
+      return disconnect.hasLasted || isLogClosed
+    },
+    cancel() {
+      disconnect.cancel()
+      stopChecking()
+    },
+  }
+}
