@@ -39,6 +39,10 @@ const REAL_TIMES = { sleepMs: 2, attemptMs: '30d' } as const
 /** The runtime counts as quiet once it has committed nothing for that many pauses. No verdict depends on this. */
 const QUIET_PAUSES = 4
 
+function perdure(...words: string[]) {
+  return promisify(execFile)(process.execPath, [BUNDLED_COMMAND_LINE, ...words])
+}
+
 export abstract class Host {
   client!: Client
   definitions!: Definitions
@@ -262,9 +266,16 @@ export class DirectoryHost extends Host {
     }
   }
 
+  async move(): Promise<void> {
+    const backup = this.newPath()
+    await this.client.stop()
+    await perdure('backup', backup, '--retire', '--path', this.#path)
+    this.#path = this.newPath()
+    await perdure('restore', backup, this.#path, '--move')
+    await this.#open(this.code)
+  }
+
   async restore(backup: string, code: Code, hasErasures: boolean): Promise<void> {
-    const perdure = (...words: string[]) =>
-      promisify(execFile)(process.execPath, [BUNDLED_COMMAND_LINE, ...words])
     await this.client.stop()
     const list = `${backup}.erasures`
     if (hasErasures) writeFileSync(list, (await perdure('audit', '--erasures', '--path', this.#path)).stdout)
@@ -304,6 +315,20 @@ export class ClusterHost extends Host {
 
   async start(): Promise<void> {
     this.#server = await startNatsServer()
+    await this.#startMembers()
+  }
+
+  /** To another server. */
+  async move(): Promise<void> {
+    const backup = this.newPath()
+    await perdure('backup', backup, '--retire', '--nats', this.#server.url)
+    await this.end()
+    this.#server = await startNatsServer()
+    await perdure('restore', backup, '--move', '--nats', this.#server.url)
+    await this.#startMembers()
+  }
+
+  async #startMembers(): Promise<void> {
     for (let count = 0; count < 2; count++) await this.#join(this.code, this.newPath())
     await this.#connect(this.code)
   }

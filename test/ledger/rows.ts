@@ -19,6 +19,7 @@ import { growthRows } from './growth.js'
 import type { ClusterHost, DirectoryHost, HostKind } from './hosts.js'
 import { sendLate } from './late-events.js'
 import { messageRows } from './messages.js'
+import { moveRow } from './moves.js'
 import { moveIn } from './moving-in.js'
 import * as operator from './operator.js'
 import type { Fault } from './outside.js'
@@ -431,6 +432,7 @@ const operators = {
     needsNewNames: true,
     run: startsAgainAfterRestore,
   },
+  move: moveRow,
   compactInHook: { weight: 2, hosts: ['directory'], run: compactsInHook },
   loseEventsAfterBackup: { weight: 4, hosts: ['directory'], run: inTurn(backsUp, sends, restores, sends) },
 } satisfies Record<string, Row>

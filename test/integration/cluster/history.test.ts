@@ -16,6 +16,7 @@ import { defineStore } from '#runtime/index.js'
 import { perdure as call } from '#test/scenarios/cli/in-process.js'
 import { connectionFor } from '#test/support/cluster-log.js'
 import { strict } from '#test/support/http-fixture.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
 import { UNTIL_DRAINED } from '#test/support/members.js'
 import { newsroom, publish } from '#test/support/newsroom.js'
 import { add, RepairFixture } from '#test/support/repair-fixture.js'
@@ -81,6 +82,20 @@ function sees(member: ClusterMember, id: string): Promise<unknown> {
 function ready(member: ClusterMember): Promise<unknown> {
   return until(async () => (await member.fetch(new Request('http://localhost/readyz'))).ok || undefined)
 }
+
+test('a cluster that lacks history is retired only once that is accepted', async t => {
+  const { perdure, start } = await purged(t)
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  const member = await start(FIRST)
+  await ready(member)
+  assert.match((await perdure('backup', path, '--retire')).stderr, /is not retired.*accept-history-loss/s)
+  await add(member, 'old', 1)
+  await perdure('accept-history-loss')
+  const { stdout, stderr } = await perdure('backup', path, '--retire')
+  assert.match(stdout, /the original is retired/)
+  assert.match(stderr, /warning: the history of shard 0 before position/)
+})
 
 test('a history that no member has is an error, until a former member comes back with it', async t => {
   const { fixture, perdure, start } = await purged(t)

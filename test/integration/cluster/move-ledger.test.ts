@@ -1,0 +1,17 @@
+/** The ledger (test/ledger), with a move in the middle of each plan. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { drawPlan } from '#test/ledger/plan.js'
+import { play } from '#test/ledger/play.js'
+import { report } from '#test/ledger/shrink.js'
+import { isSoak } from '#test/support/effort.js'
+
+for (let seed = 1; seed <= (isSoak ? 12 : 1); seed++)
+  test(`the six promises hold across a move for the seed ${seed}`, async () => {
+    const drawn = drawPlan(seed, seed % 3 === 0 ? 'cluster' : 'directory')
+    const moves = drawn.moves.toSpliced(drawn.moves.length >> 1, 0, { ...drawn.moves[0]!, row: 'move' })
+    const plan = { ...drawn, moves }
+    const result = await play(plan)
+    if (result.findings.length > 0) assert.fail(report(plan, result))
+    assert.match(result.lines.join(), /moves its actors/)
+  })

@@ -1,0 +1,16 @@
+/** A member with an outbox and a source: `PATH SERVERS CLUSTER SHARDS`. */
+import pg from 'pg'
+import { postgresOutbox } from '#runtime/addons/outbox/postgres/index.js'
+import { createRuntime } from '#runtime/index.js'
+import { JOB_OPTIONS, listSource } from './moved-jobs.js'
+
+const [path, servers = '', name, shards] = process.argv.slice(2)
+await createRuntime({
+  ...JOB_OPTIONS,
+  path,
+  queues: 'elsewhere',
+  outbox: await postgresOutbox(new pg.Pool()),
+  sources: [listSource(servers)],
+  cluster: { servers, name, shards: Number(shards) },
+})
+console.log('ready')
