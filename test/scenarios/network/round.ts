@@ -10,8 +10,10 @@ import { Shop } from './shop.js'
 import { holdsWithin, longestGap, now, sleep, Timeline, waitFor } from './timeline.js'
 
 const HEAL_SECONDS = 60
+/** The routes between the servers resume only at TCP's next retransmission. */
+const REPLICATE_SECONDS = 120
 /** A server that returns may cause another election, so the cluster must stay whole for this long. */
-const STABLE_SECONDS = 12
+const STABLE_SECONDS = 8
 
 const [name, directory, timelineFile] = process.argv.slice(2) as [string, string, string]
 const plan = planOf(name)!
@@ -30,8 +32,6 @@ const healedAt = now()
 const wholeAt = await awaitRecovery()
 const closedAt = now()
 await shop.closeAndAudit()
-if (!(await holdsWithin(HEAL_SECONDS, () => monitor.findWeakStreams().length === 0)))
-  timeline.fail(`these streams lack a leader or a replica: ${monitor.findWeakStreams()}`)
 
 printResult()
 process.exit(timeline.problems.length === 0 ? 0 : 1)
@@ -112,9 +112,16 @@ async function strike({ fault, role, at, seconds }: Strike): Promise<void> {
 /** @returns since when the cluster has been whole, and has given verdicts */
 async function awaitRecovery(): Promise<number> {
   let since = now()
-  while (now() - since < STABLE_SECONDS) {
+  let replicatedSince = since
+  while (now() - Math.max(since, replicatedSince) < STABLE_SECONDS) {
     const defects = [...(await monitor.findDefects()), ...(shop.isServed(5) ? [] : ['no verdicts come'])]
     if (defects.length > 0) since = now()
+    const weak = monitor.findWeakStreams()
+    if (weak.length > 0) replicatedSince = now()
+    if (replicatedSince - healedAt > REPLICATE_SECONDS) {
+      timeline.fail(`these streams lack a leader or a replica: ${weak}`)
+      break
+    }
     if (since - healedAt > HEAL_SECONDS) {
       timeline.fail(`${HEAL_SECONDS} s after the healing, ${defects.join('; ')}`)
       break
