@@ -1,4 +1,4 @@
-/** Deadlines pass during a pause, while a source or the outbox has payments. Those in time count, also after a retry. */
+/** Deadlines pass during a pause or an outage, while a source or the outbox has payments. Those in time count. */
 import { inTransaction } from '#test/support/postgres.js'
 import { until } from '#test/support/until.js'
 import { unbookable } from './actors/invoice.js'
@@ -38,6 +38,42 @@ export async function catchUp(scene: Scene, meanwhile: () => Promise<unknown>): 
   // An earlier backup lacks the invoices, which were not started through the stored input.
   scene.backup = undefined
   return 'deadlines pass during a pause, while their payments are stored'
+}
+
+/** @param leadMs the time to the deadline, which is doubled if the machine is too slow for it */
+export async function cutSourceOff(
+  scene: Scene,
+  meanwhile: () => Promise<unknown>,
+  leadMs = 1_000,
+): Promise<string> {
+  const { host, findings } = scene
+  const link = host.stream!.link!
+  const key = scene.newId('paid')
+  const bill = () => host.client.actor(host.definitions.bill, key)
+  const readSystem = async () => (await scene.http<{ system: System }>('/system')).system
+  await until(async () => (await readSystem()).catchingUp === undefined || undefined)
+  const payBy = Date.now() + leadMs
+  await bill().start(payBy)
+  await link.refuse()
+  await until(async () => {
+    const { catchingUp, cluster } = await readSystem()
+    return catchingUp?.length === (cluster?.shards.length ?? 1) || undefined
+  })
+  await pay(scene, 'bill', key)
+  if (Date.now() >= payBy) return link.heal().then(() => cutSourceOff(scene, meanwhile, 2 * leadMs))
+  await until(() => Date.now() > payBy + 2 || undefined)
+  await pay(scene, 'bill', key)
+  await meanwhile()
+  await link.heal()
+  const billed = await host.awaited(bill().output())
+  if (billed !== 1) findings.push(`promise 1: bill/${key} got 1 payment in time, and counts ${billed}`)
+  scene.backup = undefined
+  return 'a deadline passes while the source is cut off'
+}
+
+interface System {
+  readonly catchingUp?: readonly unknown[]
+  readonly cluster?: { readonly shards: readonly unknown[] }
 }
 
 async function pay(scene: Scene, type: 'invoice' | 'bill', key: string): Promise<void> {

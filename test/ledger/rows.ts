@@ -9,7 +9,7 @@ import { copyFileSync } from 'node:fs'
 import { ACCOUNT, type Code } from './actors/parts.js'
 import { isPartOf, type Kind, type Node, nodesOf } from './actors/programs.js'
 import { answerRow } from './answers.js'
-import { catchUp } from './catching-up.js'
+import { catchUp, cutSourceOff } from './catching-up.js'
 import { flood, make, newRequest, publish, transact } from './clients.js'
 import { correctionRows } from './corrections.js'
 import { DROPPING, dropDebts } from './debts.js'
@@ -626,6 +626,14 @@ const catchesUp: Row = {
     catchUp(scene, () => (draw.pick([true, false]) ? machine.crash.run(scene) : sends(scene, draw))),
 }
 
+/** Likewise. Its source needs a link that can be cut. */
+const sourceOutage: Row = {
+  weight: 0,
+  hosts: [],
+  run: (scene, draw) =>
+    cutSourceOff(scene, () => (draw.pick([true, false]) ? machine.crash.run(scene) : sends(scene, draw))),
+}
+
 const queuedEvents: Row = {
   weight: 2,
   hosts: REAL,
@@ -667,6 +675,7 @@ const table = {
   queuedEvents,
   ...messageRows(machine.crash.run),
   catchesUp,
+  sourceOutage,
   beginsWork,
   answers: answerRow(machine.crash.run),
   payroll,

@@ -9,12 +9,15 @@ export interface Stream {
   readonly servers: string
   readonly js: JetStreamClient
   readonly streams: StreamAPI
+  /** If given, the source connects through it, and has `onOutage`. */
+  readonly link?: { readonly url: string; refuse(): Promise<void>; heal(): Promise<void> }
 }
 
-export function sourceOf({ servers }: Stream, definitions: Definitions): StreamSource {
+export function sourceOf({ servers, link }: Stream, definitions: Definitions): StreamSource {
   return streamSource({
     name: 'notes',
     servers,
+    ...(link && { servers: link.url, onOutage: 'wait' }),
     stream: 'ORDERS',
     route(message, to) {
       const {

@@ -6,6 +6,7 @@ import { play } from '#test/ledger/play.js'
 import { QUEUE_FATES } from '#test/ledger/queued-events.js'
 import { report } from '#test/ledger/shrink.js'
 import { isSoak } from '#test/support/effort.js'
+import { between } from '#test/support/faults/link.js'
 import { serverFor } from '#test/support/nats/nats-fixture.js'
 import { rawStream } from '#test/support/source-fixture.js'
 
@@ -57,4 +58,18 @@ for (const host of ['directory', 'cluster'] as const)
     const result = await play(plan, { stream: { servers, ...(await rawStream(t, servers)) } })
     if (result.findings.length > 0) assert.fail(report(plan, result))
     assert.equal(result.lines.filter(line => line.includes('gets 7 equal payments')).length, 2)
+  })
+
+for (const host of ['directory', 'cluster'] as const)
+  test(`payments beat their deadline while the source is cut off (${host})`, async t => {
+    const { url: servers } = await serverFor(t)
+    const link = await between(servers)
+    t.after(() => link.close())
+    // The choice 0 adds a crash.
+    const choices = isSoak ? [0, 1] : [1]
+    const moves = choices.map((choice): Move => ({ row: 'sourceOutage', key: 'a', step: 'a', choice }))
+    const plan = { ...drawPlan(1, host), hasNewNames: true, limits: {}, groups: [], moves }
+    const result = await play(plan, { stream: { servers, link, ...(await rawStream(t, servers)) } })
+    if (result.findings.length > 0) assert.fail(report(plan, result))
+    assert.equal(result.lines.filter(line => line.includes('source is cut off')).length, moves.length)
   })

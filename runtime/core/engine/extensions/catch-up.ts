@@ -2,7 +2,7 @@
  * Lets an event that was stored in time beat its deadline after downtime. After a start, a resume or a move, timers
  * wait until the shard has stepped its stored input: its streams in a cluster, the sources, the outbox, the queued
  * events for which their actors have room, and the messages that all of those cause. In normal running this module does
- * nothing.
+ * nothing, unless a source with `onBug` or `onOutage` reports that it has stopped.
  *
  * Suppose an order must be paid by 12:00, and the shard was down from 11:50 to 12:10:
  * 1. `resumed` begins a `Round`, which is one period of catching up. The loop now takes due timers from `punctual`,
@@ -67,6 +67,8 @@ export class CatchUp implements Extension {
   readonly #options: ShardOptions
   readonly #host: CatchUpHost
   readonly #inputs: Set<string>
+  /** The inputs for which a round has run out of time. Until their outage ends, it begins no other round. */
+  readonly #givenUp = new Set<string>()
   #round: Round | undefined
   #endedAt = Number.NEGATIVE_INFINITY
   /** Whether timers that have waited may be left. They fire a page at a time, and late commands must not pass the rest. */
@@ -139,9 +141,12 @@ export class CatchUp implements Extension {
 
   /** @param upTo with `read`: everything that was stored before this time has been committed */
   report(input: string, state: InputState, upTo: number): void {
-    if (state === 'stalled' && this.#round === undefined) this.#begin([input])
+    if (state !== 'interrupted') this.#givenUp.delete(input)
+    const hasTimeLeft = this.#options.limits.catchUpMsMax > 0 && !this.#givenUp.has(input)
+    const holdsTimers = state === 'stalled' || (state === 'interrupted' && hasTimeLeft)
+    if (holdsTimers && this.#round === undefined) this.#begin([input])
     const round = this.#round
-    if (round === undefined || (state !== 'stalled' && !round.behind.has(input))) return
+    if (round === undefined || !(holdsTimers || round.behind.has(input))) return
     if (isStalled(round)) round.endsAt = this.#options.clock.elapsed() + this.#options.limits.catchUpMsMax
     round.last = undefined
     if (state !== 'read') round.behind.set(input, state)
@@ -196,6 +201,7 @@ export class CatchUp implements Extension {
     if (clock.elapsed() >= round.endsAt && !isStalled(round)) {
       const message = "stored input was not read within 'catchUpMsMax', so overdue timers now fire before it"
       logger.error({ inputs }, message)
+      for (const input of round.behind.keys()) this.#givenUp.add(input)
       this.stop()
       return this.#host.wake()
     }

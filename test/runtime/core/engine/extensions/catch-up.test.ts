@@ -48,7 +48,7 @@ async function fixture(t: TestContext, more: AnyDefinition[] = [], limits = {}) 
   t.after(() => rt.stop())
   const began = rt.clock.now()
   let ids = 0
-  const report = (state: 'read' | 'behind' | 'stalled') => {
+  const report = (state: 'read' | 'behind' | 'interrupted' | 'stalled') => {
     rt.engine.shard.host.catchUp.report('outbox', state, rt.clock.now())
     return rt.advance(0)
   }
@@ -283,6 +283,33 @@ test('in normal running no timer waits, unless a source is stalled: then without
   assert.equal(await bidsOf(`${HOUR_MS + 1}`), undefined)
   await rt.advance(1)
   assert.equal(await bidsOf(`${HOUR_MS + 1}`), 0)
+})
+
+test('timers wait for an interrupted source up to the limit, once in each outage', async t => {
+  const { rt, report, bidsOf, logged } = await fixture(t)
+  for (const outage of ['first', 'second']) {
+    await rt.actor(auction, outage).start(1_000)
+    await rt.actor(auction, `${outage}-later`).start(360_000)
+    for (const ms of [200_000, 99_999]) {
+      await report('interrupted')
+      await rt.advance(ms)
+    }
+    assert.equal(await bidsOf(outage), undefined)
+    await rt.advance(1)
+    assert.equal(await bidsOf(outage), 0)
+    await report('interrupted')
+    await rt.advance(60_000)
+    assert.equal(await bidsOf(`${outage}-later`), 0)
+    await report('behind')
+  }
+  assert.equal(logged.join().match(/not read within/g)?.length, 2)
+})
+
+test('with a limit of 0, an outage begins no wait', async t => {
+  const { rt, report, logged } = await fixture(t, [], { catchUpMsMax: 0 })
+  await report('interrupted')
+  await rt.advance(1_000)
+  assert.deepEqual(logged, [])
 })
 
 test('the deploy that fixes a suspended actor does not fire its deadline before the stored events', async t => {

@@ -1,0 +1,144 @@
+/** A source whose real servers are behind links that fail, and its option `onOutage`. */
+import assert from 'node:assert/strict'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { sourceAddress } from '#actors/model/source.js'
+import { shardOf } from '#cluster/index.js'
+import { type StreamSourceOptions, streamSource } from '#runtime/addons/source/index.js'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
+import { defineWorkflow, type Runtime, type RuntimeOptions } from '#runtime/index.js'
+import { between } from '#test/support/faults/link.js'
+import { startPartitionableCluster } from '#test/support/faults/partitionable-cluster.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { owningAll, startRuntime } from '#test/support/members.js'
+import { serverFor } from '#test/support/nats/nats-fixture.js'
+import { rawStream, sourceIs } from '#test/support/source-fixture.js'
+import { ended, until, untilCostly } from '#test/support/until.js'
+
+const order = defineWorkflow({
+  type: 'order',
+  version: '1',
+  types: { events: {} as { type: 'PAID' } },
+  *run({ receive }, payBy: Date) {
+    return (yield* receive('PAID', { until: payBy })) ? 'shipped' : 'canceled'
+  },
+})
+
+const payments: StreamSourceOptions = {
+  name: 'orders',
+  stream: 'ORDERS',
+  route: (message, to) => to.actor(order, message.string()).send({ type: 'PAID' }),
+}
+
+async function fixture(t: TestContext) {
+  const directory = temporaryDirectory()
+  const runtimes: Runtime[] = []
+  t.after(async () => {
+    await Promise.all(runtimes.map(runtime => runtime.stop()))
+    await link.close()
+    directory.remove()
+  })
+  const { url: servers } = await serverFor(t)
+  const link = await between(servers)
+  const { publish } = await rawStream(t, servers)
+  const start = async (source: Partial<StreamSourceOptions>, options: Partial<RuntimeOptions> = {}) => {
+    const runtime = await startRuntime({
+      actors: [order],
+      path: join(directory.path, String(runtimes.length)),
+      logger: { warn() {}, error() {} },
+      metrics: true,
+      sources: [streamSource({ ...payments, ...source })],
+      ...options,
+    })
+    runtimes.push(runtime)
+    return runtime
+  }
+  /** Of three orders whose deadline has passed, the first is paid in time, the second late, and the third never. */
+  const placeOrders = async (runtime: Runtime, keys = ['a', 'b', 'c']) => {
+    await publish([keys[0]!])
+    const payBy = Date.now() + 1
+    await until(() => Date.now() > payBy + 1 || undefined)
+    await publish([keys[1]!])
+    for (const key of keys) await runtime.actor(order, key).start(new Date(payBy))
+    return () => Promise.all(keys.map(key => runtime.actor(order, key).output()))
+  }
+  return { servers, link, start, placeOrders }
+}
+
+function untilCatchingUp(runtime: Runtime, shards: number) {
+  const line = `\nperdure_shards_catching_up ${shards}\n`
+  return untilCostly(async () => (await runtime.metrics()).includes(line) || undefined)
+}
+
+test("onOutage takes only 'wait'", () => {
+  assert.throws(() => streamSource({ ...payments, onOutage: true as never }), /onOutage.*'wait'/)
+})
+
+test('a payment that is stored in time beats its deadline, whether the link is closed or silent', async t => {
+  const { link, start, placeOrders } = await fixture(t)
+  const runtime = await start({ servers: link.url, onOutage: 'wait' })
+  for (const fault of ['refuse', 'partition'] as const) {
+    await untilCatchingUp(runtime, 0)
+    await link[fault]()
+    await untilCatchingUp(runtime, 1)
+    const outputs = await placeOrders(runtime, [`${fault}-1`, `${fault}-2`, `${fault}-3`])
+    await link.heal()
+    assert.deepEqual(await outputs(), ['shipped', 'canceled', 'canceled'])
+  }
+})
+
+for (const [when, source, limits] of [
+  ['without the option', {}, {}],
+  ['after catchUpMsMax', { onOutage: 'wait' }, { catchUpMsMax: 300 }],
+] as const)
+  test(`deadlines fire during an outage ${when}`, async t => {
+    const { link, start, placeOrders } = await fixture(t)
+    const runtime = await start({ servers: link.url, ...source }, { limits })
+    await untilCatchingUp(runtime, 0)
+    await link.refuse()
+    await sourceIs(runtime, { state: 'failing' })
+    await untilCatchingUp(runtime, 0)
+    const outputs = await placeOrders(runtime)
+    assert.deepEqual(await outputs(), ['canceled', 'canceled', 'canceled'])
+  })
+
+for (const victim of ['source', "source's member"])
+  test(`the timers of another member wait while the ${victim} is cut off`, async t => {
+    const { servers, link, start, placeOrders } = await fixture(t)
+    const source = { onOutage: 'wait', ...(victim === 'source' && { servers: link.url }) } as const
+    // A takeover would end the outage.
+    const limits = { memberAwayMsMax: '1m', leaveMsMax: 500 } as const
+    const startMember = (member: string, url: string) =>
+      start(source, { limits, cluster: { servers: url, shards: 2, member } }) as Promise<ClusterMember>
+    const reader = await startMember('m-1', victim === 'source' ? servers : link.url)
+    const other = await startMember('m-7', servers)
+    await owningAll(reader, other)
+    const home = shardOf(sourceAddress(payments.name), 2)
+    assert.deepEqual(reader.owned, [home])
+    const keys = [...'abcdefghijkl'].filter(key => shardOf(`order/${key}`, 2) !== home).slice(0, 3)
+    await untilCatchingUp(other, 0)
+    await link.partition()
+    await untilCatchingUp(other, 1)
+    const outputs = await placeOrders(other, keys)
+    await link.heal()
+    assert.deepEqual(await outputs(), ['shipped', 'canceled', 'canceled'])
+  })
+
+test('a source leaves a server that is cut off from the others', async t => {
+  const { start } = await fixture(t)
+  const partitionable = await startPartitionableCluster({ servers: 3 })
+  t.after(() => partitionable.stop())
+  const [first, second] = partitionable.cluster.urls
+  const toSecond = await between(second!)
+  t.after(() => toSecond.close())
+  const { publish } = await rawStream(t, second!, { num_replicas: 3 })
+  await toSecond.refuse()
+  const runtime = await start({ servers: [first!, toSecond.url] }, { limits: { clusterConnectMs: 2_000 } })
+  const handle = runtime.actor(order, 'a')
+  await handle.start(new Date(Date.now() + 3_600_000))
+  await untilCatchingUp(runtime, 0)
+  await toSecond.heal()
+  await partitionable.isolate(0)
+  await until(() => publish(['a']))
+  assert.equal(await ended(handle.output()), 'shipped')
+})
