@@ -161,7 +161,7 @@ export class Deployment {
       ...['run', join(import.meta.dirname, 'labels.js'), '--path', name, '--queues', 'elsewhere'],
       ...['--nats', SERVERS, '--cluster-name', 'labels', '--zone', `host-${host}`],
       ...['--replicas', '3', '--shards', String(this.layout.shards)],
-      ...['--metrics', '--host', '0.0.0.0', '--http', String(probePort)],
+      ...['--host', '0.0.0.0', '--http', String(probePort)],
     ]
     return { name, host, command, env: { PERDURE_TOKENS: `monitor:view:${TOKEN}` }, probePort }
   }

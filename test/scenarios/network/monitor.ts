@@ -1,13 +1,14 @@
 /** What a proxy and an operator see of the members and the servers. */
 import { Agent, request } from 'node:http'
 import { text } from 'node:stream/consumers'
-import { Scrape } from '#test/support/prometheus-text.js'
-import { type Deployment, type Member, PORTS, TOKEN } from './deployment.js'
+import { shardReports } from '#runtime/tools/cli/sources/shard-reports.js'
+import { withCluster } from '#runtime/tools/cli/sources/source.js'
+import { type Deployment, type Member, PORTS, SERVERS, TOKEN } from './deployment.js'
 import { HOSTS } from './network.js'
 import { repeat } from './timeline.js'
 
-/** In messages. Under load, a copy is never quite up to date. */
-const LAG_MAX = 300
+/** In entries or messages. Under load, a copy is never quite up to date. */
+const LAG_MAX = 100
 
 interface Stream {
   readonly name: string
@@ -16,12 +17,6 @@ interface Stream {
     /** `active` is the time since it was last heard of, in nanoseconds. */
     readonly replicas?: { active: number; lag?: number }[]
   }
-}
-
-/** The hosts that have a shard in each role. */
-interface Roles {
-  readonly owners: number[]
-  readonly standbys: number[]
 }
 
 export class Monitor {
@@ -57,40 +52,42 @@ export class Monitor {
     })
   }
 
-  /** By shard. A standby counts only if it has caught up. */
-  async readRoles(members: readonly Member[]): Promise<Roles[]> {
-    const { shards } = this.#deployment.layout
-    const roles = Array.from({ length: shards }, (): Roles => ({ owners: [], standbys: [] }))
-    for (const { host, probePort } of members) {
-      const { status, body } = await this.ask(host, probePort, '/metrics', 30)
-      if (status !== 200) continue
-      const scrape = new Scrape(body.match(/^.*perdure_cluster_(shard|standby).*\n/gm)!.join(''))
-      const epochs = scrape.byLabels('perdure_cluster_shard_epoch', 'shard')
-      const lags = scrape.byLabels('perdure_cluster_standby_lag_messages', 'shard')
-      for (const [shard, { owners, standbys }] of roles.entries()) {
-        if (shard in epochs) owners.push(host)
-        else if (lags[shard]! < LAG_MAX) standbys.push(host)
-      }
-    }
-    return roles
+  /** What `perdure shards` shows, with hosts in place of members. */
+  readShards(clusterName = 'perdure') {
+    return withCluster({ nats: SERVERS, clusterName }, async cluster => {
+      const { members } = await cluster.tables()
+      const hostOf = (id?: string) => Number(members.find(member => member.id === id)?.zone?.at(-1))
+      const reports = await shardReports(cluster)
+      return reports.map(report => ({
+        ...report,
+        owner: hostOf(report.owner),
+        standby: hostOf(report.standby),
+      }))
+    })
   }
 
-  /** Empty if each member is ready, and each shard has its owner and its standby. */
+  /** Empty if each member is ready, and each shard has its owner and a standby that has caught up. */
   async findDefects(): Promise<string[]> {
-    const { members, labelMembers, timeline } = this.#deployment
-    const defects: string[] = []
-    for (const [cluster, ofCluster] of Object.entries({ orders: members, labels: labelMembers })) {
-      const unready = ofCluster.filter(member => !member.isReady)
-      defects.push(...unready.map(({ name }) => `${name} is not ready`))
-      if (ofCluster.length === 0 || unready.length > 0) continue
-      for (const [shard, { owners, standbys }] of (await this.readRoles(ofCluster)).entries())
-        if (owners.length !== 1 || standbys.length === 0)
-          defects.push(
-            `shard ${shard} of ${cluster} has the owners [${owners}] and the standbys [${standbys}]`,
-          )
-    }
+    const { members, labelMembers, layout, timeline } = this.#deployment
+    const unready = [...members, ...labelMembers].filter(member => !member.isReady)
+    const defects = unready.map(({ name }) => `${name} is not ready`)
+    if (defects.length === 0) defects.push(...(await this.#findShardDefects('perdure')))
+    if (defects.length === 0 && layout.hasWorker) defects.push(...(await this.#findShardDefects('labels')))
     timeline.noteChange('defects', defects.join('; ') || 'none')
     return defects
+  }
+
+  async #findShardDefects(cluster: string): Promise<string[]> {
+    try {
+      return (await this.readShards(cluster))
+        .filter(({ problem, lag }) => problem !== undefined || lag === undefined || lag > LAG_MAX)
+        .map(
+          ({ shard, problem, lag }) =>
+            `shard ${shard} of ${cluster}: ${problem ?? `its standby's lag is ${lag}`}`,
+        )
+    } catch (error) {
+      return [`the shards of ${cluster} cannot be read: ${error}`]
+    }
   }
 
   /** The streams that lack a leader or a replica. */

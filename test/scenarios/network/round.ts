@@ -32,6 +32,10 @@ const healedAt = now()
 const wholeAt = await awaitRecovery()
 const closedAt = now()
 await shop.closeAndAudit()
+for (const member of deployment.members) {
+  const { status } = await monitor.ask(member.host, member.probePort, '/metrics', HEAL_SECONDS)
+  if (status !== 200) timeline.fail(`${member.name} gives no metrics`)
+}
 
 printResult()
 process.exit(timeline.problems.length === 0 ? 0 : 1)
@@ -64,12 +68,10 @@ async function prepareHosts(): Promise<Record<Role, number>> {
 
 /** Waits until the service runs calmly. */
 async function findRoles(): Promise<Record<Role, number>> {
-  const isOnTime = (order: Order) => order.webhookAt !== undefined || now() - order.placedAt < 3
+  const isOnTime = (order: Order) => order.webhookAt !== undefined || now() - order.placedAt < 5
   await waitFor('a calm shop', () => shop.isServed(6) && shop.books.orders.every(isOnTime) && isWhole())
-  const { owners, standbys } = (await monitor.readRoles(deployment.members))[0]!
-  const [owner] = owners
-  const [standby] = standbys
-  if (owner === undefined || standby === undefined) return findRoles()
+  const { owner, standby } = (await monitor.readShards().catch(() => []))[0] ?? {}
+  if (!owner || !standby) return findRoles()
   return { owner, standby, third: othersThan(owner).find(host => host !== standby)! }
 }
 
@@ -88,6 +90,8 @@ async function moveLeaders(to: readonly number[]): Promise<void> {
 
 async function moveClients(to: readonly number[]): Promise<void> {
   const countOn = (hosts: readonly number[]) => hosts.flatMap(host => monitor.clients.get(host)!).length
+  // Until the monitor no longer lists its own last connection.
+  await sleep(3)
   const total = countOn(HOSTS)
   const barred = HOSTS.filter(host => !to.includes(host))
   const reopen = deployment.network.filter(
