@@ -32,3 +32,13 @@ test('a server that makes progress is kept, and progress resets the wait to one 
     [100, 350, 550],
   )
 })
+
+test('a server that was just reached is not left for the silence of the last one', () => {
+  let switches = 0
+  const server = new StalledServer({ switchServer: () => switches++ }, 3_000, 0)
+  server.noteNewServer(2_900)
+  server.leave(5_800, 0)
+  assert.equal(switches, 0)
+  server.leave(5_900, 0)
+  assert.equal(switches, 1)
+})
