@@ -1,4 +1,7 @@
-/** A slow slice pauses for the host's own callbacks. Here each step advances the steady clock by a set time. */
+/**
+ * The loop while a commit is being written, and while a slow slice pauses for the host's own callbacks. Here each step
+ * advances the steady clock by a set time.
+ */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
@@ -10,12 +13,27 @@ import { CommitScheduler } from '#runtime/core/engine/commit/pacing.js'
 import { Followers } from '#runtime/core/engine/dispatch/followers.js'
 import { MemoryInbox } from '#runtime/core/engine/inbox/command-sources.js'
 import { ShardHost } from '#runtime/core/engine/shard-host.js'
+import { snapshotOf } from '#runtime/core/engine/step/actor-instance.js'
 import { Bindings } from '#runtime/core/engine/step/bindings.js'
 import { shardFeatures } from '#runtime/features/built-in.js'
 import { defineMachine, ref } from '#runtime/index.js'
 import { VirtualClock } from '#runtime/tools/testing/virtual-clock.js'
 import { gate } from '#test/support/engine-fixture.js'
 import { MemoryJournal } from '#test/support/memory-journal.js'
+
+/** It changes its context in place, which a discarded step must not leave behind. */
+const tally = defineMachine({
+  version: '1',
+  create: () => undefined,
+  machine: createMachine({
+    id: 'tally',
+    context: () => ({ marks: [] as number[] }),
+    on: { ADD: { actions: assign(({ context }) => {
+context.marks.push(1)
+return context
+}) } },
+  }),
+})
 
 function shard(t: TestContext, stepMs: number, isMember = false) {
   const state = { steps: 0, beforeAppend: async (): Promise<void> => {} }
@@ -52,7 +70,7 @@ function shard(t: TestContext, stepMs: number, isMember = false) {
       },
     },
     inbox,
-    bindings: new Bindings([cart, stock]),
+    bindings: new Bindings([cart, stock, tally]),
     clock,
     limits,
     logger: { warn() {}, error() {} },
@@ -62,20 +80,20 @@ function shard(t: TestContext, stepMs: number, isMember = false) {
   })
   t.after(() => host.kill())
   let sent = 0
-  const sendNext = () =>
+  const sendOne = (target?: string) =>
     new Promise<boolean>(resolve => {
       const command: Command = {
         kind: 'message',
         commandId: `${++sent}`,
-        target: `cart/${sent}`,
+        target: target ?? `cart/${sent}`,
         event: { type: 'ADD' },
       }
       inbox.offer({ command, bytes: 1, respond: ({ ok }) => resolve(ok) })
     })
   /** Resolves with the number of events that were applied. */
   const send = async (length: number) =>
-    (await Promise.all(Array.from({ length }, sendNext))).filter(Boolean).length
-  return { host, clock, state, commits, send }
+    (await Promise.all(Array.from({ length }, () => sendOne()))).filter(Boolean).length
+  return { host, clock, state, commits, send, sendOne }
 }
 
 test('other callbacks run after every few steps of a slow burst', async t => {
@@ -128,4 +146,44 @@ test('a stop during a pause commits the whole burst, and a kill refuses it', asy
   killed.host.kill()
   await stopped.host.stop(1_000)
   assert.deepEqual([await applied, killed.commits], [[20, 0], []])
+})
+
+test('while a commit is being written, no other is, and nobody sees its steps', async t => {
+  const { host, state, commits, send } = shard(t, 0)
+  const disk = gate()
+  let appends = 0
+  state.beforeAppend = () => {
+    appends++
+    return disk.opened
+  }
+  let replies = 0
+  const sends: Promise<unknown>[] = []
+  for (const steps of [2, 4, 6]) {
+    sends.push(send(1).then(() => replies++))
+    while (state.steps < steps) await nextTurn()
+  }
+  assert.deepEqual({ appends, replies, isVisible: host.read('stock/s') !== undefined }, { appends: 1, replies: 0, isVisible: false })
+  disk.open()
+  await Promise.all(sends)
+  assert.deepEqual([commits.length, host.read('stock/s')?.record.seq], [2, 4])
+})
+
+test('a full disk discards the commit and the one behind it, with what their steps have changed in place', async t => {
+  const { host, clock, state, sendOne } = shard(t, 0)
+  const tallies = ['tally/a', 'tally/b']
+  await Promise.all(tallies.map(sendOne))
+  const full = gate()
+  state.beforeAppend = () => full.opened.then(() => Promise.reject(new SetupError('JournalFull', 'no room')))
+  const replies: boolean[] = []
+  for (const address of tallies) {
+    void sendOne(address).then(isApplied => replies.push(isApplied))
+    await nextTurn()
+  }
+  full.open()
+  await nextTurn()
+  assert.deepEqual(replies, [false, false])
+  state.beforeAppend = async () => {}
+  while (clock.ring(limits.journalFullRetryMs));
+  await Promise.all(tallies.map(sendOne))
+  for (const address of tallies) assert.deepEqual(snapshotOf(host.read(address)!).context, { marks: [1, 1] })
 })
