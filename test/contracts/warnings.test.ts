@@ -21,6 +21,7 @@ import {
 } from '#runtime/index.js'
 import { createTestRuntime } from '#runtime/tools/testing/index.js'
 import { Deploys, orderWith } from '#test/support/edited-code.js'
+import { assertRefolds, engineFixture } from '#test/support/engine-fixture.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { testLimits } from '#test/support/timeouts.js'
 
@@ -167,6 +168,37 @@ test('a finally block that continueAsNew skips', async () => {
     found.map(({ actor }) => actor),
     ['inTry/a', 'inBranch/a', 'inCatch/a'],
   )
+})
+
+test('looking for a skipped finally block changes neither the next run nor a replay', async () => {
+  let cleanUps = 0
+  const pager = defineWorkflow({
+    type: 'pager',
+    version: '1',
+    context: { isReleased: false },
+    *run({ continueAsNew, context, key }, { page }: { page: number }) {
+      if (page > 0) return { page, ...context }
+      const next = { page: 1 }
+      const restart = continueAsNew(next)
+      try {
+        // An iterator without `return` cannot be looked into without leaving the block.
+        return yield* key === 'plain'
+          ? restart
+          : { [Symbol.iterator]: () => ({ next: () => restart.next() }) }
+      } finally {
+        if (key === 'plain') cleanUps++
+        next.page = 2
+        context.isReleased = true
+      }
+    },
+  })
+  await using runtime = await engineFixture([pager])
+  for (const key of ['plain', 'iterator']) {
+    await runtime.actor(pager, key).start({ page: 0 })
+    assert.deepEqual(await runtime.actor(pager, key).output(), { page: 1, isReleased: false })
+  }
+  assertRefolds(runtime)
+  assert.equal(cleanUps, 0)
 })
 
 test("a blob that is served under a redact without '$blob'", async t => {

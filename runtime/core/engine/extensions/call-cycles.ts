@@ -20,7 +20,6 @@ const MESSAGE =
   "actors have waited for each other's replies for 15 minutes: cancel one of them. To prevent it, give 'calls' a timeoutMs, or use 'sends' in one direction"
 
 export class CallCycles implements Extension {
-  isChecking = false
   readonly #options: ShardOptions
   /** For each caller that is still to be checked, when its oldest open call began. */
   readonly #callers = new Map<Address, number>()
@@ -42,14 +41,11 @@ export class CallCycles implements Extension {
   committed({ records }: Commit): void {
     if (this.#callers.size === 0) return
     for (const { record } of records) if (this.#callers.has(record.address)) this.#update(record)
-    // A test's clock would skip to a check that is left over.
-    if (this.#callers.size === 0) this.stop()
   }
 
   stop(): void {
     this.#callers.clear()
     this.#cancelCheck?.()
-    this.#cancelCheck = undefined
   }
 
   #update({ address, invocations }: ActorRecord): void {
@@ -58,28 +54,26 @@ export class CallCycles implements Extension {
     this.#callers.delete(address)
   }
 
+  /** A test's clock has no background timers, so it never skips to a check. Its `advance` checks instead. */
   #scheduleCheck(): void {
-    const { clock } = this.#options
-    this.#cancelCheck ??= (clock.inBackground ?? clock.after).call(clock, CHECK_EVERY_MS, async () => {
-      if (this.isChecking) return
-      this.isChecking = true
-      // If a shard cannot be reached, its callers stay for the next check.
-      await this.#check().catch(() => {})
-      this.isChecking = false
-      this.#cancelCheck?.()
+    this.#cancelCheck ??= this.#options.clock.inBackground?.(CHECK_EVERY_MS, async () => {
+      await this.check()
       this.#cancelCheck = undefined
       if (this.#callers.size > 0) this.#scheduleCheck()
     })
   }
 
   /** Checking a call once is enough, since the call that closes a cycle gets its own check. */
-  async #check(): Promise<void> {
+  async check(): Promise<void> {
     const { clock, logger, whyEach } = this.#options
     const before = clock.now() - STUCK_MS
     const due = [...this.#callers].filter(([, since]) => since <= before)
     while (due.length > 0 && this.#callers.size > 0) {
       const batch = new Map(due.splice(-CALLERS_PER_REQUEST))
-      for (const { id, kind, sentence } of (await whyEach?.({ addresses: [...batch.keys()] })) ?? []) {
+      const views = await whyEach?.({ addresses: [...batch.keys()] }).catch(() => undefined)
+      // If a shard cannot be reached, the callers stay for the next check.
+      if (views === undefined) return
+      for (const { id, kind, sentence } of views) {
         if (kind !== 'cycle' || this.#reported.get(id) === batch.get(id)) continue
         this.#reported.keep(id, batch.get(id)!)
         logger.warn({ actor: id, why: sentence }, MESSAGE)

@@ -28,10 +28,14 @@ const tally = defineMachine({
   machine: createMachine({
     id: 'tally',
     context: () => ({ marks: [] as number[] }),
-    on: { ADD: { actions: assign(({ context }) => {
-context.marks.push(1)
-return context
-}) } },
+    on: {
+      ADD: {
+        actions: assign(({ context }) => {
+          context.marks.push(1)
+          return context
+        }),
+      },
+    },
   }),
 })
 
@@ -162,7 +166,10 @@ test('while a commit is being written, no other is, and nobody sees its steps', 
     sends.push(send(1).then(() => replies++))
     while (state.steps < steps) await nextTurn()
   }
-  assert.deepEqual({ appends, replies, isVisible: host.read('stock/s') !== undefined }, { appends: 1, replies: 0, isVisible: false })
+  assert.deepEqual(
+    { appends, replies, isVisible: host.read('stock/s') !== undefined },
+    { appends: 1, replies: 0, isVisible: false },
+  )
   disk.open()
   await Promise.all(sends)
   assert.deepEqual([commits.length, host.read('stock/s')?.record.seq], [2, 4])
