@@ -103,7 +103,7 @@ class RetiringCluster implements Original {
   }
 
   async isOnlyPaused(): Promise<boolean> {
-    return !(await this.#gates.read()).isRetired && (await this.#readPause()) !== undefined
+    return !(await this.#gates.read()).isRetired && (await this.#readPause())?.reason === MOVE_REASON
   }
 
   reopen(): Promise<void> {

@@ -41,7 +41,7 @@ export async function retire(original: Original, to: string, { warn }: RetireDep
       writeMove(unfinished, { ...facts, runId, pause: pause?.reason === MOVE_REASON ? undefined : pause }),
     )
   } catch (error) {
-    const advice = "repeat this command, or run 'perdure unretire'"
+    const advice = "repeat this command. To go back, or to start members again, run 'perdure unretire'"
     if (earlierRun !== undefined) warn('the original stays retired', advice)
     else await reopenIfOwn().catch((cause: unknown) => warn(`the original may be retired (${advice})`, cause))
     throw error

@@ -1,11 +1,14 @@
 /** Shows on standard error how far a long command has come. */
 
 import type { Clock } from '#actors/ports/clock.js'
+import { repeat } from '#actors/ports/timers.js'
 import { SystemClock } from '#runtime/core/util/system-clock.js'
+import type { OnProgress } from '#runtime/hosts/backup/backup-format.js'
 import { printError } from './output.js'
 
 const TERMINAL_MS = 1_000
 const LOG_MS = 10_000
+const SILENCE_MS_MAX = 5_000
 
 /** Returns a function that counts one item. A command that ends soon prints nothing. */
 export function countProgress(
@@ -21,7 +24,38 @@ export function countProgress(
     if (clock.elapsed() - printedAt < intervalMs) return
     printedAt = clock.elapsed()
     // A running runtime adds actors meanwhile.
-    const counts = total === undefined ? [done] : [done, Math.max(done, total)]
-    printError(`${step}: ${counts.map(count => count.toLocaleString('en')).join(' of ')}`)
+    printError(formatStep(step, done, total === undefined ? undefined : Math.max(done, total)))
   }
+}
+
+/**
+ * For work that reports its steps. On a terminal, a step that reports nothing is printed again now and then.
+ * @param describe describes the work until it reports a step
+ */
+export function withProgress<Result>(
+  { clock, isQuiet }: { readonly clock: Clock; readonly isQuiet?: boolean | undefined },
+  work: (onProgress: OnProgress) => Promise<Result>,
+  describe = (): string => 'starting',
+): Promise<Result> {
+  const startedAt = clock.elapsed()
+  let printedAt = startedAt
+  let describeStep = describe
+  const printAfter = (ms: number, suffix = ''): void => {
+    if (isQuiet || clock.elapsed() - printedAt < ms) return
+    printedAt = clock.elapsed()
+    printError(describeStep() + suffix)
+  }
+  const stop = repeat(clock, TERMINAL_MS, async () => {
+    if (process.stderr.isTTY)
+      printAfter(SILENCE_MS_MAX, ` (${Math.round((clock.elapsed() - startedAt) / 1000)} s)`)
+  })
+  return work((step, done, total) => {
+    describeStep = () => formatStep(step, done, total)
+    printAfter(done === undefined ? SILENCE_MS_MAX : TERMINAL_MS)
+  }).finally(stop)
+}
+
+function formatStep(step: string, done?: number, total?: number): string {
+  const counts = [done, total].flatMap(count => count?.toLocaleString('en') ?? [])
+  return done === undefined ? step : `${step}: ${counts.join(' of ')}`
 }
