@@ -71,26 +71,7 @@ export function reviewRoutes(client: Client, settings: Settings): Hono<WithRevie
     for (const [name, value] of Object.entries(pageHeaders)) c.header(name, value)
     await next()
   })
-  app.post('/sign-in', async c => {
-    const form = await formOf(c)
-    const next = /^\/reviews(\/marks|(\/order)?\?[!-~]*)$/.test(form('next')) ? form('next') : '/reviews'
-    if (await signIn(c, settings, form('token'))) return c.redirect(next, 303)
-    return c.html(signInPage({ notice: 'This token is not known.' }, next), 401)
-  })
-  app.post('/sign-out', c => {
-    signOut(c)
-    return c.redirect('/reviews', 303)
-  })
-
-  app.use(async (c, next) => {
-    const reviewer = await reviewerOf(c, settings)
-    const { pathname, search } = new URL(c.req.url)
-    const notice =
-      c.req.method === 'POST' ? 'Your answer was not saved. Sign in, and give it again.' : undefined
-    if (reviewer === undefined) return c.html(signInPage({ notice }, pathname + search), 401)
-    c.set('reviewer', reviewer)
-    return await next()
-  })
+  requireSignIn(app, settings)
   app.get('/', async c => {
     const kind = (Object.keys(caseKinds) as CaseKind[]).find(one => one === c.req.query('kind'))
     const id = c.req.query('answered') ?? ''
@@ -122,6 +103,30 @@ export function reviewRoutes(client: Client, settings: Settings): Hono<WithRevie
     const status = error instanceof HTTPException ? error.status : 503
     const message = status === 403 ? 'A form of another site cannot be sent here.' : error.message
     return c.html(page('That did not work', visitOf(c), html`<p>${message}</p>`), status, pageHeaders)
+  })
+}
+
+/** The routes that are added after this need a reviewer. */
+function requireSignIn(app: Hono<WithReviewer>, settings: Settings): void {
+  app.post('/sign-in', async c => {
+    const form = await formOf(c)
+    const next = /^\/reviews(\/marks|(\/order)?\?[!-~]*)$/.test(form('next')) ? form('next') : '/reviews'
+    if (await signIn(c, settings, form('token'))) return c.redirect(next, 303)
+    return c.html(signInPage({ notice: 'This token is not known.' }, next), 401)
+  })
+  app.post('/sign-out', c => {
+    signOut(c)
+    return c.redirect('/reviews', 303)
+  })
+
+  app.use(async (c, next) => {
+    const reviewer = await reviewerOf(c, settings)
+    const { pathname, search } = new URL(c.req.url)
+    const notice =
+      c.req.method === 'POST' ? 'Your answer was not saved. Sign in, and give it again.' : undefined
+    if (reviewer === undefined) return c.html(signInPage({ notice }, pathname + search), 401)
+    c.set('reviewer', reviewer)
+    return await next()
   })
 }
 
