@@ -1,0 +1,126 @@
+/** Connections whose server dies in silence: it neither reads, nor closes, nor refuses a dial. */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { connect, type NatsConnection } from '@nats-io/transport-node'
+import { limits } from '#actors/limits/limits.js'
+import { connectCluster } from '#cluster/index.js'
+import { connectNats } from '#examples/orders/service/nats-connection.js'
+import { createPublisher } from '#examples/orders/service/publisher.js'
+import { connectWithFailover } from '#runtime/addons/source/index.js'
+import { freePort } from '#runtime/tools/testing/nats-server/start-server.js'
+import { Link } from '#test/support/faults/link.js'
+import { connectionTo, managerOf, reconnected, serverFor } from '#test/support/nats/nats-fixture.js'
+import { NEVER_MS } from '#test/support/timeouts.js'
+import { ended, until } from '#test/support/until.js'
+
+async function linkTo(t: TestContext, port: number): Promise<Link> {
+  const link = await Link.to(port)
+  t.after(() => link.close())
+  return link
+}
+
+async function connectTo(t: TestContext, servers: string[]): Promise<NatsConnection> {
+  const { nc } = await connectCluster({ servers }, 'test', { ...limits, clusterConnectMs: NEVER_MS })
+  t.after(() => nc.close())
+  return nc
+}
+
+const uses = (nc: NatsConnection, { port }: Link) => nc.getServer().endsWith(`:${port}`)
+
+function fillSocket(nc: NatsConnection): void {
+  for (let count = 0; count < 48; count++) nc.publish('nobody', new Uint8Array(1_000_000))
+}
+
+/** Resolves with the number of dials until the next connection. */
+async function leave(nc: NatsConnection): Promise<number> {
+  const statuses = nc.status()
+  await nc.reconnect()
+  let dials = 0
+  for await (const { type } of statuses) {
+    if (type === 'reconnect') break
+    if (type === 'reconnecting') dials++
+  }
+  return dials
+}
+
+test('the NATS library by itself stays on a dead server while its socket is full', async t => {
+  const link = await linkTo(t, (await serverFor(t)).port)
+  const [full, empty] = await Promise.all([1, 2].map(() => connectionTo(t, link.url)))
+  await link.partition()
+  fillSocket(full!)
+  await Promise.all([full!.reconnect(), empty!.reconnect()])
+  // The server's description is dropped at the next dial.
+  await until(() => empty!.info === undefined || undefined)
+  assert.notEqual(full!.info, undefined)
+})
+
+for (const scheme of ['nats', 'ws'])
+  test(`a connection over ${scheme}:// with a full socket leaves a dead server`, async t => {
+    const wsPort = await freePort()
+    const server = await serverFor(t, { config: `websocket { listen: "127.0.0.1:${wsPort}", no_tls: true }` })
+    const links = await Promise.all([1, 2].map(() => linkTo(t, scheme === 'ws' ? wsPort : server.port)))
+    const nc = await connectTo(
+      t,
+      links.map(({ port }) => `${scheme}://127.0.0.1:${port}`),
+    )
+    const dead = links.find(link => uses(nc, link))!
+    await dead.partition()
+    fillSocket(nc)
+    await ended(leave(nc))
+    assert.ok(!uses(nc, dead))
+  })
+
+test('unanswered pings also close a full socket', async t => {
+  const { port } = await serverFor(t)
+  const links = [await linkTo(t, port), await linkTo(t, port)]
+  const nc = await connectWithFailover(connect, { servers: links.map(({ url }) => url), pingInterval: 300 })
+  t.after(() => nc.close())
+  const dead = links.find(link => uses(nc, link))!
+  const moved = reconnected(nc)
+  const parted = dead.partition()
+  fillSocket(nc)
+  await ended(Promise.all([parted, moved]))
+  assert.ok(!uses(nc, dead))
+})
+
+test('the server that was left is dialed last, under any of its names', async t => {
+  const { port } = await serverFor(t)
+  const links = await Promise.all([1, 2, 3].map(() => linkTo(t, port)))
+  const nc = await connectTo(
+    t,
+    links.flatMap(link => [link.url, `nats://localhost:${link.port}`]),
+  )
+  for (let turn = 0; turn < 12; turn++) {
+    const before = links.find(link => uses(nc, link))!
+    await leave(nc)
+    assert.ok(!uses(nc, before), `turn ${turn}`)
+  }
+})
+
+test('a silent server gets a short first dial, and a slow one a longer second', async t => {
+  const { port } = await serverFor(t)
+  const links = [await linkTo(t, port), await linkTo(t, port)]
+  const nc = await connectTo(
+    t,
+    links.map(({ url }) => url),
+  )
+  const live = links.find(link => uses(nc, link))!
+  const silent = links.find(link => link !== live)!
+  await silent.partition()
+  assert.ok((await ended(leave(nc))) >= 2)
+  await silent.refuse()
+  await live.slow(400)
+  await ended(leave(nc))
+  assert.ok(uses(nc, live))
+})
+
+test("the order service publishes through another server if its own one does not reach the stream's leader", async t => {
+  const servers = [await serverFor(t), await serverFor(t)]
+  const nats = await connectNats(servers.map(({ url }) => url).join(), undefined)
+  t.after(() => nats.close())
+  const other = servers.find(({ port }) => !nats.getServer().endsWith(`:${port}`))!
+  const { streams } = await managerOf(await connectionTo(t, other.url))
+  await streams.add({ name: 'OUT', subjects: ['out'] })
+  await createPublisher(nats)('out', { orderId: 'o-1' }, 'key')
+  assert.equal((await streams.info('OUT')).state.messages, 1)
+})

@@ -1,0 +1,141 @@
+/**
+ * What a running member learns around a partition may be stale, and must not count as a loss. A server that runs on an
+ * older copy of its store answers as a deposed leader does.
+ */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
+import { type TestContext, test } from 'node:test'
+import { connectionTo, managerOf } from '#test/support/nats/nats-fixture.js'
+import { add, RepairFixture, totalOf } from '#test/support/repair-fixture.js'
+import { NEVER_MS } from '#test/support/timeouts.js'
+import { until } from '#test/support/until.js'
+
+const ADVICE = /restore the servers|delete the streams/
+const logOf = ({ errors, warnings }: RepairFixture) => JSON.stringify([errors, warnings])
+
+/** A member that has added 10, and has stopped its shard because the server shows only 5. */
+async function stoppedMember(t: TestContext, acceptLogLoss: boolean) {
+  const fixture = await RepairFixture.withShortLeases(t)
+  await fixture.live('m1')
+  await fixture.keepServer()
+  const member = await fixture.start('m1', { acceptLogLoss }, { mismatchCheckMs: 700, clusterLagMsMax: 100 })
+  await add(member, 's-1', 5)
+  await fixture.server.kill()
+  await fixture.keep(fixture.server.storeDir, 'newest')
+  await fixture.bringBack(fixture.server.storeDir)
+  await fixture.server.restart()
+  await until(
+    () => member.broken.has(0) || undefined,
+    () => logOf(fixture),
+  )
+  assert.doesNotMatch(logOf(fixture), ADVICE)
+  return { fixture, member }
+}
+
+test('a stopped shard continues once the log has its commits again, and acceptLogLoss gives up nothing', async t => {
+  const { fixture, member } = await stoppedMember(t, true)
+  await fixture.restoreServer('newest')
+  await until(
+    () => member.owned[0],
+    () => logOf(fixture),
+  )
+  assert.equal(await add(member, 's-1', 1), 11)
+  assert.deepEqual(await fixture.aside('m1'), [])
+  assert.doesNotMatch(logOf(fixture), ADVICE)
+})
+
+test('acceptLogLoss applies to a running member once the loss has lasted', async t => {
+  const { fixture, member } = await stoppedMember(t, true)
+  assert.deepEqual(await fixture.aside('m1'), [])
+  await until(
+    () => member.owned[0],
+    () => logOf(fixture),
+  )
+  assert.equal(await totalOf(member, 's-1'), 5)
+  assert.equal((await fixture.aside('m1')).length, 1)
+})
+
+test('a real loss keeps its shard stopped and its journal, also after the log has grown past it', async t => {
+  const { fixture, member } = await stoppedMember(t, false)
+  await member.membership.drain()
+  const other = await fixture.start('m2', { acceptLogLoss: true })
+  assert.equal(await add(other, 's-1', 20), 25)
+  await until(
+    () => ADVICE.exec(String(member.broken.get(0))) ?? undefined,
+    () => logOf(fixture),
+  )
+
+  // Each check asks for the message at which the journal ends.
+  const nc = await connectionTo(t, fixture.server.url)
+  const sequence = Number(/expected message (\d+) of log/.exec(String(member.broken.get(0)))![1])
+  let checks = 0
+  for await (const request of nc.subscribe('$JS.API.STREAM.MSG.GET.PERDURE_JOURNAL'))
+    if (request.json<{ seq?: number }>().seq === sequence && ++checks === 3) break
+  assert.deepEqual([member.broken.has(0), member.shards, await fixture.aside('m1')], [true, [], []])
+
+  await fixture.stopAll()
+  await fixture.restoreServer('newest')
+  assert.equal(await totalOf(await fixture.start('m1'), 's-1'), 10)
+})
+
+/** After `cut`, a new connection waits until its greeting matches what is admitted. */
+async function selectiveLink(t: TestContext, port: number) {
+  const sockets: Socket[] = []
+  let isAdmitted = (_greeting: string) => true
+  const server = createServer({ noDelay: true }, near => {
+    const far = connect({ port, host: '127.0.0.1', noDelay: true })
+    for (const socket of [near, far]) sockets.push(socket.on('error', () => {}))
+    near.on('close', () => far.destroy())
+    far.pipe(near).once('data', async greeting => {
+      near.pause()
+      await until(() => near.destroyed || isAdmitted(String(greeting)) || undefined)
+      far.write(greeting)
+      near.pipe(far)
+    })
+  })
+  const cut = () => {
+    isAdmitted = () => false
+    for (const socket of sockets.splice(0)) socket.destroy()
+  }
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  t.after(() => {
+    server.close()
+    cut()
+  })
+  return {
+    url: `nats://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    cut,
+    admit(test: typeof isAdmitted) {
+      isAdmitted = test
+    },
+  }
+}
+
+test('an owner that was cut off returns, although its successor has purged the commands', async t => {
+  const fixture = await RepairFixture.withShortLeases(t)
+  const link = await selectiveLink(t, fixture.server.port)
+  const first = await fixture.start('m1', { servers: link.url }, { mismatchCheckMs: NEVER_MS })
+  await add(first, 's-1', 5)
+  link.cut()
+  const second = await fixture.start('m2', {}, { commandsPurgeMs: 100 })
+  await add(second, 's-1', 5)
+  const { streams, consumers } = await managerOf(await connectionTo(t, fixture.server.url))
+  await until(async () => (await streams.info('PERDURE_COMMANDS')).state.messages === 1 || undefined)
+
+  // It reads its inbox before it learns that it has lost the shard: its watch has expired, as after a long cut.
+  for await (const { name, stream_name, push_bound } of consumers.list('KV_perdure_shards'))
+    if (!push_bound) await consumers.delete(stream_name, name).catch(() => {})
+  link.admit(greeting => !greeting.includes('heartbeat'))
+  await until(() => first.owned.length === 0 || undefined)
+  link.admit(() => true)
+  await until(() => first.membership.isValid() || undefined)
+  await fixture.stop('m2')
+  await until(
+    () => first.owned[0],
+    () => logOf(fixture),
+  )
+  assert.equal(await add(first, 's-1', 1), 11)
+  assert.deepEqual(await fixture.aside('m1'), [])
+  assert.doesNotMatch(logOf(fixture), ADVICE)
+})
