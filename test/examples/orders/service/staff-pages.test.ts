@@ -27,13 +27,13 @@ test('a case names its refund or chargeback', async () => {
     'o',
     ...bought(),
     { type: 'DELIVERED', at: Date.now() },
-    refund('1', 100),
-    refund('2', 5),
+    refund('1', 60),
+    refund('2', 50),
     chargeback,
   )
   assert.match(
     await pageOf(shop, 'o'),
-    /About the refund 2<.*About the chargeback cb<.*refused: nothing is left/s,
+    /About the refund 2<.*About the chargeback cb<.*refused: only 40 is left/s,
   )
 })
 
