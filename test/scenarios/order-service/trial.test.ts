@@ -1,0 +1,100 @@
+/** docs/orders/trial.md: a shadow month through the manual's checkout, and what the training says of it. */
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { test } from 'node:test'
+import { fileURLToPath } from 'node:url'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { blocksOf, readPage } from '#test/support/manual.js'
+import { OrderService } from '#test/support/order-service.js'
+import { until } from '#test/support/until.js'
+
+const TRAIN = fileURLToPath(new URL('../../../examples/orders/training/main.js', import.meta.url))
+const VERBS = { accept: 'accepted', review: 'reviewed', reject: 'rejected' }
+
+test('a shadow month, and then verdicts that count', async t => {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  await using service = await new OrderService({
+    ...{ NODE_ENV: 'production', SHADOW: 'on', GATEWAY: 'off', MAIL: 'off', CARRIER: 'off' },
+    ...{ PERDURE_PATH: path, SHOP_TOKEN: 'shop', STAFF_TOKEN: 'staff' },
+  }).start()
+  assert.match(service.output, /^New orders are only scored/m)
+
+  const { code } = blocksOf(readPage('docs/orders/trial.md')).find(
+    ({ title }) => title === 'check-order.mjs',
+  )!
+  const checkout = await import(
+    `data:text/javascript,${encodeURIComponent(`export const process = { env: {} }\n${code}`)}`
+  )
+  let signal: AbortSignal | undefined
+  // The test decides when the checkout's time is up.
+  t.mock.method(AbortSignal, 'timeout', () => signal)
+  const queued: string[] = []
+  function check(order: object): Promise<string> {
+    checkout.process.env = { ORDERS_URL: service.url, SHOP_TOKEN: 'shop' }
+    return checkout.checkOrder(order, (body: string) => queued.push(body))
+  }
+  const reach = (id: string, state: string) =>
+    until(async () => JSON.stringify((await service.get(`/orders/${id}`)).state).includes(state) || undefined)
+
+  /** By the label of a row, its orders and their amount. */
+  const expected = new Map<string, number[]>()
+  async function sell(day: number, nth: number): Promise<void> {
+    const id = `o-${day}-${nth}`
+    const total = 850.25 + day + nth
+    const createdAt = new Date(Date.UTC(2026, 2, day, 10, nth))
+    assert.equal(await check({ id, customer: `c-${day}`, total, createdAt }), 'accept')
+    await reach(id, 'awaitingCarrier')
+    const { shadowVerdict } = await service.get<{ shadowVerdict: { decision: keyof typeof VERBS } }>(
+      `/orders/${id}`,
+    )
+    const dispute = { type: 'CHARGEBACK', id: 'cb', amount: total, reason: 'fraud' }
+    const delivered = { type: 'DELIVERED' }
+    const { group, messages } = [
+      { group: 'frauds', messages: [delivered, dispute] },
+      { group: 'good orders', messages: [delivered] },
+      { group: 'good orders', messages: [delivered, dispute, { type: 'CHARGEBACK_REVERSED', id: 'cb' }] },
+      { group: 'no money kept', messages: [{ type: 'CANCEL' }] },
+      { group: 'no money kept', messages: [delivered, { type: 'REFUNDED', id: 'r', amount: total }] },
+    ][day % 5]!
+    for (const message of messages) assert.equal(await service.post({ orderId: id, ...message }), 202)
+    const label = `${VERBS[shadowVerdict.decision]}: ${day > 23 ? 'too young for a label' : group}`
+    const [orders = 0, amount = 0] = expected.get(label) ?? []
+    expected.set(label, [orders + 1, amount + total])
+  }
+  await Promise.all(
+    Array.from({ length: 30 }, async (_, index) => {
+      for (let nth = 0; nth <= index % 6; nth++) await sell(index + 1, nth)
+    }),
+  )
+  assert.equal((await service.get('/reviews')).count, 0)
+  await service.stop('SIGTERM')
+
+  const args = [TRAIN, path, '--label-delay', '7d', '--as-of', '2026-03-31']
+  const { stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8', cwd: path })
+  assert.match(stderr, /too few labels/)
+  const rows = [...stdout.replaceAll(',', '').matchAll(/^ {2}(\w+: .*?) +(\d+) .* ([\d.]+)$/gm)]
+  assert.equal(expected.size, 12)
+  assert.deepEqual(
+    new Map(rows.map(([, label, orders, amount]) => [label, [Number(orders), Number(amount)]])),
+    expected,
+  )
+
+  service.env.SHADOW = ''
+  await service.start()
+  assert.match(service.output, /^New orders are paid elsewhere/m)
+  const buy = (id: number) =>
+    check({ id, customer: 'thief', total: 900, createdAt: new Date(Date.UTC(2026, 3, 1, 0, id)) })
+  const decisions: string[] = []
+  for (let id = 1; id <= 5; id++) decisions.push(await buy(id))
+  assert.deepEqual([...new Set(decisions)], ['accept', 'review', 'reject'])
+
+  signal = AbortSignal.abort()
+  assert.equal(await buy(6), 'accept')
+  assert.equal(queued.length, 1)
+  assert.equal(await service.post(queued[0]!), 202)
+  await until(
+    async () =>
+      JSON.stringify((await service.get('/orders/6')).cases).includes('platformRefund') || undefined,
+  )
+})
