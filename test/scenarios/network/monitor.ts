@@ -100,6 +100,16 @@ export class Monitor {
     return [...this.#streamNames].filter(name => !whole.some(stream => stream.name === name))
   }
 
+  /** For the timeline of a failed round. */
+  async noteDetails(): Promise<void> {
+    const { timeline } = this.#deployment
+    timeline.note('shards', JSON.stringify(await this.readShards().catch(String)))
+    for (const host of HOSTS) {
+      const { body } = await this.ask(host, PORTS.monitor, '/jsz?consumers=true&config=true', 10)
+      timeline.note(`nats-${host} /jsz`, body.replace(/\n */g, ''))
+    }
+  }
+
   async #probe(member: Member): Promise<void> {
     const { status, body } = await this.ask(member.host, member.probePort, '/readyz')
     member.isReady = status === 200

@@ -37,6 +37,7 @@ for (const member of deployment.members) {
   if (status !== 200) timeline.fail(`${member.name} gives no metrics`)
 }
 
+if (timeline.problems.length > 0) await monitor.noteDetails()
 printResult()
 process.exit(timeline.problems.length === 0 ? 0 : 1)
 
