@@ -7,10 +7,11 @@ import { test } from 'node:test'
 import { setup } from 'xstate'
 import { z } from 'zod'
 import type { ErrorValue } from '#actors/errors/errors.js'
+import { StreamSession } from '#cluster/streams/stream-session.js'
 import type { HostLogger } from '#runtime/core/util/default-logger.js'
 import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
 import { type AnyDefinition, connect, defineActor, defineMachine } from '#runtime/index.js'
-import { joinMember } from '#test/support/members.js'
+import { joinMember, owningAll } from '#test/support/members.js'
 import { serverFor } from '#test/support/nats/nats-fixture.js'
 import { runningMember } from '#test/support/running-member.js'
 import { inspectionLimits } from '#test/support/timeouts.js'
@@ -73,6 +74,35 @@ for (const how of ['killed', 'stopped'] as const)
         : { takenFromDead: 0, takenInOrder: SHARDS },
     )
   })
+
+test('a member whose takeover has failed goes on as the standby of the next owner', async t => {
+  const cluster = { servers: (await serverFor(t)).url, shards: 1 }
+  const start = (member: string) => runningMember(t, [good], { ...cluster, member })
+  const members = [await start('a'), await start('b')]
+  await owningAll(...members)
+  const owner = members.find(member => member.owned.length === 1)!
+  const standby = members.find(member => member !== owner)!
+
+  // As while the stream of commands has no leader.
+  const { open } = StreamSession
+  let failures = 0
+  const outage = t.mock.method(StreamSession, 'open', async (...args: Parameters<typeof open>) => {
+    if (args[0].stream !== 'PERDURE_COMMANDS') return open(...args)
+    failures++
+    throw new Error('timeout')
+  })
+  await owner.membership.leave(0)
+  await owner.stop()
+  await until(() => failures > 0 || undefined)
+  const starting = start(owner.membership.id)
+  await until(() => standby.membership.wanted().standby.has(0) || undefined)
+  outage.mock.restore()
+
+  const next = await starting
+  await owningAll(next, standby)
+  await next.actor(good, 'a').start(undefined)
+  await until(() => standby.shard(0)?.journal?.read('lamp/a'))
+})
 
 test('a crash is passed from owner to owner until one has read the commands that may have caused it', async t => {
   const cluster = { servers: (await serverFor(t)).url, shards: 1 }
