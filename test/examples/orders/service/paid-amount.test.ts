@@ -3,6 +3,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { test } from 'node:test'
+import { paidAmountOf } from '#examples/orders/actors/order/money.js'
 import { openProviders } from '#examples/orders/service/providers.js'
 import { readSettings } from '#examples/orders/service/settings.js'
 
@@ -22,4 +23,11 @@ test("a gateway's paidAmount is read if it is a number, and ignored if it is an 
   for (const given of [4.5, '4.50']) assert.equal(await readAnswer(given), 4.5)
   // Ignoring this would book the whole refund as paid.
   await assert.rejects(readAnswer('4,50'), /paidAmount: expected a number/)
+})
+
+test('no more than was requested is booked, even if the gateway answers in cents', () => {
+  assert.deepEqual(
+    [900, 4.5, 0, undefined].map(paidAmount => paidAmountOf({ paidAmount }, 9)),
+    [9, 4.5, 0, 9],
+  )
 })

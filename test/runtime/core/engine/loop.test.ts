@@ -3,6 +3,7 @@
  * advances the steady clock by a set time.
  */
 import assert from 'node:assert/strict'
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { type TestContext, test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { assign, createMachine, sendTo } from 'xstate'
@@ -193,4 +194,13 @@ test('a full disk discards the commit and the one behind it, with what their ste
   while (clock.ring(limits.journalFullRetryMs));
   await Promise.all(tallies.map(sendOne))
   for (const address of tallies) assert.deepEqual(snapshotOf(host.read(address)!).context, { marks: [1, 1] })
+})
+
+test('a turn does not run in the async context of the sender that has woken the loop', async t => {
+  const { state, send } = shard(t, 0)
+  const request = new AsyncLocalStorage<string>()
+  const seen: unknown[] = []
+  state.beforeAppend = async () => void seen.push(request.getStore())
+  await request.run('of ann', () => send(1))
+  assert.deepEqual(seen, [undefined])
 })

@@ -12,7 +12,7 @@ import { itemsOf } from '#actors/util/shared-list.js'
 import { openJournal } from '#journal/index.js'
 import { Bindings } from '#runtime/core/engine/step/bindings.js'
 import { instanceAt } from '#runtime/core/engine/step/history.js'
-import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
+import { verifyJournal, verifyWaiting } from '#runtime/core/engine/verify/verify.js'
 import { activity, defineActor, defineWorkflow, workflow } from '#runtime/index.js'
 import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { runs } from '#test/support/effort.js'
@@ -333,6 +333,22 @@ test('a missing history or damaged record is reported for its actor, and verify 
   )
   assert.match(differences[0]!.what, /checksum/)
   assert.match(differences[1]!.what, /its record is at entry 2, but none of its entries is retained/)
+})
+
+test('a check without a replay reports a damaged record, although a snapshot can stand in for it', async t => {
+  const path = mkdtempSync(join(tmpdir(), 'perdure-verify-'))
+  t.after(() => rmSync(path, { recursive: true, force: true }))
+  const machine = setup({}).createMachine({ id: 'plain', on: { GO: {} } })
+  const plain = defineActor({ machine, version: '1', create: () => undefined })
+  const runtime = await createRuntime({ actors: [plain], path })
+  await Promise.all(Array.from({ length: 300 }, () => runtime.actor(plain, 'p').send({ type: 'GO' })))
+  await runtime.stop()
+  new Database(join(path, 'journal.db')).exec('UPDATE actor SET record = zeroblob(length(record))').close()
+
+  const journal = openJournal({ path, readOnly: true })
+  t.after(() => journal.close())
+  const { differences } = verifyWaiting(journal, new Bindings([plain]), limits)
+  assert.match(differences.map(({ what }) => what).join(), /its record is damaged/)
 })
 
 test('an actor that takes a step while it is verified has no difference', async t => {
