@@ -41,7 +41,10 @@ async function opened(actors: readonly AnyDefinition[], activities?: TestRuntime
     /** No example may lose a message. */
     async [Symbol.asyncDispose]() {
       await runtime.stop()
-      assert.doesNotMatch(logger.logged.join('\n'), /dead letters|had no effect|^the run has/m)
+      assert.doesNotMatch(
+        logger.logged.join('\n'),
+        /dead letters|had no effect|skipped a finally|each other|^the run has/m,
+      )
     },
     /** Advances time in steps, with a crash before each. Running activities have finished by then. */
     async pass(ms: number, steps = 4) {
