@@ -16,13 +16,11 @@ export async function sendFollowUp(
   const mayChange = parts.includes('mayChange') && followUp.mayChange
   const { platformRefund } = followUp
   if (holds.length > 0 || lateShipments.length > 0 || mayChange || platformRefund)
-    await client
-      .actor(afterSale, orderId)
-      .send({
-        type: 'ORDER_ENDED',
-        holds,
-        lateShipments,
-        mayChange,
-        ...(platformRefund && { platformRefund }),
-      })
+    await client.actor(afterSale, orderId).send({
+      type: 'ORDER_ENDED',
+      holds,
+      lateShipments,
+      mayChange,
+      ...(platformRefund && { platformRefund }),
+    })
 }

@@ -93,7 +93,7 @@ async function runStorm(t: TestContext, cluster?: { url: string; nats: NatsConne
     },
     { isBundled: true },
   )
-  stripe.serviceUrl = () => service.url
+  stripe.services.push(service)
   const published: OrderEntry<string>[] = []
   for (const name of ['enriched', 'decisions', 'settled', 'after-sale'])
     cluster?.nats.subscribe(`orders.${name}`, {

@@ -4,8 +4,8 @@
  * The seed fixes what happens to each order, but not the timing.
  */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
 import { EventEmitter, once } from 'node:events'
+import { test } from 'node:test'
 import fc from 'fast-check'
 import { isSoak } from '#test/support/effort.js'
 import type { Fault } from '#test/support/stripe-stand-in.js'
