@@ -1,6 +1,7 @@
 /** What the forms of an order's page do. An HTTPException is shown on that page. */
 import { HTTPException } from 'hono/http-exception'
 import type { Client } from 'perdure'
+import { totalRefunded } from '../../actors/after-sale/context.js'
 import { markDays } from '../../actors/fraud/marks.js'
 import type { OrderEvent } from '../../actors/order/events.js'
 import { roundToCents } from '../../actors/order/facts.js'
@@ -65,12 +66,16 @@ async function setMarks({ client, reviewer, file, form }: Submission): Promise<s
 }
 
 /** The most that a cancellation would refund; undefined if the staff cannot cancel the order. */
-export function refundOnCancel({ order }: OrderFile): number | undefined {
+export function refundOnCancel({ order, afterSale }: OrderFile): number | undefined {
   if (order?.status !== 'active' || !order.matches('open')) return undefined
-  const { purchase, facts, afterSale } = order.context
+  const { purchase, facts } = order.context
   if (!purchase || purchase.intake?.isShadow || 'CANCEL' in facts) return undefined
   if (handedOverShipments(order.context).length > 0) return undefined
-  return Math.max(0, roundToCents(purchase.amount - (afterSale?.refunded ?? 0)))
+  // An order learns of refunds only once it is charged, but the platform can also make one during its review.
+  const refunded = purchase.intake?.isPaidElsewhere
+    ? totalRefunded(0, afterSale)
+    : (order.context.afterSale?.refunded ?? 0)
+  return Math.max(0, roundToCents(purchase.amount - refunded))
 }
 
 async function cancelOrder(submission: Submission): Promise<string> {

@@ -101,6 +101,14 @@ test("every end but the shop's own cancellation opens the case, and none reports
   }
 })
 
+test('a reviewer is not told to repeat a refund that the platform has made', async () => {
+  await using shop = await openTrial()
+  for (const [id, amount] of Object.entries({ accepted: 400, reviewed: 600 })) {
+    await shop.tell(id, { customer: id, amount }, refunded('r', amount - 70))
+    assert.match(await shop.read(`/reviews/order?id=${id}`), /I will refund 70.00/)
+  }
+})
+
 test('a REFUND is refused with the name of REFUNDED, also once there is a gateway', async () => {
   await using shop = await openTrial()
   await shop.tell('o', { customer: 'ann', amount: 30 })
