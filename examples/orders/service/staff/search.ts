@@ -59,13 +59,17 @@ export class OrderSearch {
       signal,
       hash,
     }))
-    const customers = isKey(text) ? [{ customer: text }] : []
+    // A customer's id may be an email address, and people write an order's number with or without `#`.
+    const customers = [...new Set([text, text.toLowerCase()])].filter(isKey).map(customer => ({ customer }))
+    const orderIds = [text, text.startsWith('#') ? text.slice(1) : `#${text}`].filter(isKey)
     const indexed = signals.filter(({ signal }) => names.includes(signal))
-    const [found, file] = await Promise.all([
-      this.#find([...customers, ...signals], [...customers, ...indexed], text),
-      isKey(text) ? readOrderFile(this.#client, text) : undefined,
+    const [found, files] = await Promise.all([
+      this.#find([...customers, ...signals], [...customers, ...indexed]),
+      Promise.all(orderIds.map(id => readOrderFile(this.#client, id))),
     ])
-    return file?.order || file?.afterSale ? { ...found, orders: [file, ...found.orders] } : found
+    const named = files.filter(file => file.order || file.afterSale)
+    const others = found.orders.filter(({ orderId }) => !orderIds.includes(orderId))
+    return { ...found, orders: [...named, ...others] }
   }
 
   async #find(subjects: Subject[], queried: Subject[], exceptId?: string): Promise<Findings> {

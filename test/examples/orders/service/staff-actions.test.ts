@@ -72,6 +72,20 @@ test('the latest 20 orders of each signal are linked, and any signal can be sear
     assert.deepEqual(linksIn(await shop.open('/search', { text })), found)
 })
 
+test("a search ignores an order's # and a customer's capitals, and lists each order once", async t => {
+  const shop = await openMarkedShop(t)
+  await shop.buy('#1001', { customer: 'ann@example.com' })
+  await shop.buy('7', { customer: '7' })
+  for (const [text, id] of Object.entries({
+    1001: '%231001',
+    'Ann@example.com': '%231001',
+    '#7': '7',
+    7: '7',
+  }))
+    assert.deepEqual(linksIn(await shop.open('/search', { text })), [id])
+  assert.deepEqual(linksIn(await shop.open('/search', { text: '#' })), [])
+})
+
 test('after an upgrade', async t => {
   const { path, remove } = temporaryDirectory()
   t.after(remove)
