@@ -5,7 +5,7 @@ import { z } from 'zod'
 import { markDays } from '../../actors/fraud/marks.js'
 import { parseBody } from '../body.js'
 import { BadMessage } from '../intake/bad-message.js'
-import { key, name, numeric } from '../intake/fields.js'
+import { givenFields, key, name, numeric } from '../intake/fields.js'
 import { allGuests } from '../intake/purchase.js'
 import { signalName, signalsOf } from '../intake/signals.js'
 import type { Settings } from '../settings.js'
@@ -31,7 +31,14 @@ const Entry = z.strictObject({
   note: z.string().trim().max(noteLengthMax).default(''),
   days: numeric(z.number().positive()).optional(),
 })
-const Entries = z.preprocess(body => (Array.isArray(body) ? body : [body]), z.array(Entry).max(1_000))
+/** A list from a table has all columns in each entry. */
+const withoutEmptyFields = z
+  .looseObject({})
+  .transform((entry): unknown => Object.fromEntries(givenFields(entry)))
+const Entries = z.preprocess(
+  body => (Array.isArray(body) ? body : [body]),
+  z.array(withoutEmptyFields.pipe(Entry)).max(1_000),
+)
 
 /** A write is a PUT: it can be repeated, a page of another site cannot send it, and no value is in its URL. */
 export function markRoutes(client: Client, { STAFF_TOKEN, SIGNAL_KEY }: Settings): Hono {

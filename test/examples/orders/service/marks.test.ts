@@ -162,6 +162,12 @@ test('in a shadow run, a mark changes only the shadow verdict', async t => {
   assert.doesNotMatch((await shop.open('/order?id=tom')).text, /Cancel the order/)
 })
 
+test('a field of a mark that is null or empty counts as missing', async t => {
+  const shop = await openMarkedShop(t)
+  await shop.mark({ kind: 'block', customer: 'tom', signal: null, value: '', days: null, by: '' })
+  assert.equal((await shop.buy('o', { customer: 'tom' })).decision, 'reject')
+})
+
 test('a list with a wrong entry sets nothing, and its error has no value', async t => {
   const shop = await openMarkedShop(t)
   const block = { kind: 'block', note: 'known' }
