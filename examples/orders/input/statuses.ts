@@ -18,11 +18,13 @@ export const hasFailed = (row: Row): boolean =>
 export const isUndone = (row: Row): boolean =>
   hasStatus(row, /^(refunded|void(ed)?|cancell?ed|expired|reversed)$/i)
 
+export const isUnpaid = (row: Row): boolean =>
+  hasFailed(row) || hasStatus(row, /^(cancell?ed|expired|incomplete|unpaid|uncaptured|pending)$/i)
+
 /** Stripe's export gives no id to a payment that was begun and never made. */
 export function isAbandoned(row: Row): boolean {
   if (NAMES.id.some(name => isThere(row.fields[name]))) return false
-  const isUnpaid = hasFailed(row) || hasStatus(row, /^(cancell?ed|expired|incomplete|unpaid|pending)$/i)
-  return isUnpaid && plainOrderIn({ ...row.fields, type: undefined })?.id === undefined
+  return isUnpaid(row) && plainOrderIn({ ...row.fields, type: undefined })?.id === undefined
 }
 
 /** An inquiry that was closed has never become a chargeback. */

@@ -3,7 +3,7 @@ import { roundToCents } from '../actors/order/facts.js'
 import type { Row } from '../input/input-rows.js'
 import { isThere, plainOrderIn, withoutFurtherItems } from '../input/plain-orders.js'
 import { learnNumber, numberIn, type Spelling } from '../input/spellings.js'
-import { hasFailed, isAbandoned, isUndone } from '../input/statuses.js'
+import { hasFailed, isAbandoned, isUndone, isUnpaid } from '../input/statuses.js'
 import { textIn } from './cells.js'
 import { type Columns, originalOf, type RenamedRow } from './columns.js'
 import { printable } from './progress.js'
@@ -14,6 +14,7 @@ const transferTypes =
 
 const reasons = {
   abandoned: 'unpaid and without an id',
+  unpaid: 'unpaid and without an amount',
   failed: 'failed payments',
   transfer: 'transfers, holds or items',
   refund: 'refunds or other negative amounts',
@@ -91,6 +92,8 @@ export class Sales {
   #findReason(row: Row): Reason | undefined {
     const { type, event_type, gross } = row.fields
     if (hasFailed(row)) return 'failed'
+    if (this.#amountColumn === 'converted_amount' && !isThere(row.fields.converted_amount) && isUnpaid(row))
+      return 'unpaid'
     if (isThere(gross) && transferTypes.test(textIn(type))) return 'transfer'
     return this.#isNegative(row) || /^(payment )?refund$/i.test(textIn(event_type ?? type))
       ? 'refund'

@@ -64,6 +64,14 @@ test("Stripe's payments", async t => {
   await assert.rejects(read(t, stripe.replace('ch_1', ''), flags), /export.csv:2.*an order's id/)
 })
 
+test('only an unpaid payment may lack its converted amount', async t => {
+  const withRow = (status: string) =>
+    `${stripe}\nch_7,2026-03-08 10:00:00,9.00,,usd,false,,,${status},cus_f,,,,`
+  for (const status of ['canceled', 'Uncaptured'])
+    assert.match((await read(t, withRow(status), flagsFor('Stripe'))).said, /without an amount: 1/)
+  await assert.rejects(read(t, withRow('Paid'), flagsFor('Stripe')), /expected a number/)
+})
+
 test('the demo also reads past a payment without an id', () => {
   assert.equal(recordsOf(rowsOf(stripe, 'export.csv')).filter(({ type }) => type === 'PURCHASED').length, 6)
 })
