@@ -24,7 +24,10 @@ export interface OrderContext {
   readonly unresolved: readonly Compensation[]
   /** What the cancellation has refunded. */
   readonly refunded: number
-  /** What the cancellation has not refunded because of a chargeback. Absent unless one stood. */
+  /**
+   * What the cancellation has not refunded because of a chargeback. Any value, even 0, also means that the next refund
+   * must be withheld or lowered, because of a chargeback or a refund that was made elsewhere.
+   */
   readonly withheld?: number
   /** Absent until the order has a refund or chargeback. */
   readonly afterSale?: RefundSummary

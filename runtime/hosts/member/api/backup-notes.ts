@@ -10,9 +10,9 @@ interface BackupFailure {
 }
 
 interface LastBackup {
-  /** Of the last complete one. */
+  /** The time of the last complete backup. */
   readonly at?: number
-  /** Of a later one. */
+  /** Why a backup has failed since the last complete one. */
   readonly failure?: BackupFailure
 }
 
