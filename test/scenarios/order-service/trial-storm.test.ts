@@ -74,13 +74,8 @@ const everyMessage: Message[] = [
   { ...cancel, shipment: 'north' },
 ]
 
-async function runStorm(t: TestContext, cluster?: { url: string; nats: NatsConnection }): Promise<void> {
-  const { path, remove } = temporaryDirectory()
-  t.after(remove)
-  await using providers = new Providers()
-  await using stripe = new StandIn()
-  const connected = await providers.listenWithShop()
-  await using service = new OrderService(
+function createService(connected: NodeJS.ProcessEnv, path: string, natsUrl?: string): OrderService {
+  return new OrderService(
     {
       ...connected,
       LLM_URL: '',
@@ -88,11 +83,20 @@ async function runStorm(t: TestContext, cluster?: { url: string; nats: NatsConne
       CURRENCY: 'EUR',
       REVIEW_FROM_AMOUNT: '500',
       PERDURE_PATH: path,
-      NATS_URL: cluster?.url,
+      NATS_URL: natsUrl,
       SHARDS: '1',
     },
     { isBundled: true },
   )
+}
+
+async function runStorm(t: TestContext, cluster?: { url: string; nats: NatsConnection }): Promise<void> {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  await using providers = new Providers()
+  await using stripe = new StandIn()
+  const connected = await providers.listenWithShop()
+  await using service = createService(connected, path, cluster?.url)
   stripe.services.push(service)
   const published: OrderEntry<string>[] = []
   for (const name of ['enriched', 'decisions', 'settled', 'after-sale'])
