@@ -55,6 +55,15 @@ test('forty erasures share a purge, but one that comes after its padding gets th
   await fixture.stopAll()
 })
 
+test('two erasures of one actor at the same time both succeed', async t => {
+  const fixture = await RepairFixture.open(t, [person])
+  const ann = (await fixture.start('a', { shards: 1 })).actor(person, 'ann')
+  await Promise.all(Array.from({ length: 20 }, () => ann.send({ type: 'NOTE', text: 'secret-note' })))
+  await Promise.all([ann.erase({ wait: true }), ann.erase({ wait: true })])
+  assert.deepEqual(filesWith(fixture.server.storeDir, 'secret-note'), [])
+  await fixture.stopAll()
+})
+
 test('beside a member that does not share them, 16 erasures run at a time', async () => {
   for (const [sharesErasures, expected] of [
     [true, 40],

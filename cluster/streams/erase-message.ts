@@ -1,0 +1,12 @@
+/** Removes one message from the servers' files. */
+
+import type { StreamAPI } from '@nats-io/jetstream'
+
+/** Has the servers overwrite it. Another erasure or a sweep may have done so first, which is no error. */
+export async function eraseMessage(streams: StreamAPI, stream: string, seq: number): Promise<void> {
+  try {
+    await streams.deleteMessage(stream, seq, true)
+  } catch (error) {
+    if ((await streams.getMessage(stream, { seq })) !== null) throw error
+  }
+}
