@@ -45,7 +45,7 @@ test('after a move, the subjects and a new webhook skip the earlier entries, and
   await using member = await new OrderService({
     PERDURE_PATH: join(path, 'member'),
     NATS_URL: server.url,
-    PUBLISH_FROM: 'move',
+    PUBLISH_FROM: 'Move',
     SHOP_WEBHOOK_URL,
     SHOP_WEBHOOK_SECRET,
   }).start()
