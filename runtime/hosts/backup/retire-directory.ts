@@ -6,6 +6,7 @@ import {
   assertNotHeldElsewhere,
   backupJournal,
   type Holder,
+  lockedError,
   lockedSessions,
   lockJournals,
   openJournal,
@@ -74,6 +75,8 @@ async function whileLocked<Result>(
   work: () => Promise<Result>,
 ): Promise<Result> {
   await assertNotHeldElsewhere(path)
+  const held = lockedError(path, 'stop that process, and repeat this command')
+  if (held !== undefined) throw held
   const lock = lockJournals(path, holder)
   try {
     return await work()

@@ -58,7 +58,7 @@ test('a retired directory starts no runtime until it is undone, and is paused th
   await assertFails(/name the data directory/, ...retire)
   const runtime = await start('data')
   for (const key of ['j-1', 'j-2']) await runtime.actor(job, key).start(key)
-  await assertFails(/stop that process/, ...retire)
+  await assertFails(/stop that process, and repeat/, ...retire)
   await runtime.stop()
   await succeed('backup', path('usual'), ...data)
   await assertFails(/--move needs/, 'restore', path('usual'), path('copy'), '--move')
