@@ -44,6 +44,7 @@ test('after lost events and a change of STRIPE_MARK', async t => {
   const held = await buyUnheard('held')
   const elsewhere = await buyWithoutKey('elsewhere', { isPaidElsewhere: true })
   const old = await buyWithoutKey('old')
+  const oldShipped = await buyWithoutKey('old-shipped')
   const oldExpired = await buyWithoutKey('old-expired')
   const expired = await buyUnheard('expired')
   const markedLater = await buyUnheard('marked-later', { intent: { ...captured, metadata: {} } })
@@ -75,6 +76,16 @@ test('after lost events and a change of STRIPE_MARK', async t => {
     stripe.onEvent('payment_intent.amount_capturable_updated', old.intent)
     await old.reach('BOOKED')
     await old.assertCases()
+  })
+
+  await t.test('capturing the hold of such an order does not ship it, but an approval does', async () => {
+    await oldShipped.assertCases(caseOf('missedPayment', oldShipped))
+    stripe.capture(oldShipped.intent)
+    await oldShipped.deliverEvents()
+    assert.match(JSON.stringify(await oldShipped.view()), /awaitingPayment/)
+    await oldShipped.send('PAYMENT_APPROVED')
+    await oldShipped.reach('BOOKED')
+    await oldShipped.assertCases()
   })
 
   await t.test('an order that is paid elsewhere causes no call', async () => {
