@@ -8,6 +8,7 @@ import type { Address } from '#actors/model/address.js'
 import type { ActorEvent } from '#actors/model/command.js'
 import { onAbort } from '#actors/util/listeners.js'
 import type { Names } from '../connection/names.js'
+import { publishIfOpen } from '../connection/publish-if-open.js'
 import { HEADER } from '../log/log-message.js'
 
 /** Header written by the server: stream, sequence, filter, transform and subject that the message was copied from. */
@@ -65,7 +66,7 @@ export class LiveEvents {
 
   /** @throws for an event that cannot be encoded, or exceeds the server's `max_payload` */
   publish(address: Address, event: ActorEvent): void {
-    if (!this.#nc.isClosed()) this.#nc.publish(this.#names.live(address), encode([address, event]))
+    publishIfOpen(this.#nc, this.#names.live(address), encode([address, event]))
   }
 
   /** A client without permission for the subject gets no events. */

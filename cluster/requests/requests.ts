@@ -13,6 +13,7 @@ import type { Clock } from '#actors/ports/clock.js'
 import { shortLived } from '#actors/util/short-lived.js'
 import { messageOf } from '../connection/message-of.js'
 import { type Denial, DeniedError } from '../connection/permissions.js'
+import { publishIfOpen } from '../connection/publish-if-open.js'
 import {
   type AwaitedReply,
   ExpectedReply,
@@ -418,20 +419,21 @@ class OutgoingReplies {
   #flush(to: string): void {
     const group = this.#groups.get(to)
     this.#groups.delete(to)
-    if (group === undefined || this.#nc.isClosed()) return
+    if (group === undefined) return
     const [only] = group.replies
-    if (only !== undefined && group.replies.length === 1) this.#nc.publish(`${to}.${only.token}`, only.body)
-    else this.#nc.publish(`${to}.${GROUP_TOKEN}`, packReplies(group.replies))
+    if (only !== undefined && group.replies.length === 1)
+      publishIfOpen(this.#nc, `${to}.${only.token}`, only.body)
+    else publishIfOpen(this.#nc, `${to}.${GROUP_TOKEN}`, packReplies(group.replies))
   }
 
   #sendAlone(subject: string, body: Uint8Array): void {
-    if (body.length <= this.#partBytes) return this.#nc.publish(subject, body)
+    if (body.length <= this.#partBytes) return publishIfOpen(this.#nc, subject, body)
     const parts = Math.ceil(body.length / this.#partBytes)
     for (let part = 0; part < parts; part++) {
       const head = headers()
       head.set(PART, String(part))
       head.set(PARTS, String(parts))
-      this.#nc.publish(subject, body.subarray(part * this.#partBytes, (part + 1) * this.#partBytes), {
+      publishIfOpen(this.#nc, subject, body.subarray(part * this.#partBytes, (part + 1) * this.#partBytes), {
         headers: head,
       })
     }

@@ -1,0 +1,13 @@
+/** Publishes replies and notices, which a stopping member may still produce while its connection closes. */
+
+import type { NatsConnection } from '@nats-io/transport-node'
+
+/** Without effect once the connection takes no more messages. A draining one takes them for a while. */
+export function publishIfOpen(nc: NatsConnection, ...message: Parameters<NatsConnection['publish']>): void {
+  if (nc.isClosed()) return
+  try {
+    nc.publish(...message)
+  } catch (error) {
+    if (!nc.isDraining()) throw error
+  }
+}
