@@ -74,6 +74,16 @@ const everyMessage: Message[] = [
   { ...cancel, shipment: 'north' },
 ]
 
+const shadowSettings = {
+  SHADOW: 'on',
+  GATEWAY: 'off',
+  MAIL: 'off',
+  CARRIER: 'off',
+  GATEWAY_URL: '',
+  MAIL_URL: '',
+  CARRIER_URL: '',
+}
+
 function createService(connected: NodeJS.ProcessEnv, path: string, natsUrl?: string): OrderService {
   return new OrderService(
     {
@@ -193,15 +203,7 @@ async function runStorm(t: TestContext, cluster?: { url: string; nats: NatsConne
     assert.deepEqual(modesOf(ownRefunds.map(({ orderId }) => orderId)), ['live'])
   }
 
-  await switchTo({
-    SHADOW: 'on',
-    GATEWAY: 'off',
-    MAIL: 'off',
-    CARRIER: 'off',
-    GATEWAY_URL: '',
-    MAIL_URL: '',
-    CARRIER_URL: '',
-  })
+  await switchTo(shadowSettings)
   const shadowed = await place('shadow', positionsOf(true))
   await switchTo({
     SHADOW: '',
@@ -223,13 +225,14 @@ async function runStorm(t: TestContext, cluster?: { url: string; nats: NatsConne
   await Promise.all([...shadowed, ...paidElsewhere].map(sendEverything))
   const live = await place('live', [{ steps: [...booked, cancel, 'cancelled'] }])
 
-  const receive = (id: string, field: string, value: string) =>
-    until(
+  async function receive(id: string, field: string, value: string): Promise<void> {
+    await until(
       () =>
         readOutputs().every(all => all.some(one => one.orderId === id && one.payload[field] === value)) ||
         undefined,
       () => `${id} has no ${value}`,
     )
+  }
   await receive(leftover!, 'case', 'platformRefund')
   for (const id of paidElsewhere) await receive(id, 'id', 'last')
   for (const id of live) await receive(id, 'outcome', 'cancelled')
