@@ -22,6 +22,8 @@ export const riskQuestion = 'features'
 
 export interface RiskProfile extends Marked {
   readonly purchases: readonly KeptPurchase[]
+  /** The orders of an erasure that has begun. That erasure ends with the profile's own. */
+  readonly erasing?: readonly string[]
   /** Time of the customer's first purchase, in milliseconds since 1970. */
   readonly firstAt: number | undefined
   /** The features at the last purchase that was added. */
@@ -142,5 +144,9 @@ export const riskProfileStore = createStore({
       mark: createMark(event),
     }),
     UNMARK: removeMark,
+    ERASING: (profile: RiskProfile, { orderIds }: { orderIds: readonly string[] }): RiskProfile => ({
+      ...profile,
+      erasing: orderIds,
+    }),
   },
 })
