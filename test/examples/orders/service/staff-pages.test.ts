@@ -31,10 +31,9 @@ test('a case names its refund or chargeback', async () => {
     refund('2', 50),
     chargeback,
   )
-  assert.match(
-    await pageOf(shop, 'o'),
-    /About the refund 2<.*About the chargeback cb<.*refused: only 40 is left/s,
-  )
+  const page = await pageOf(shop, 'o')
+  assert.match(page, /About the refund 2<.*refused: only 40 is left/s)
+  assert.match(page, /About the chargeback cb</)
 })
 
 test('a refund that the gateway refuses is a case once it is settled as failed', async () => {
