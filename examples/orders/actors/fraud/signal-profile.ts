@@ -25,12 +25,13 @@ import {
   signalProfileType,
 } from './signal-features.js'
 
-interface Context extends SignalProfile, Marked {
-  /** When its last event arrived. The counts have the shop's times, which may be long past. */
-  readonly usedAt: number
-  /** From the shop's file. Absent until the first import, so that stored profiles replay to the same state. */
-  readonly imported?: SignalProfile
-}
+type Context = SignalProfile &
+  Marked & {
+    /** When its last event arrived. The counts have the shop's times, which may be long past. */
+    readonly usedAt: number
+    /** From the shop's file. Absent until the first import, so that stored profiles replay to the same state. */
+    readonly imported?: SignalProfile
+  }
 
 /** Replaces the imported part. */
 export interface SignalImport {
