@@ -1,4 +1,6 @@
-/** Lets concurrent callers finish their own preparations, and then go on together, so that they can share a costly step. */
+/**
+ * Lets concurrent callers finish their own preparations, and then go on together, so that they can share a costly step.
+ */
 
 import type { Clock } from './clock.js'
 

@@ -1,5 +1,6 @@
 /**
- * How a connection leaves a server whose machine has died or is cut off. Such a server neither reads nor refuses anything.
+ * How a connection leaves a server whose machine has died or is cut off. Such a server neither reads nor refuses
+ * anything.
  * Only the types of the NATS library are imported here, since `perdure/nats` must not load it.
  */
 import { lookup } from 'node:dns/promises'
@@ -84,7 +85,9 @@ class Redials {
     void this.#resolveNames()
   }
 
-  /** One at a time, since a lookup may block a thread that files need too. A name that fails keeps its last addresses. */
+  /**
+   * One at a time, since a lookup may block a thread that files need too. A name that fails keeps its last addresses.
+   */
   async #resolveNames(): Promise<void> {
     for (const { listen, hostname, port } of this.#nc.getServers()) {
       if (this.#nc.isClosed()) return

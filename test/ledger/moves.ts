@@ -2,7 +2,9 @@
 import type { ClusterHost, DirectoryHost } from './hosts.js'
 import type { Row } from './rows.js'
 
-/** It takes several processes, so it is never drawn: test/integration/cluster/move-ledger.test.ts adds it to its plans. */
+/**
+ * It takes several processes, so it is never drawn: test/integration/cluster/move-ledger.test.ts adds it to its plans.
+ */
 export const moveRow: Row = {
   weight: 0,
   hosts: [],

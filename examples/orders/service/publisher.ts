@@ -1,4 +1,7 @@
-/** Publishes to the service's streams, also during an election in NATS, and from a server that is cut off from the others. */
+/**
+ * Publishes to the service's streams, also during an election in NATS, and from a server that is cut off from the
+ * others.
+ */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { jetstream } from '@nats-io/jetstream'
 import { type NatsConnection, RequestError, TimeoutError } from '@nats-io/transport-node'

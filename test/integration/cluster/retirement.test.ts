@@ -1,4 +1,6 @@
-/** What `backup --retire`, `unretire` and `restore --move` refuse and keep. outbox/move.test.ts has moves under load. */
+/**
+ * What `backup --retire`, `unretire` and `restore --move` refuse and keep. outbox/move.test.ts has moves under load.
+ */
 import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

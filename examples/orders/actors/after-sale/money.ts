@@ -81,8 +81,8 @@ export function remainingCharges(
 }
 
 /**
- * What the shop holds of the order, once the refunds that have begun are paid. Undefined if the books cannot tell: before
- * the charge, and after a failed refund that has no amount or belongs to no charge.
+ * What the shop holds of the order, once the refunds that have begun are paid. Undefined if the books cannot tell:
+ * before the charge, and after a failed refund that has no amount or belongs to no charge.
  */
 export function amountHeld(context: AfterSale): number | undefined {
   const { sale, refunds, failures = [] } = context

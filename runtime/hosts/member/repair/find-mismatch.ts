@@ -10,7 +10,8 @@ export interface JournalEnd extends Pick<Journal, 'position' | 'logPosition'> {
 }
 
 /**
- * Resolves with undefined if the log holds the journal's last commit and all later ones, and the inboxes can be read on.
+ * Resolves with undefined if the log holds the journal's last commit and all later ones, and the inboxes can be read
+ * on.
  * @throws the servers' error, or one when they do not reply.
  */
 export async function findMismatch(

@@ -2,8 +2,8 @@
  * Decides what to do when a shard fails on this member. If its journal does not match the streams, the journal is
  * repaired, or the shard is stopped here until they match again. After other failures it is tried again later.
  *
- * Invariant: the checks of a stopped shard only read. So a log that has lost commits does not pass for healed once it has
- * grown past the journal.
+ * Invariant: the checks of a stopped shard only read. So a log that has lost commits does not pass for healed once it
+ * has grown past the journal.
  */
 import { toErrorValue } from '#actors/codec/codec.js'
 import { LogMismatchError, UnavailableError } from '#actors/errors/errors.js'

@@ -1,6 +1,6 @@
 /**
- * Tells a loss of data in NATS from a stale reply. A leader that is cut off answers for up to 20 s after the others have
- * replaced it, and its streams then seem to have lost their ends.
+ * Tells a loss of data in NATS from a stale reply. A leader that is cut off answers for up to 20 s after the others
+ * have replaced it, and its streams then seem to have lost their ends.
  */
 import type { Limits } from '#actors/limits/limits.js'
 import type { Clock } from '#actors/ports/clock.js'
@@ -44,7 +44,10 @@ export class SuspectedLosses {
     this.#findings.set(shard, { stream, since: isSame ? known.since : last, last })
   }
 
-  /** Whether a mismatch of the shard counts as a loss. At a member's start it does at once, since an operator may be waiting. */
+  /**
+   * Whether a mismatch of the shard counts as a loss. At a member's start it does at once, since an operator may be
+   * waiting.
+   */
   isConfirmed(shard: number): boolean {
     const finding = this.#findings.get(shard)
     if (finding === undefined) return !this.#findings.has(shard)
