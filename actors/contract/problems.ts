@@ -133,10 +133,16 @@ export const StateCount = object(
 )
 export type StateCount = Described<typeof StateCount>
 
-export const Suggestions = object({
-  attributes: array(string),
-  keys: array(string),
-  /** Dates as ISO 8601 strings. */
-  values: array(typed<string | number | boolean>()),
-})
+export const Suggestions = object(
+  {
+    attributes: array(string),
+    keys: array(string),
+    /** Dates as ISO 8601 strings. */
+    values: array(typed<string | number | boolean>()),
+  },
+  {
+    /** Whether the idle actors have been indexed by the present code. A stopped runtime and 1.2 do not say. */
+    isIndexed: boolean,
+  },
+)
 export type Suggestions = Described<typeof Suggestions>

@@ -66,6 +66,7 @@ test('the problems of all shards are grouped, restored and retried', async t => 
   const oldestAt = listed.at(-1)!.enteredAt
   assert.deepEqual(open, { state: 'open', count: 12, active: 12, retrying: 12, oldestAt })
   assert.deepEqual((await get('/suggestions/order?prefix=o-1&limit=3')).keys, KEYS.slice(0, 3))
+  await until(async () => (await get('/suggestions/order')).isIndexed || undefined)
 
   await client.backup(join(path, 'backup'))
   const data = join(path, 'data')

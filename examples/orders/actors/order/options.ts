@@ -25,8 +25,6 @@ export function orderAttributes(snapshot: TaggedOrder) {
     amount: purchase?.amount,
     risk: verdict?.probability,
     ...caseAttributes(casesOfOrder(snapshot)),
-    // An order that lacks this has not been indexed since 1.2.
-    signalCount: signals.length,
     ...Object.fromEntries(signals.map(([name, hash]) => [signalPrefix + name, hash])),
   }
 }

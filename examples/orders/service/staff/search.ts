@@ -1,5 +1,4 @@
 /** Finds orders by their id, customer or signals. The index has only the hashes of signals. */
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { Client } from 'perdure'
 import { personalSignals } from '../../actors/fraud/models.js'
 import { signalPrefix } from '../../actors/order/options.js'
@@ -12,7 +11,6 @@ import { type OrderFile, readOrderFile } from './open-cases.js'
 
 export const matchesMax = 20
 const signalNamesMax = 100
-const indexCheckMs = 1_000
 
 export interface Findings {
   /** Newest first. */
@@ -26,8 +24,6 @@ export interface Findings {
 export class OrderSearch {
   readonly #client: Client
   readonly #signalKey: string | undefined
-  /** A check that is running, or that has found the index complete. */
-  #indexCheck: Promise<boolean> | undefined
 
   constructor(client: Client, signalKey: string | undefined) {
     this.#client = client
@@ -51,7 +47,7 @@ export class OrderSearch {
 
   /** Tries the text as an order's id, as a customer, and as the value of each signal. */
   async findText(text: string): Promise<Findings> {
-    const names = await this.#listSignalNames()
+    const { names } = await this.#describeIndex()
     const values = this.#signalKey
       ? [...names, ...personalSignals, 'ip'].map(name => [name, text] as const)
       : []
@@ -74,7 +70,7 @@ export class OrderSearch {
 
   async #find(subjects: Subject[], queried: Subject[], exceptId?: string): Promise<Findings> {
     // Before the queries, since the indexing may end while they run.
-    const mayBeIncomplete = subjects.some(one => 'signal' in one) && !(await this.#isIndexed())
+    const mayBeIncomplete = subjects.some(one => 'signal' in one) && !(await this.#describeIndex()).isIndexed
     const [marks, ids] = await Promise.all([
       readMarks(this.#client, subjects),
       mapInChunks(queried, one => this.#listOrders(one, exceptId)),
@@ -92,26 +88,10 @@ export class OrderSearch {
     return ids.slice(0, matchesMax)
   }
 
-  async #listSignalNames(): Promise<string[]> {
+  async #describeIndex(): Promise<{ names: string[]; isIndexed: boolean }> {
     const path = `/suggestions/${order.type}?prefix=${signalPrefix}&limit=${signalNamesMax}`
-    const { attributes } = await requestApi<{ attributes: string[] }>(this.#client, 'staff', path)
-    return attributes.map(name => name.slice(signalPrefix.length))
-  }
-
-  /** Counting a large shop's orders takes seconds, so a page does not wait for the end of that. */
-  #isIndexed(): Promise<boolean> {
-    this.#indexCheck ??= this.#compareCounts()
-      .catch(() => false)
-      .then(isComplete => {
-        if (!isComplete) this.#indexCheck = undefined
-        return isComplete
-      })
-    return Promise.race([this.#indexCheck, sleep(indexCheckMs, false, { ref: false })])
-  }
-
-  async #compareCounts(): Promise<boolean> {
-    const { version } = order
-    const all = await this.#client.count(order, { version })
-    return (await this.#client.count(order, { version, where: { signalCount: { gte: 0 } } })) >= all
+    const reply = await requestApi<{ attributes: string[]; isIndexed?: boolean }>(this.#client, 'staff', path)
+    const names = reply.attributes.map(name => name.slice(signalPrefix.length))
+    return { names, isIndexed: reply.isIndexed === true }
   }
 }

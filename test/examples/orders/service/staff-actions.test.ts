@@ -86,6 +86,14 @@ test("a search ignores an order's # and a customer's capitals, and lists each or
   assert.deepEqual(linksIn(await shop.open('/search', { text: '#' })), [])
 })
 
+test('an order without signals adds nothing to the index for the search', async t => {
+  const shop = await openMarkedShop(t)
+  await shop.buy('o', { customer: 'ann' })
+  const { body } = await shop.request('GET', '/suggestions/order')
+  assert.deepEqual(body.attributes, ['amount', 'customer', 'needsStaff', 'risk'])
+  assert.doesNotMatch((await shop.open('/search', { text: 'ann' })).text, /may be incomplete/)
+})
+
 test('after an upgrade', async t => {
   const { path, remove } = temporaryDirectory()
   t.after(remove)

@@ -284,6 +284,7 @@ test('actors are found by prefix and age, newest first, and counted by state', a
     attributes: [],
     keys: ['eu.a', 'eu.b'],
     values: [],
+    isIndexed: true,
   })
   assert.deepEqual((await request('/suggestions/order')).attributes, ['customer', 'size'])
   assert.deepEqual((await request('/suggestions/order?attribute=customer&prefix=b')).values, ['bob'])
