@@ -1,5 +1,5 @@
 /** `move.json`, which marks a backup as the last of its original, and has what `restore --move` needs to know. */
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Pause } from '#actors/contract/views.js'
 import { SetupError } from '#actors/errors/errors.js'
@@ -21,6 +21,10 @@ export interface Move {
 
 export function writeMove(backup: string, move: Move): void {
   writeFileSync(join(backup, FILE), `${JSON.stringify(move)}\n`, { flush: true })
+}
+
+export function removeMove(backup: string): void {
+  rmSync(join(backup, FILE))
 }
 
 /** Undefined for any other backup. @throws SetupError `JournalCorrupt` */

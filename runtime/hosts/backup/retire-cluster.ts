@@ -19,7 +19,7 @@ import { readAcceptedHistories } from '../member/doctor/history-findings.js'
 import { type BackupDeps, backupCluster } from './cluster-backup.js'
 import type { Move } from './move-file.js'
 import { PendingDeadlines } from './pending-deadlines.js'
-import { type CompleteBackup, MOVE_REASON, type Original, retire } from './retire.js'
+import { type CompleteBackup, MOVE_REASON, type Original, retire, revokeMove } from './retire.js'
 
 interface ClusterRetireDeps extends BackupDeps {
   readonly api: Pick<Api, 'pause'>
@@ -49,8 +49,9 @@ export function unretireCluster(deps: BackupDeps): Promise<boolean> {
   const { connection, layout, clock } = deps
   const gates = new StreamGates(connection, layout.names)
   return whileReserved(deps, async () => {
-    const { isRetired, isLogClosed } = await waitForServers(deps, () => gates.read())
+    const { isRetired, isLogClosed, runId } = await waitForServers(deps, () => gates.read())
     if (!isRetired && !isLogClosed) return false
+    if (runId !== undefined) revokeMove(runId, deps)
     const settings = new OperatorSettings({ connection, names: layout.names })
     await waitForServers(deps, async () => {
       await writeClusterPause(settings, { since: clock.now(), reason: MOVE_REASON }, clock.now())

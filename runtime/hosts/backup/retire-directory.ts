@@ -17,7 +17,7 @@ import { sourceNote } from '#runtime/core/shard/source-note.js'
 import type { Move } from './move-file.js'
 import { PendingDeadlines } from './pending-deadlines.js'
 import type { RebuildDeps } from './rebuild.js'
-import { MOVE_REASON, type Original, type RetireDeps, retire } from './retire.js'
+import { MOVE_REASON, type Original, type RetireDeps, retire, revokeMove } from './retire.js'
 
 /** @throws SetupError `DirectoryHeld` while a runtime runs; as `backupJournal` */
 export function retireDirectory(path: string, to: string, deps: RebuildDeps & RetireDeps): Promise<Move> {
@@ -42,10 +42,12 @@ export function retireDirectory(path: string, to: string, deps: RebuildDeps & Re
 }
 
 /** Returns whether it was retired. It is then paused. */
-export async function unretireDirectory(path: string, { holder, clock }: RebuildDeps): Promise<boolean> {
-  if (readRetiredBy(path) === undefined) return false
-  return whileLocked(path, holder, async () => {
-    writePause(path, { since: clock.now(), reason: MOVE_REASON })
+export async function unretireDirectory(path: string, deps: RebuildDeps & RetireDeps): Promise<boolean> {
+  const runId = readRetiredBy(path)
+  if (runId === undefined) return false
+  return whileLocked(path, deps.holder, async () => {
+    revokeMove(runId, deps)
+    writePause(path, { since: deps.clock.now(), reason: MOVE_REASON })
     writeRetiredBy(path, undefined)
     return true
   })

@@ -6,7 +6,7 @@
  */
 import { rmSync } from 'node:fs'
 import { mintLastingId } from '#runtime/core/util/command-id.js'
-import { type Move, readMove, writeMove } from './move-file.js'
+import { type Move, readMove, removeMove, writeMove } from './move-file.js'
 
 /** Tells a move's own pause from that of an operator. */
 export const MOVE_REASON = 'retirement for a move'
@@ -32,7 +32,8 @@ export async function retire(original: Original, to: string, { warn }: RetireDep
   if (finished !== undefined && finished.runId === earlierRun) return finished
   // A killed run leaves it.
   rmSync(`${to}.unfinished`, { recursive: true, force: true })
-  const runId = mintLastingId()
+  // The original keeps this id, by which `revokeMove` finds the backup.
+  const runId = `${mintLastingId()} ${to}`
   const reopenIfOwn = async (): Promise<void> => {
     if (readMove(to)?.runId !== runId && (await original.retiredBy()) === runId) await original.reopen()
   }
@@ -47,4 +48,16 @@ export async function retire(original: Original, to: string, { warn }: RetireDep
     throw error
   }
   return readMove(to)!
+}
+
+/** Makes the backup of that run an ordinary one, which `restore --move` refuses. Call it before the original opens. */
+export function revokeMove(runId: string, { warn }: RetireDeps): void {
+  const backup = runId.slice(runId.indexOf(' ') + 1)
+  const advice = "delete the last backup, if there is one, since 'restore --move' would still accept it"
+  try {
+    if (readMove(backup)?.runId === runId) removeMove(backup)
+    else warn(advice, `it is not at ${backup} on this machine`)
+  } catch (error) {
+    warn(advice, error)
+  }
 }

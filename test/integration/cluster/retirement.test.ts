@@ -2,7 +2,7 @@
  * What `backup --retire`, `unretire` and `restore --move` refuse and keep. outbox/move.test.ts has moves under load.
  */
 import assert from 'node:assert/strict'
-import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { activity, connect, defineWorkflow, type Runtime, type RuntimeOptions } from '#runtime/index.js'
@@ -80,6 +80,13 @@ test('a retired directory starts no runtime until it is undone, and is paused th
 
   await succeed('unretire', ...data)
   await assertFails(/is not empty/, ...retire)
+  await assertFails(/--move needs/, 'restore', path('move'), path('copy'), '--move')
+  assert.match(await succeed('restore', path('move'), path('ordinary')), /after the backup/)
+
+  await succeed('backup', path('second move'), '--retire', ...data)
+  renameSync(path('second move'), path('elsewhere'))
+  const undone = await perdure(undefined, 'unretire', ...data)
+  assert.match(undone.stderr, /delete the last backup.*second move on this machine/)
   assert.ok((await (await start('data')).stats()).paused)
   writeFileSync(path('move/move.json'), '{"sources":')
   await assertFails(/is damaged/, 'restore', path('move'), path('copy'), '--move')
@@ -138,6 +145,7 @@ test('members, clients and commands say that a cluster is retired, and its membe
   await assert.rejects(start('a', { cluster }), RETIRED)
 
   await succeed('unretire', ...nats)
+  await assertFails(/--move needs/, 'restore', path('move'), path('copy'), '--move')
   const reopened = await start('a', { cluster })
   assert.ok((await reopened.stats()).paused)
   await client.actor(job, 'j-2').start('j-2')
