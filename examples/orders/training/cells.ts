@@ -35,7 +35,9 @@ export function createLabelReader(
   fraudLabels: readonly string[] | undefined,
 ): (row: Row) => boolean | undefined {
   const labelIn = ({ fields }: Row): string => textIn(fields[column]).toLowerCase()
-  if (fraudLabels && !rows.some(row => fraudLabels.includes(labelIn(row)))) {
+  // Stripe's own value in its own column is no typing mistake: that shop has had no fraud.
+  const isOfStripe = column === 'dispute_reason' && fraudLabels?.includes('fraudulent')
+  if (fraudLabels && !isOfStripe && !rows.some(row => fraudLabels.includes(labelIn(row)))) {
     const found = [...new Set(rows.map(labelIn))].slice(0, 10).map(label => `'${label.slice(0, 40)}'`)
     throw new InputError('--fraud-label', `'${fraudLabels}' in the column '${column}'`, found.join(', '))
   }

@@ -64,6 +64,14 @@ test("Stripe's payments", async t => {
   await assert.rejects(read(t, stripe.replace('ch_1', ''), flags), /export.csv:2.*an order's id/)
 })
 
+test("Stripe's payments without any fraud, or without any dispute", async t => {
+  const without = (pattern: RegExp) => stripe.replace(pattern, '')
+  const good = ['ch_1 20 good', 'ch_5 60 unlabeled', 'ch_6 70 good']
+  assert.deepEqual((await read(t, without(/\nch_[34].*/g), flagsFor('Stripe'))).orders, good)
+  assert.deepEqual((await read(t, without(/\nch_[346].*/g), flagsFor('Stripe'))).orders, good.slice(0, 2))
+  await assert.rejects(read(t, stripe, flagsFor('Stripe').with(-1, 'fraudulant')), /--fraud-label/)
+})
+
 test('only an unpaid payment may lack its converted amount', async t => {
   const withRow = (status: string) =>
     `${stripe}\nch_7,2026-03-08 10:00:00,9.00,,usd,false,,,${status},cus_f,,,,`
