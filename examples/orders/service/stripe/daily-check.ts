@@ -34,7 +34,8 @@ async function checkPayments(targets: EventTargets, newerThanMs: number | undefi
 
 async function checkPayment(orderId: string, reference: string, targets: EventTargets): Promise<void> {
   const { stripe, orders, notices, marks } = targets
-  const intent = await stripe.paymentIntents.retrieve(reference)
+  // This is no activity, so only the SDK can retry it before the next check.
+  const intent = await stripe.paymentIntents.retrieve(reference, {}, { maxNetworkRetries: 5 })
   const mark = await marks.check(orderId, intent)
   if (mark === 'missing') await notices.reportUnmarked(orderId, intent)
   if (mark !== 'own' || !['requires_capture', 'succeeded', 'canceled'].includes(intent.status)) return

@@ -58,10 +58,11 @@ test('after lost events and a change of STRIPE_MARK', async t => {
   await late.cancel()
   await Promise.all([unpaid.place(), abandoned.place(), late.place(), late.reach('RELEASED')])
 
+  stripe.rejections.set(`GET ${held.intent.id}`, [[500, { error: { type: 'api_error' } }]])
   await shop.restart({ STRIPE_MARK: 'second', ...hoursAgo(0) })
   stripe.lost.clear()
 
-  await t.test('the daily check does what the events would have done', async () => {
+  await t.test('the daily check does what the events would have done, also if a read fails', async () => {
     await Promise.all([held.reach('BOOKED'), markedLater.reach('BOOKED')])
     await expired.reach('SETTLED', { outcome: 'cancelled' })
     for (const order of [held, markedLater, expired, unpaid]) await order.assertCases()

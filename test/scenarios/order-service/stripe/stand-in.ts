@@ -120,10 +120,10 @@ export class StandIn extends Account implements AsyncDisposable {
     if (!['payment_intents', 'refunds'].includes(resource!) || params.has('expand[0]'))
       return refusal('the key does not have the required permissions', undefined, 403)
     if (!intent) return refusal('resource_missing', undefined, 404)
-    if (method === 'GET') return [200, resource === 'refunds' ? this.#listRefunds(intent, params) : intent]
-
     const rejection = this.rejections.get(request)?.shift()
     if (rejection) return rejection
+    if (method === 'GET') return [200, resource === 'refunds' ? this.#listRefunds(intent, params) : intent]
+
     const key = String(headers['idempotency-key'] ?? '')
     if (key.length > 255) return refusal('the idempotency key is too long')
     const fault = this.faults.get(request) ?? this.faultOf(request)
