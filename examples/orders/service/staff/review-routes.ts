@@ -21,7 +21,7 @@ import { readOrderFile, recentOrders } from './open-cases.js'
 import { submitForm } from './order-actions.js'
 import { orderPage } from './order-page.js'
 import { type CaseList, listPage, signInPage } from './pages.js'
-import { OrderSearch } from './search.js'
+import { StaffSearch } from './search.js'
 import { reviewerOf, signIn, signOut } from './sessions.js'
 
 const listedMax = 1_000
@@ -32,7 +32,7 @@ type WithReviewer = { Variables: { reviewer: string } }
 export function reviewRoutes(client: Client, settings: Settings): Hono<WithReviewer> {
   const app = new Hono<WithReviewer>().basePath('/reviews')
   const links = createLinks(settings)
-  const orderSearch = new OrderSearch(client, settings.SIGNAL_KEY)
+  const staffSearch = new StaffSearch(client, settings.SIGNAL_KEY)
   const visitOf = (c: Context<WithReviewer>, notice?: string): Visit => ({
     signedIn: settings.STAFF_TOKEN && c.var.reviewer,
     isAdmitted: c.var.reviewer !== undefined,
@@ -45,7 +45,7 @@ export function reviewRoutes(client: Client, settings: Settings): Hono<WithRevie
     const [full, others, related] = await Promise.all([
       addHistory(client, file),
       recentOrders(client, file).then(files => Promise.all(files.map(one => addHistory(client, one)))),
-      orderSearch.findRelated(file),
+      staffSearch.findRelated(file),
     ])
     return c.html(orderPage(visitOf(c, notice), full, others, related, links), status)
   }
@@ -87,7 +87,7 @@ export function reviewRoutes(client: Client, settings: Settings): Hono<WithRevie
   app.post('/search', async c => {
     const form = await formOf(c)
     const text = form('text').slice(0, 1_000)
-    const findings = await (text ? orderSearch.findText(text) : orderSearch.findSubject(subjectIn(form)))
+    const findings = await (text ? staffSearch.findText(text) : staffSearch.findSubject(subjectIn(form)))
     return c.html(searchPage(visitOf(c), findings, text))
   })
   app.get('/marks', async c => {

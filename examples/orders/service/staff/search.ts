@@ -21,7 +21,7 @@ export interface Findings {
   readonly mayBeIncomplete: boolean
 }
 
-export class OrderSearch {
+export class StaffSearch {
   readonly #client: Client
   readonly #signalKey: string | undefined
 

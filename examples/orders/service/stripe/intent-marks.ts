@@ -13,7 +13,7 @@ const readMark = ({ metadata }: Intent, key: string): string | undefined =>
 
 const keyOf = ({ intake }: Purchase): string => intake?.stripeMark ?? defaultMark
 
-export class Marks {
+export class IntentMarks {
   /** STRIPE_MARK. A purchase also keeps the key under which it was recorded. */
   readonly key: string
   readonly #orders: Orders
