@@ -1,9 +1,9 @@
 /** GATEWAY=off and SHADOW=on, with which the service runs beside the shop's platform. */
 import type { Client, EventDelivery } from 'perdure'
 import type { OrderEntry, TrialMode } from '../actors/order/events.js'
-import { latePurchases, readEnd } from '../actors/order/follow-up.js'
 import { trialModeOf } from '../actors/order/trial.js'
-import { afterSale, order } from './definitions.js'
+import { order } from './definitions.js'
+import { findPurchase } from './find-purchase.js'
 import type { Settings } from './settings.js'
 
 /** The mode of new orders. */
@@ -27,15 +27,10 @@ export async function findTrialMode(
   orderId: string,
   fallback?: TrialMode,
 ): Promise<TrialMode | undefined> {
-  const actor = client.actor(order, orderId)
-  const context = (await actor.getSnapshot())?.context
-  // A purchase that came after its CANCEL is only in the history.
-  const purchase =
-    context?.purchase ?? (context?.outcome && latePurchases(await readEnd(actor.history())).at(0))
-  if (purchase || context?.isShadow) return trialModeOf({ ...context, purchase })
-  // The after-sale actor may have outlived its order.
-  const sale = (await client.actor(afterSale, orderId).getSnapshot())?.context.sale
-  return sale?.purchase ? trialModeOf(sale) : fallback
+  const purchase = await findPurchase(client, orderId)
+  if (purchase) return trialModeOf({ purchase })
+  const context = (await client.actor(order, orderId).getSnapshot())?.context
+  return context?.purchase || context?.isShadow ? trialModeOf(context) : fallback
 }
 
 type Handler = (delivery: EventDelivery<OrderEntry<string>>) => Promise<void>

@@ -1,0 +1,14 @@
+/** Looks up the purchase that an order was recorded with. */
+import type { Client } from 'perdure'
+import type { Purchase } from '../actors/order/facts.js'
+import { latePurchases, readEnd } from '../actors/order/follow-up.js'
+import { afterSale, order } from './definitions.js'
+
+/** Also finds a purchase that came after its order's end, or whose order was deleted. */
+export async function findPurchase(client: Client, orderId: string): Promise<Purchase | undefined> {
+  const actor = client.actor(order, orderId)
+  const { purchase, outcome } = (await actor.getSnapshot())?.context ?? {}
+  if (purchase) return purchase
+  const [late] = outcome ? latePurchases(await readEnd(actor.history())) : []
+  return late ?? (await client.actor(afterSale, orderId).getSnapshot())?.context.sale?.purchase
+}
