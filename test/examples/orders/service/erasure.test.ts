@@ -242,3 +242,12 @@ for (const type of ['order', 'after-sale'])
     assert.equal(erasedAgain.mock.callCount(), 1)
     assert.deepEqual(await service.stored(), [])
   })
+
+for (const operation of ['quarantine', 'terminate'] as const)
+  test(`a customer is erased after a '${operation}' of their profile`, async () => {
+    await using service = await openService()
+    await service.post('a', { customer: 'ann', amount: 20 }, delivered)
+    await service.runtime.actor(riskProfile, 'ann')[operation]('by an operator')
+    assert.deepEqual(await service.request('DELETE', '/customers/ann'), { status: 200, erased: ['a'] })
+    assert.deepEqual(await service.stored(), [])
+  })
