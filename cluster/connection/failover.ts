@@ -6,10 +6,14 @@
 import { lookup } from 'node:dns/promises'
 import type { ConnectionOptions, NatsConnection, NatsConnectionImpl, Server } from '@nats-io/transport-node'
 
-/** The timeout of a server's first dial, in terms of the last handshake, and its minimum. */
-const FIRST_DIAL_HANDSHAKES = 3
-const FIRST_DIAL_MS_MIN = 1_000
-const DEFAULT_DIAL_MS = 20_000
+/** The timeout of a probe, in terms of the last handshake, and its bounds. */
+const PROBE_HANDSHAKES = 3
+const PROBE_MS_MIN = 1_000
+const PROBE_MS_MAX = 5_000
+
+type Connect = (options: ConnectionOptions) => Promise<NatsConnection>
+
+const redialsByConnection = new WeakMap<NatsConnection, Redials>()
 
 /**
  * Opens a connection of your own to NATS, which leaves a dead server as Perdure's do: without waiting for unsent data,
@@ -23,39 +27,48 @@ export async function connectWithFailover<Options, Connection>(
   connect: (options: Options) => Promise<Connection>,
   options: Options,
 ): Promise<Connection> {
-  const { reconnectToServer: chooseFirst, timeout = DEFAULT_DIAL_MS } = options as ConnectionOptions
+  const { reconnectToServer: chooseFirst } = options as ConnectionOptions
   let redials: Redials | undefined
   const reconnectToServer: typeof chooseFirst = (pool, info) =>
     redials?.chooseFrom(pool) ?? chooseFirst?.(pool, info) ?? null
   const connection = await connect({ ...options, reconnectToServer })
   const nc = connection as NatsConnection
-  redials = new Redials(nc, timeout)
+  redials = new Redials(nc, changes => connect({ ...options, ...changes }) as Promise<NatsConnection>)
+  redialsByConnection.set(nc, redials)
   void followStatus(nc, redials)
   return connection
+}
+
+/**
+ * Reconnects to another server. A connection is often left because some other server has died, and a dial of that one
+ * would take the library's whole timeout. So a short probe first looks for a server that answers.
+ */
+export async function switchServer(nc: NatsConnection): Promise<void> {
+  await redialsByConnection.get(nc)?.leave()
 }
 
 async function followStatus(nc: NatsConnection, redials: Redials): Promise<void> {
   for await (const { type } of nc.status()) {
     if (type === 'reconnect') redials.noteConnected()
     // The library would wait until all that it has written is sent, which takes until TCP gives up.
-    if (type === 'staleConnection' || type === 'forceReconnect') internalsOf(nc).closeSocket()
+    if (type === 'staleConnection' || type === 'forceReconnect') closeSocket(nc)
   }
 }
 
-/** What the library has no public way to do. With a version that lacks these parts, nothing happens. */
-function internalsOf(nc: NatsConnection): { closeSocket(): void; setDialTimeout(ms: number): void } {
-  const { protocol, options = {} } = nc as Partial<NatsConnectionImpl>
-  return {
-    closeSocket: () => void protocol?.transport?.close?.(new Error('the server was given up')),
-    setDialTimeout: timeout => void Object.assign(options, { timeout }),
-  }
+/** The library has no public way to do this. With a version that lacks these parts, nothing happens. */
+function closeSocket(nc: NatsConnection): void {
+  const { protocol } = nc as Partial<NatsConnectionImpl>
+  void protocol?.transport?.close?.(new Error('the server was given up'))
 }
 
-/** Dials all servers in rounds, the least recently used first. The first round gives each of them little time. */
+/** Dials all servers in rounds, the least recently used first. */
 class Redials {
   readonly #nc: NatsConnection
-  readonly #dialMs: number
-  #firstDialMs = 0
+  readonly #connect: Connect
+  #probeMs = PROBE_MS_MIN
+  #isProbing = false
+  /** The server that has just answered a probe. */
+  #probed: Server | undefined
   /** A server is listed both by its name and by the address that it advertises, so names are resolved. */
   readonly #addressesByName = new Map<string, readonly string[]>()
   /** The addresses of listed servers that were used or have failed, the latest last. */
@@ -63,11 +76,11 @@ class Redials {
   /** The server that was connected last, and the address that it advertises. */
   #connected: { readonly listen: string; readonly advertised: readonly string[] } | undefined
   #dialedInRound: Server[] = []
-  #isFirstRound = true
 
-  constructor(nc: NatsConnection, dialMs: number) {
+  /** @param connect opens a connection like `nc`, with some options changed. */
+  constructor(nc: NatsConnection, connect: Connect) {
     this.#nc = nc
-    this.#dialMs = dialMs
+    this.#connect = connect
     this.noteConnected()
   }
 
@@ -75,12 +88,8 @@ class Redials {
     const listen = this.#nc.getServer()
     const dialedAt = this.#nc.getServers().find(server => server.listen === listen)?.lastConnect ?? 0
     const handshakeMs = Date.now() - dialedAt
-    this.#firstDialMs = Math.min(
-      this.#dialMs,
-      Math.max(FIRST_DIAL_MS_MIN, FIRST_DIAL_HANDSHAKES * handshakeMs),
-    )
+    this.#probeMs = Math.min(PROBE_MS_MAX, Math.max(PROBE_MS_MIN, PROBE_HANDSHAKES * handshakeMs))
     this.#dialedInRound = []
-    this.#isFirstRound = true
     this.#connected = { listen, advertised: this.#nc.info?.connect_urls?.slice(0, 1) ?? [] }
     void this.#resolveNames()
   }
@@ -97,22 +106,67 @@ class Redials {
     }
   }
 
+  async leave(): Promise<void> {
+    if (this.#isProbing) return
+    const connected = this.#connected
+    const skipped = this.#connectedAddresses()
+    for (const server of this.#inDialOrder(this.#nc.getServers())) {
+      const addresses = this.#addressesOf(server)
+      if (addresses.some(address => skipped.includes(address))) continue
+      const isSilent = await this.#isSilent(server)
+      if (this.#connected !== connected || this.#dialedInRound.length > 0 || this.#nc.isClosed()) return
+      if (!isSilent) {
+        this.#probed = server
+        break
+      }
+      this.#noteUsed(addresses)
+      skipped.push(...addresses)
+    }
+    await this.#nc.reconnect()
+  }
+
+  /** A refusal counts as an answer, since it delays no reconnect. */
+  async #isSilent({ src }: Server): Promise<boolean> {
+    this.#isProbing = true
+    try {
+      const probe = await this.#connect({
+        servers: src,
+        name: 'probe',
+        timeout: this.#probeMs,
+        reconnect: false,
+        reconnectToServer: undefined,
+        ignoreClusterUpdates: true,
+      })
+      await probe.close()
+      return false
+    } catch (error) {
+      return error instanceof Error && error.name === 'TimeoutError'
+    } finally {
+      this.#isProbing = false
+    }
+  }
+
   chooseFrom(pool: readonly Server[]): Server | null {
     const failed = this.#dialedInRound.at(-1)
-    if (failed !== undefined) this.#noteUsed(this.#addressesOf(failed))
-    // A name may stand for several servers, so the advertised address comes last.
-    else if (this.#connected !== undefined)
-      this.#noteUsed([...this.#addressesOf(this.#connected), ...this.#connected.advertised])
+    this.#noteUsed(failed === undefined ? this.#connectedAddresses() : this.#addressesOf(failed))
     const left = pool.filter(({ listen }) => !this.#dialedInRound.some(dialed => dialed.listen === listen))
-    if (left.length === 0) {
-      this.#dialedInRound = []
-      this.#isFirstRound = false
-    }
-    const [next] = (left.length > 0 ? left : pool).toSorted((a, b) => this.#lastUseOf(a) - this.#lastUseOf(b))
+    if (left.length === 0) this.#dialedInRound = []
+    const probed = pool.find(({ listen }) => listen === this.#probed?.listen)
+    this.#probed = undefined
+    const next = probed ?? this.#inDialOrder(left.length > 0 ? left : pool)[0]
     if (next === undefined) return null
     this.#dialedInRound.push(next)
-    internalsOf(this.#nc).setDialTimeout(this.#isFirstRound ? this.#firstDialMs : this.#dialMs)
     return next
+  }
+
+  #inDialOrder(servers: readonly Server[]): Server[] {
+    return servers.toSorted((a, b) => this.#lastUseOf(a) - this.#lastUseOf(b))
+  }
+
+  /** A name may stand for several servers, so the advertised address comes last. */
+  #connectedAddresses(): string[] {
+    const connected = this.#connected
+    return connected === undefined ? [] : [...this.#addressesOf(connected), ...connected.advertised]
   }
 
   #noteUsed(addresses: readonly string[]): void {

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { connect, type NatsConnection } from '@nats-io/transport-node'
 import { limits } from '#actors/limits/limits.js'
+import { switchServer } from '#cluster/connection/failover.js'
 import { connectCluster } from '#cluster/index.js'
 import { connectNats } from '#examples/orders/service/nats-connection.js'
 import { createPublisher } from '#examples/orders/service/publisher.js'
@@ -25,6 +26,16 @@ async function connectTo(t: TestContext, servers: string[]): Promise<NatsConnect
   return nc
 }
 
+async function connectThroughLinks(t: TestContext, scheme: string, length: number) {
+  const wsPort = await freePort()
+  const server = await serverFor(t, { config: `websocket { listen: "127.0.0.1:${wsPort}", no_tls: true }` })
+  const links = await Promise.all(
+    Array.from({ length }, () => linkTo(t, scheme === 'ws' ? wsPort : server.port)),
+  )
+  const urls = links.map(({ port }) => `${scheme}://127.0.0.1:${port}`)
+  return { nc: await connectTo(t, urls), links }
+}
+
 const uses = (nc: NatsConnection, { port }: Link) => nc.getServer().endsWith(`:${port}`)
 
 function fillSocket(nc: NatsConnection): void {
@@ -34,7 +45,7 @@ function fillSocket(nc: NatsConnection): void {
 /** Resolves with the number of dials until the next connection. */
 async function leave(nc: NatsConnection): Promise<number> {
   const statuses = nc.status()
-  await nc.reconnect()
+  await switchServer(nc)
   let dials = 0
   for await (const { type } of statuses) {
     if (type === 'reconnect') break
@@ -56,13 +67,7 @@ test('the NATS library by itself stays on a dead server while its socket is full
 
 for (const scheme of ['nats', 'ws'])
   test(`a connection over ${scheme}:// with a full socket leaves a dead server`, async t => {
-    const wsPort = await freePort()
-    const server = await serverFor(t, { config: `websocket { listen: "127.0.0.1:${wsPort}", no_tls: true }` })
-    const links = await Promise.all([1, 2].map(() => linkTo(t, scheme === 'ws' ? wsPort : server.port)))
-    const nc = await connectTo(
-      t,
-      links.map(({ port }) => `${scheme}://127.0.0.1:${port}`),
-    )
+    const { nc, links } = await connectThroughLinks(t, scheme, 2)
     const dead = links.find(link => uses(nc, link))!
     await dead.partition()
     fillSocket(nc)
@@ -97,21 +102,25 @@ test('the server that was left is dialed last, under any of its names', async t 
   }
 })
 
-test('a silent server gets a short first dial, and a slow one a longer second', async t => {
-  const { port } = await serverFor(t)
-  const links = [await linkTo(t, port), await linkTo(t, port)]
-  const nc = await connectTo(
-    t,
-    links.map(({ url }) => url),
-  )
-  const live = links.find(link => uses(nc, link))!
-  const silent = links.find(link => link !== live)!
-  await silent.partition()
-  assert.ok((await ended(leave(nc))) >= 2)
-  await silent.refuse()
-  await live.slow(400)
+for (const scheme of ['nats', 'ws'])
+  test(`a connection over ${scheme}:// that leaves its server does not dial a silent one`, async t => {
+    const { nc, links } = await connectThroughLinks(t, scheme, 3)
+    const silent = links.find(link => !uses(nc, link))!
+    await silent.partition()
+    // In one of these turns, the silent server is the least recently used. Its dial would never end.
+    for (const _turn of [1, 2]) {
+      const before = nc.getServer()
+      assert.equal(await ended(leave(nc)), 1)
+      assert.notEqual(nc.getServer(), before)
+    }
+  })
+
+test('a server that is too slow for the probe is still dialed before the one that was left', async t => {
+  const { nc, links } = await connectThroughLinks(t, 'nats', 2)
+  const slow = links.find(link => !uses(nc, link))!
+  await slow.slow(400)
   await ended(leave(nc))
-  assert.ok(uses(nc, live))
+  assert.ok(uses(nc, slow))
 })
 
 test("the order service publishes through another server if its own one does not reach the stream's leader", async t => {
