@@ -145,8 +145,8 @@ const FAILED_CODE = 10077
 
 /** Explains servers that answer requests but store no message. */
 export const CANNOT_STORE =
-  'the NATS servers respond but cannot store messages: check their free disk space. A server whose disk was full must ' +
-  'be restarted'
+  'the NATS servers respond but cannot store messages: check their free disk space, and that they reach each other. ' +
+  'A server whose disk was full must be restarted'
 
 /** Whether a message was refused for lack of space: in the account, on the servers' disks, or in the stream. */
 export function isFull({ err_code: code, description }: StoreRefusal): boolean {
