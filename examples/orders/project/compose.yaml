@@ -73,6 +73,8 @@ configs:
       jetstream { store_dir: "/data", sync_interval: always }
       cluster {
         name: main
+        # Half of MEMBER_AWAY_SECONDS. With the default, servers keep dead connections long after a partition.
+        ping_interval: 2s
         listen: 0.0.0.0:6222
         authorization { user: route, password: "${NATS_TOKEN}" }
         routes: [
