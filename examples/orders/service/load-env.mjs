@@ -13,4 +13,19 @@ if (existsSync('.env')) {
   // Many logins set MAIL to the path of the user's mailbox, which is no setting of the service.
   if (settings.MAIL && process.env.MAIL?.startsWith('/')) delete process.env.MAIL
   for (const [name, value] of Object.entries(settings)) process.env[name] ??= value
+  warnOfUnportableValues(text)
+}
+
+/** A SIGNAL_KEY that changes on the way into a container would silently end every block of a signal. */
+function warnOfUnportableValues(text) {
+  for (const [, name, value] of text.matchAll(/^(\w+)=(?!['"`])(\S+)/gm)) {
+    if (value.includes('#'))
+      console.warn(
+        `${name} in .env ends at its # here, but not in Docker. To keep its present value, delete the # and the rest.`,
+      )
+    else if (/\$[a-z_{$]/i.test(value))
+      console.warn(
+        `${name} in .env has a $, which Docker Compose replaces. For Compose, put the value in single quotes.`,
+      )
+  }
 }

@@ -1,6 +1,6 @@
 /** What `perdure init orders` writes is complete. test/scenarios/order-service/init.test.ts installs and runs it. */
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
@@ -81,6 +81,16 @@ test("MAIL=off in .env holds over the login's mailbox", () => {
   const args = ['--import', './service/load-env.mjs', '-p', 'process.env.MAIL']
   const env = { MAIL: '/var/mail/ann' }
   assert.equal(String(execFileSync(process.execPath, args, { cwd: project, env })), 'off\n')
+})
+
+test('a value in .env that a container would read differently is kept, with a warning', () => {
+  const lines = ['SIGNAL_KEY=secret#1', 'SHOP_TOKEN=secret$x', "STAFF_TOKEN='a#$b'", 'PORT=1 # a comment']
+  writeFileSync(join(project, '.env'), read('.env.example') + lines.join('\r\n'))
+  const args = ['--import', './service/load-env.mjs', '-p', 'process.env.SIGNAL_KEY']
+  const { stdout, stderr } = spawnSync(process.execPath, args, { cwd: project, env: {}, encoding: 'utf8' })
+  assert.equal(stdout, 'secret\n')
+  assert.match(stderr, /^SIGNAL_KEY .* ends at its #.*\nSHOP_TOKEN .* single quotes\.\n$/)
+  assert.doesNotMatch(stderr, /secret/)
 })
 
 test('an upgrade says why it refuses a directory', () => {
