@@ -57,7 +57,9 @@ function reportOf(row: ShardRow, copies: ReadonlyMap<string, LocalShard>, tail: 
   const own = at(row.owner)
   const standby = at(row.standby)
   const position = own?.position
-  const lag = position === undefined || standby === undefined ? undefined : position - standby.position
+  // The standby may have answered later than the owner.
+  const lag =
+    position === undefined || standby === undefined ? undefined : Math.max(0, position - standby.position)
   const problem =
     own?.error ??
     own?.noSpace ??
