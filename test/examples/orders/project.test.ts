@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { writeOrdersProject } from '#runtime/tools/cli/init/orders-project.js'
 import { upgradeOrdersProject } from '#runtime/tools/cli/init/orders-upgrade.js'
+import { unpack } from '#runtime/tools/cli/init/own-package.js'
 import { findPackageManager } from '#runtime/tools/cli/init/package-manager.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { readPage, root } from '#test/support/manual.js'
@@ -44,6 +45,13 @@ test('it depends on the packages that it uses, in the versions that are tested h
   const tested = { ...own.dependencies, ...own.devDependencies, perdure: `file:perdure-${own.version}.tgz` }
   for (const [name, range] of Object.entries<string>(dependencies))
     assert.ok(range.endsWith(tested[name]), `${name}@${range} is not ${tested[name]}`)
+})
+
+test('its Perdure has no install script that npm would ask about', () => {
+  const tarball = readdirSync(project).find(name => name.endsWith('.tgz'))!
+  const { scripts } = JSON.parse(String(unpack(readFileSync(join(project, tarball))).get('package.json')))
+  for (const name of ['preinstall', 'install', 'postinstall', 'prepare'])
+    assert.equal(scripts[name], undefined)
 })
 
 /** Kubernetes sets its own variable, and NATS_TOKEN is for compose.yaml. */
