@@ -1,6 +1,6 @@
 /** A service that deduplicates transfers by their keys, but forgets those. */
 
-export type BankFault = 'none' | 'down' | 'loses its responses' | 'hangs'
+export type BankFault = 'none' | 'down' | 'loses its responses' | 'hangs' | 'calls back late'
 
 export class Bank {
   fault: BankFault = 'none'
@@ -10,6 +10,8 @@ export class Bank {
   readonly attempts: string[] = []
   /** The transfers whose keys it keeps until their next attempt, because an operator relies on that. */
   readonly promised = new Set<string>()
+  /** The results of the attempts that were handed off, by their tokens. */
+  readonly callbacks = new Map<string, { name: string }>()
   readonly #transfers = new Map<string, string>()
   readonly #hangUps: ((error: Error) => void)[] = []
 
@@ -22,7 +24,8 @@ export class Bank {
       this.effects.push(name)
     }
     if (this.fault === 'hangs') await new Promise((_, reject) => this.#hangUps.push(reject))
-    if (this.fault !== 'none') throw Object.assign(new Error('the bank has failed'), { retryAfterMs })
+    if (this.fault !== 'none' && this.fault !== 'calls back late')
+      throw Object.assign(new Error('the bank has failed'), { retryAfterMs })
     return { name: this.#transfers.get(key)! }
   }
 

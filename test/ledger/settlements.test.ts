@@ -27,11 +27,11 @@ async function playSeeds(
   }
 }
 
-test('no transfer takes effect twice, however its call is paused and settled', () => {
+test('no transfer takes effect twice, however its call is paused, handed off and settled', () => {
   const expected = ['done', 'failed', 'sameKey', 'newKey'].map(
     as => new RegExp(`paused [^;]* as ${as}, done`),
   )
-  return playSeeds('virtual', isSoak ? 50 : 5, expected)
+  return playSeeds('virtual', isSoak ? 50 : 5, [...expected, /elsewhere [^;]* as done, done/])
 })
 
 test('nor on a data directory, with restarts and restores', () =>

@@ -48,7 +48,7 @@ class PayrollRun {
   async play(random: Random): Promise<string> {
     const { host } = this.#scene
     const input: Payroll = { refunds: random.chance(0.5), isParallel: random.chance(0.5) }
-    this.#bank.fault = random.pick(['down', 'loses its responses', 'hangs'])
+    this.#bank.fault = random.pick(['down', 'loses its responses', 'hangs', 'calls back late'])
     const lines = [`${this.#key} starts with ${JSON.stringify(input)}, bank: ${this.#bank.fault}`]
     await host.awaited(this.#handle.start(input))
     if (this.#bank.fault === 'hangs') lines.push(`downtime: ${await this.#downtime()}`)
@@ -72,6 +72,7 @@ class PayrollRun {
       lines.push(`${move}: ${await moves[move]()}`)
     }
     await this.#finish()
+    this.#bank.callbacks.clear()
     await this.#judge(input)
     return lines.join('; ')
   }
@@ -154,6 +155,9 @@ class PayrollRun {
     await this.#quarantine(false)
     const elapsed = stopwatch()
     for (let round = 0; host.kind === 'virtual' ? round < ROUNDS_MAX : elapsed() < TIMEOUT_MS; round++) {
+      // Also those of calls that were settled meanwhile.
+      for (const [token, result] of this.#bank.callbacks)
+        await this.#outcomeOf(host.client.attempt(token).complete(result))
       await host.settle()
       const { status } = Object(await this.#handle.getSnapshot())
       if (status === 'done' || status === 'stopped') return

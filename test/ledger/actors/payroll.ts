@@ -33,8 +33,12 @@ export function payroll(
     attemptMs,
   }
   const computed = { ...options.retry, pauseAfterMs: () => options.retry.pauseAfterMs }
-  const transfer = ({ actor, input, idempotencyKey }: ActivityArguments<string>) =>
-    bank.transfer(`${actor.key} ${input}`, idempotencyKey, 4 * sleepMs)
+  async function transfer({ actor, input, idempotencyKey, token, elsewhere }: ActivityArguments<string>) {
+    const result = await bank.transfer(`${actor.key} ${input}`, idempotencyKey, 4 * sleepMs)
+    if (bank.fault !== 'calls back late') return result
+    bank.callbacks.set(token, result)
+    return elsewhere()
+  }
   const inline = (input: string) => step(input, transfer, { ...options, input })
   return defineWorkflow({
     ...versioned,
