@@ -4,7 +4,9 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { sourceAddress } from '#actors/model/source.js'
 import { shardOf } from '#cluster/index.js'
+import { SourceCursor } from '#cluster/source/source-stream.js'
 import { type StreamSourceOptions, streamSource } from '#runtime/addons/source/index.js'
+import { SourceReader } from '#runtime/addons/source/reader.js'
 import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
 import { defineWorkflow, type Runtime, type RuntimeOptions } from '#runtime/index.js'
 import { between } from '#test/support/faults/link.js'
@@ -85,6 +87,22 @@ test('a payment that is stored in time beats its deadline, whether the link is c
     await link.heal()
     assert.deepEqual(await outputs(), ['shipped', 'canceled', 'canceled'])
   }
+})
+
+test('a payment from the last moment of an outage beats its deadline, however late it is delivered', async t => {
+  const { link, start, placeOrders } = await fixture(t)
+  const runtime = await start({ servers: link.url, onOutage: 'wait' })
+  await untilCatchingUp(runtime, 0)
+  await link.partition()
+  await untilCatchingUp(runtime, 1)
+  const outputs = await placeOrders(runtime)
+  const deliveries = t.mock.method(SourceCursor.prototype, 'next', async () => []).mock
+  await link.heal()
+  await until(() => deliveries.callCount() > 1 || undefined)
+  const reports = t.mock.method(SourceReader.prototype, 'stateSince').mock
+  await until(() => reports.callCount() > 1 || undefined)
+  deliveries.restore()
+  assert.deepEqual(await outputs(), ['shipped', 'canceled', 'canceled'])
 })
 
 for (const [when, source, limits] of [
