@@ -6,20 +6,17 @@ import { pipeline } from 'node:stream'
 import { type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
-import { chromium, type Page } from 'playwright-core'
+import type { Page } from 'playwright-core'
 import { type Answer, callsTools, says, startModelServer, status } from '#examples/agents/model-server.js'
 import { haltAfter } from '#test/support/agent-fixture.js'
 import { ChildProgram } from '#test/support/child-program.js'
+import { closePage, launchBrowser } from '#test/support/console/tab.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
-import { findChromium } from '#test/support/programs.js'
 import { TIMEOUT_MS } from '#test/support/timeouts.js'
 import { until } from '#test/support/until.js'
 
 const inDist = (path: string) => fileURLToPath(new URL(`../../${path}`, import.meta.url))
 const SERVER = new URL('../../examples/agents/chat/server.js', import.meta.url)
-const FLAGS = ['gpu', 'quic', 'background-networking', 'component-update', 'sync'].map(
-  one => `--disable-${one}`,
-)
 const TEAPOT = `<body style="margin:0"><svg viewBox="0 0 300 200" style="display:block;background:#e8dcc5">
   <path d="M0 160h300v40H0z" fill="#a9825a"/><path d="M200 90c50-15 50 55 0 50M100 130C70 125 75 95 55 85" fill="none" stroke="#3d6a8c" stroke-width="13"/>
   <g fill="#4a7ca3"><ellipse cx="150" cy="118" rx="62" ry="50"/><circle cx="150" cy="62" r="9"/></g>
@@ -81,8 +78,6 @@ async function forwardTo(t: TestContext, current: () => ChildProgram): Promise<s
 }
 
 test('the chat page', async t => {
-  const executablePath = findChromium()
-  assert.ok(executablePath, 'install Chromium, or set CHROMIUM to the path of a browser')
   await build({
     entryPoints: ['page.tsx', 'index.html'].map(name => inDist(`../examples/agents/chat/${name}`)),
     outdir: inDist('examples/agents/chat/public'),
@@ -98,7 +93,7 @@ test('the chat page', async t => {
   let server = start()
   const url = await forwardTo(t, () => server)
   t.after(() => server.end().then(remove))
-  await using browser = await chromium.launch({ executablePath, args: FLAGS, timeout: TIMEOUT_MS })
+  await using browser = await launchBrowser()
   const newContext = () => browser.newContext({ viewport: { width: 760, height: 640 } })
   const context = await newContext()
   const tab = new Tab(await context.newPage())
@@ -181,7 +176,7 @@ test('the chat page', async t => {
     await tab.click('Stop')
     await tab.shows(texts)
     await second.shows(texts)
-    await second.page.close()
+    await closePage(second.page)
   })
 
   await t.test('gives two tabs that send at once their own answers, and a reload both', async () => {
@@ -202,7 +197,7 @@ test('the chat page', async t => {
     await second.shows([...texts, 'Black tea?', 'Five minutes.'])
     texts.push('Green tea?', 'Two minutes.', 'Black tea?', 'Five minutes.')
     await tab.shows(texts)
-    await second.page.close()
+    await closePage(second.page)
   })
 
   await t.test('reports a failed answer, and retries it', async () => {

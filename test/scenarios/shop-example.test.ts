@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import type { Page } from 'playwright-core'
 import { ChildProgram } from '#test/support/child-program.js'
-import { launchBrowser } from '#test/support/console/tab.js'
+import { closePage, launchBrowser } from '#test/support/console/tab.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { restartPort } from '#test/support/restart-port.js'
 import { TIMEOUT_MS } from '#test/support/timeouts.js'
@@ -161,7 +161,7 @@ test('a visitor takes the gateway down and kills the server, and the order is ch
     page.getByRole('link', { name: 'View in console' }).click(),
   ])
   await tab.getByText('the payment gateway responded with 503').first().waitFor()
-  await tab.close()
+  await closePage(tab)
 
   await click('kill -9')
   const killed = await printed(/process (\d+)\) was killed by SIGKILL/)

@@ -5,7 +5,7 @@ import type { TestContext } from 'node:test'
 import { z } from 'zod'
 import { createRuntime, defineWorkflow } from '#runtime/index.js'
 import { type Fixture, serve } from '#test/support/console/fixture.js'
-import { Tab } from '#test/support/console/tab.js'
+import { closePage, Tab } from '#test/support/console/tab.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { testLimits } from '#test/support/timeouts.js'
 
@@ -74,7 +74,7 @@ export async function builtInTasks(t: TestContext, fixture: Fixture): Promise<vo
   })
 
   await task('see why a batch has failed', () => failedBatch(tab, fixture))
-  await tab.page.close()
+  await closePage(tab.page)
   await t.test('pause, resume and stop a batch', t => stopBatch(t, fixture))
 }
 

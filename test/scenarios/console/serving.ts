@@ -4,7 +4,7 @@ import type { TestContext } from 'node:test'
 import { getRequestListener } from '@hono/node-server'
 import { createRuntime } from '#runtime/index.js'
 import { type Fixture, serve } from '#test/support/console/fixture.js'
-import { Tab } from '#test/support/console/tab.js'
+import { closePage, Tab } from '#test/support/console/tab.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { restartPort } from '#test/support/restart-port.js'
 import { TIMEOUT_MS } from '#test/support/timeouts.js'
@@ -96,7 +96,7 @@ export async function servingTasks(t: TestContext, fixture: Fixture): Promise<vo
         context.waitForEvent('page'),
         tab.getByRole('link', { name: 'Stately' }).click(),
       ])
-      await tab.close()
+      await closePage(tab)
       const frame = page.frameLocator('iframe')
       await frame.getByText('order/b review').waitFor()
       assert.equal(await frame.getByText('order/a').count(), 0)

@@ -50,7 +50,7 @@ test('a copy of the order service', async t => {
     await until(() => providers.answered.askReviewer)
     const tab = await Tab.open(t, await browser.newContext(), `${service.url}/reviews`)
     await tab.fill('Token', 'staff-secret')
-    await tab.page.keyboard.press('Enter')
+    await tab.page.getByLabel('Token').press('Enter')
     await tab.shows(id)
     assert.equal(await tab.page.getByText('ann-2').count(), 0)
     await tab.click(new RegExp(id))

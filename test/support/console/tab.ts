@@ -13,6 +13,7 @@ import type { AxeResults } from 'axe-core'
 import { type Browser, type BrowserContext, chromium, type Locator, type Page } from 'playwright-core'
 import { findChromium } from '../programs.js'
 import { TIMEOUT_MS } from '../timeouts.js'
+import { ended, untilCostly } from '../until.js'
 
 const CLICKS_MAX = 5
 const SIZES = { desktop: { width: 1360, height: 860 }, phone: { width: 390, height: 844 } }
@@ -27,18 +28,34 @@ export function launchBrowser(): Promise<Browser> {
   return chromium.launch({ executablePath, args: FLAGS, timeout: TIMEOUT_MS })
 }
 
+/**
+ * Use it instead of `page.close()`, which asks once and then waits without a timeout: Chromium drops a request to close
+ * that meets the end of a navigation (crbug.com/536385539).
+ */
+export async function closePage(page: Page): Promise<void> {
+  await untilCostly(
+    () => {
+      // Only with this option does Playwright ask again.
+      page.close({ runBeforeUnload: true }).catch(() => {})
+      return page.isClosed() || undefined
+    },
+    () => page.url(),
+  )
+}
+
+/** Playwright's calls that have no timeout go through `ended`, whose error has the line that hung. */
 export class Tab {
   readonly page: Page
   readonly faults: string[] = []
   clicks = 0
 
   static async open(t: TestContext, context: BrowserContext, url: string): Promise<Tab> {
-    const tab = new Tab(await context.newPage(), new URL(url).origin)
+    const tab = new Tab(await ended(context.newPage()), new URL(url).origin)
     t.after(async () => {
-      await tab.page.close()
+      await closePage(tab.page)
       assert.deepEqual(tab.faults, [])
     })
-    await tab.page.setViewportSize(SIZES.desktop)
+    await ended(tab.page.setViewportSize(SIZES.desktop))
     await tab.page.goto(url)
     return tab
   }
@@ -69,9 +86,10 @@ export class Tab {
     return this.page.getByLabel(label).last().fill(text)
   }
 
-  /** Waits until the text is visible. */
-  shows(text: string | RegExp): Promise<void> {
-    return this.page.getByText(text).filter({ visible: true }).first().waitFor()
+  /** Waits until the text is visible, and the rest of its document has arrived. */
+  async shows(text: string | RegExp): Promise<void> {
+    await this.page.getByText(text).filter({ visible: true }).first().waitFor()
+    await this.page.waitForLoadState('domcontentloaded')
   }
 
   /** The next such request reaches the server, but its response does not reach the page. */
@@ -86,7 +104,11 @@ export class Tab {
   }
 
   /** Checks what is shown: Axe finds nothing serious, and a phone need not scroll sideways. */
-  async check(name: string): Promise<void> {
+  check(name: string): Promise<void> {
+    return ended(this.#check(name))
+  }
+
+  async #check(name: string): Promise<void> {
     const { page } = this
     if (process.env.PERDURE_SCREENSHOTS) await this.#screenshots(name)
     await page.evaluate(`window.axe || ${`(() => {${AXE}\n})()`}`)
