@@ -70,8 +70,12 @@ test('a real loss keeps its shard stopped and its journal, also after the log ha
   const nc = await connectionTo(t, fixture.server.url)
   const sequence = Number(/expected message (\d+) of log/.exec(String(member.broken.get(0)))![1])
   let checks = 0
-  for await (const request of nc.subscribe('$JS.API.STREAM.MSG.GET.PERDURE_JOURNAL'))
-    if (request.json<{ seq?: number }>().seq === sequence && ++checks === 3) break
+  nc.subscribe('$JS.API.STREAM.MSG.GET.PERDURE_JOURNAL', {
+    callback(_, request) {
+      if (request.json<{ seq?: number }>().seq === sequence) checks++
+    },
+  })
+  await until(() => checks >= 3 || undefined)
   assert.deepEqual([member.broken.has(0), member.shards, await fixture.aside('m1')], [true, [], []])
 
   await fixture.stopAll()

@@ -53,9 +53,8 @@ test('after a move, the subjects and a new webhook skip the earlier entries, and
   await until(() => [...providers.webhooks.values()].find(({ type }) => type === 'SETTLED'))
   const groups = await untilCostly(async () => {
     const { groups } = (await member.get<{ system: SystemView }>('/system')).system
-    return groups.length === 4 && groups.every(({ pending, lag }) => pending === 0 && lag?.unread === 0)
-      ? groups
-      : undefined
+    const areDone = groups.every(({ pending, lag }) => pending === 0 && lag?.unread === 0 && !lag.isPartial)
+    return groups.length === 4 && areDone ? groups : undefined
   })
   await nats.flush()
   assert.deepEqual(published, ['new', 'new', 'new'])

@@ -34,8 +34,8 @@ test('a shadow month, and then verdicts that count', async t => {
     checkout.process.env = { ORDERS_URL: service.url, SHOP_TOKEN: 'shop' }
     return checkout.checkOrder(order, (body: string) => queued.push(body))
   }
-  const reach = (id: string, state: string) =>
-    until(async () => JSON.stringify((await service.get(`/orders/${id}`)).state).includes(state) || undefined)
+  const reach = (id: string, text: string) =>
+    until(async () => JSON.stringify(await service.get(`/orders/${id}`)).includes(text) || undefined)
 
   /** By the label of a row, its orders and their amount. */
   const expected = new Map<string, number[]>()
@@ -49,15 +49,19 @@ test('a shadow month, and then verdicts that count', async t => {
       `/orders/${id}`,
     )
     const dispute = { type: 'CHARGEBACK', id: 'cb', amount: total, reason: 'fraud' }
+    const reversal = { type: 'CHARGEBACK_REVERSED', id: 'cb' }
+    const refund = { type: 'REFUNDED', id: 'r', amount: total }
     const delivered = { type: 'DELIVERED' }
-    const { group, messages } = [
-      { group: 'frauds', messages: [delivered, dispute] },
-      { group: 'good orders', messages: [delivered] },
-      { group: 'good orders', messages: [delivered, dispute, { type: 'CHARGEBACK_REVERSED', id: 'cb' }] },
-      { group: 'no money kept', messages: [{ type: 'CANCEL' }] },
-      { group: 'no money kept', messages: [delivered, { type: 'REFUNDED', id: 'r', amount: total }] },
+    const { group, messages, end } = [
+      { group: 'frauds', messages: [delivered, dispute], end: '"isReversed":false' },
+      { group: 'good orders', messages: [delivered], end: '"state":"delivered"' },
+      { group: 'good orders', messages: [delivered, dispute, reversal], end: '"isReversed":true' },
+      { group: 'no money kept', messages: [{ type: 'CANCEL' }], end: '"state":"cancelled"' },
+      { group: 'no money kept', messages: [delivered, refund], end: `"refunded":${total}` },
     ][day % 5]!
     for (const message of messages) assert.equal(await service.post({ orderId: id, ...message }), 202)
+    // A 202 says only that the message is stored, and the training reads its effects.
+    await reach(id, end)
     const label = `${VERBS[shadowVerdict.decision]}: ${day > 23 ? 'too young for a label' : group}`
     const [orders = 0, amount = 0] = expected.get(label) ?? []
     expected.set(label, [orders + 1, amount + total])
