@@ -10,6 +10,7 @@ import { perdure } from '#test/scenarios/cli/in-process.js'
 import { Running } from '#test/scenarios/cli/terminal.js'
 import { isSoak } from './effort.js'
 import { freeze, thaw } from './faults/processes.js'
+import { stopwatch } from './timeouts.js'
 import { until, untilCostly } from './until.js'
 
 /** Returns what the command has printed. */
@@ -19,6 +20,9 @@ export async function succeed(...args: string[]): Promise<string> {
   return stdout
 }
 
+/** After this a sender slows down. At a fixed rate, the slower a machine is, the more work it would get. */
+const FULL_RATE_MS = 20_000
+
 /** Sends numbered messages one after another, and repeats none. */
 export class Sender implements AsyncDisposable {
   readonly acknowledged: string[] = []
@@ -27,8 +31,10 @@ export class Sender implements AsyncDisposable {
   #isStopped = false
 
   constructor(name: string, send: (id: string) => Promise<unknown>, intervalMs = 100) {
+    const elapsedMs = stopwatch()
+    const pause = () => delay(intervalMs * Math.max(1, elapsedMs() / FULL_RATE_MS))
     this.#sending = (async () => {
-      for (let number = 0; !this.#isStopped; await delay(intervalMs)) {
+      for (let number = 0; !this.#isStopped; await pause()) {
         const id = `${name}-${number++}`
         await send(id).then(
           () => this.acknowledged.push(id),
