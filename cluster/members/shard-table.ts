@@ -105,7 +105,11 @@ export class ShardTable {
     }
     const found = await this.#view.kv.get(key)
     // The servers may have lost that revision, which the view misses if the bucket has grown again since.
-    if (this.get(shard) === entry && (found?.revision ?? 0) < (entry?.revision ?? 0)) this.#view.forget(key)
+    if (this.get(shard) === entry && (found?.revision ?? 0) < (entry?.revision ?? 0)) {
+      this.#view.forget(key)
+      // Or the reply was stale, and the watch would not deliver that revision again.
+      this.#view.reloadSoon()
+    }
     const value = found === null ? undefined : this.#read(key, found.value)
     if (found !== null && value !== undefined)
       this.#view.learn(key, value, found.revision, found.created.getTime())
