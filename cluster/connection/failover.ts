@@ -4,14 +4,13 @@
  * Only the types of the NATS library are imported here, since `perdure/nats` must not load it.
  */
 import { lookup } from 'node:dns/promises'
+import { createConnection } from 'node:net'
 import type { ConnectionOptions, NatsConnection, NatsConnectionImpl, Server } from '@nats-io/transport-node'
 
 /** The timeout of a probe, in terms of the last handshake, and its bounds. */
 const PROBE_HANDSHAKES = 3
 const PROBE_MS_MIN = 1_000
 const PROBE_MS_MAX = 5_000
-
-type Connect = (options: ConnectionOptions) => Promise<NatsConnection>
 
 const redialsByConnection = new WeakMap<NatsConnection, Redials>()
 
@@ -33,7 +32,7 @@ export async function connectWithFailover<Options, Connection>(
     redials?.chooseFrom(pool) ?? chooseFirst?.(pool, info) ?? null
   const connection = await connect({ ...options, reconnectToServer })
   const nc = connection as NatsConnection
-  redials = new Redials(nc, changes => connect({ ...options, ...changes }) as Promise<NatsConnection>)
+  redials = new Redials(nc)
   redialsByConnection.set(nc, redials)
   void followStatus(nc, redials)
   return connection
@@ -61,10 +60,22 @@ function closeSocket(nc: NatsConnection): void {
   void protocol?.transport?.close?.(new Error('the server was given up'))
 }
 
+/** Connects and hangs up. A live server greets or hangs up too, whatever its protocol; a frozen one only accepts. */
+function probe({ hostname, port }: Server, timeout: number): Promise<boolean> {
+  return new Promise(resolve => {
+    const socket = createConnection({ host: hostname, port, timeout }).unref().end()
+    const finish = (isAlive: boolean) => (): void => {
+      socket.destroy()
+      resolve(isAlive)
+    }
+    socket.on('data', finish(true)).on('end', finish(true))
+    socket.on('error', finish(false)).on('timeout', finish(false))
+  })
+}
+
 /** Dials all servers in rounds, the least recently used first. */
 class Redials {
   readonly #nc: NatsConnection
-  readonly #connect: Connect
   #probeMs = PROBE_MS_MIN
   #isProbing = false
   /** The server that has just answered a probe. */
@@ -77,10 +88,8 @@ class Redials {
   #connected: { readonly listen: string; readonly advertised: readonly string[] } | undefined
   #dialedInRound: Server[] = []
 
-  /** @param connect opens a connection like `nc`, with some options changed. */
-  constructor(nc: NatsConnection, connect: Connect) {
+  constructor(nc: NatsConnection) {
     this.#nc = nc
-    this.#connect = connect
     this.noteConnected()
   }
 
@@ -113,9 +122,11 @@ class Redials {
     for (const server of this.#inDialOrder(this.#nc.getServers())) {
       const addresses = this.#addressesOf(server)
       if (addresses.some(address => skipped.includes(address))) continue
-      const isSilent = await this.#isSilent(server)
+      this.#isProbing = true
+      const isAlive = await probe(server, this.#probeMs)
+      this.#isProbing = false
       if (this.#connected !== connected || this.#dialedInRound.length > 0 || this.#nc.isClosed()) return
-      if (!isSilent) {
+      if (isAlive) {
         this.#probed = server
         break
       }
@@ -123,27 +134,6 @@ class Redials {
       skipped.push(...addresses)
     }
     await this.#nc.reconnect()
-  }
-
-  /** A refusal counts as an answer, since it delays no reconnect. */
-  async #isSilent({ src }: Server): Promise<boolean> {
-    this.#isProbing = true
-    try {
-      const probe = await this.#connect({
-        servers: src,
-        name: 'probe',
-        timeout: this.#probeMs,
-        reconnect: false,
-        reconnectToServer: undefined,
-        ignoreClusterUpdates: true,
-      })
-      await probe.close()
-      return false
-    } catch (error) {
-      return error instanceof Error && error.name === 'TimeoutError'
-    } finally {
-      this.#isProbing = false
-    }
   }
 
   chooseFrom(pool: readonly Server[]): Server | null {
