@@ -60,16 +60,18 @@ function closeSocket(nc: NatsConnection): void {
   void protocol?.transport?.close?.(new Error('the server was given up'))
 }
 
-/** Connects and hangs up. A live server greets or hangs up too, whatever its protocol; a frozen one only accepts. */
-function probe({ hostname, port }: Server, timeout: number): Promise<boolean> {
+/** Whether the server greets a new socket. A frozen one only accepts it. */
+function probe({ hostname, port, src }: Server, timeout: number): Promise<boolean> {
   return new Promise(resolve => {
-    const socket = createConnection({ host: hostname, port, timeout }).unref().end()
+    const socket = createConnection({ host: hostname, port, timeout }).unref()
     const finish = (isAlive: boolean) => (): void => {
       socket.destroy()
       resolve(isAlive)
     }
-    socket.on('data', finish(true)).on('end', finish(true))
-    socket.on('error', finish(false)).on('timeout', finish(false))
+    // A WebSocket server does not speak first, but it answers a hang-up with its own.
+    if (/^wss?:/.test(src)) socket.end().on('end', finish(true))
+    socket.on('data', finish(true))
+    for (const event of ['error', 'timeout', 'close']) socket.on(event, finish(false))
   })
 }
 

@@ -111,7 +111,8 @@ for (const scheme of ['nats', 'ws'])
     const silent = links.find(link => !uses(nc, link))!
     await silent.partition()
     // In one of any two turns, the silent server is the least recently used. A busy machine may fail a good probe.
-    await until(async () => (await leave(nc)) + (await leave(nc)) === 2 || undefined)
+    await until(async () => (await ended(leave(nc))) + (await ended(leave(nc))) === 2 || undefined)
+    assert.ok(!uses(nc, silent))
   })
 
 test('a server that is too slow for the probe is still dialed before the one that was left', async t => {
