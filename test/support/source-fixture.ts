@@ -4,8 +4,8 @@ import type { StreamConfig } from '@nats-io/jetstream'
 import type { Api } from '#actors/contract/contract.js'
 import type { SourceView } from '#actors/contract/system.js'
 import type { Client } from '#runtime/index.js'
-import { connectionTo, jetstreamOf, managerOf } from './nats/nats-fixture.js'
-import { until, untilCostly } from './until.js'
+import { addStream, connectionTo, jetstreamOf, managerOf } from './nats/nats-fixture.js'
+import { untilCostly } from './until.js'
 
 export async function rawStream(
   t: Pick<TestContext, 'after'>,
@@ -14,9 +14,8 @@ export async function rawStream(
 ) {
   const nc = await connectionTo(t, servers, { maxReconnectAttempts: -1, reconnectTimeWait: 50 })
   const [js, { streams }] = [jetstreamOf(nc), await managerOf(nc)]
-  const create = () => streams.add({ name: 'ORDERS', subjects: ['orders.>'], ...config })
-  // Servers that have just started may not place replicas yet.
-  await until(create)
+  const create = () => addStream(streams, { name: 'ORDERS', subjects: ['orders.>'], ...config })
+  await create()
   /** Resolves with the last sequence. */
   const publish = async (bodies: readonly (string | Uint8Array)[], subject = 'orders.raw'): Promise<number> =>
     (await Promise.all(bodies.map(body => js.publish(subject, body)))).at(-1)!.seq

@@ -1,5 +1,7 @@
 /** The streams and buckets of a cluster, on a real server. */
 import assert from 'node:assert/strict'
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import type { StreamConfig } from '@nats-io/jetstream'
 import { headers } from '@nats-io/transport-node'
@@ -161,6 +163,17 @@ test('an invalid shard count or cluster name is refused before anything is creat
   await assert.rejects(prepareStreams(connection, 'shape', { shards: 2_000 }), /at most 1024, found 2000/)
   await assert.rejects(prepareStreams(connection, 'Shape', {}), /cluster name: expected .* found 'Shape'/)
   await assert.rejects(connection.jsm.streams.info('SHAPE_COMMANDS'))
+})
+
+test('a stream is created although the server fails to make its directory at first', async t => {
+  // The server removes this file when it cleans up after the failure.
+  const directory = join(server.storeDir, 'jetstream/$G/streams')
+  mkdirSync(directory, { recursive: true })
+  writeFileSync(join(directory, 'RETRIED_COMMANDS'), '')
+  const connection = await connectionFor(t, server.url, 'a')
+  await prepareStreams(connection, 'retried', { shards: 1 })
+  assert.match(await server.logs(), /Stream create failed for '\$G > RETRIED_COMMANDS'/)
+  assert.equal((await connection.jsm.streams.info('RETRIED_COMMANDS')).state.messages, 0)
 })
 
 async function refused(

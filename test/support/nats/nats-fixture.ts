@@ -7,6 +7,7 @@ import {
   type JetStreamManager,
   jetstream,
   jetstreamManager,
+  type StreamAPI,
   type StreamConfig,
 } from '@nats-io/jetstream'
 import { connect, type NatsConnection, type NodeConnectionOptions } from '@nats-io/transport-node'
@@ -61,13 +62,21 @@ export function managerOf(nc: NatsConnection): Promise<JetStreamManager> {
   return until(() => jetstreamManager(nc, { timeout: REQUEST_TIMEOUT_MS }))
 }
 
+/**
+ * Retries, since NATS may refuse a valid stream for a moment: servers that have just started place no replicas, and one
+ * that has just deleted its last stream is still removing the directory.
+ */
+export function addStream(streams: StreamAPI, config: Partial<StreamConfig> & { name: string }) {
+  return until(() => streams.add(config))
+}
+
 /** Creates a stream and waits until it has a leader and current replicas, which takes a while with several servers. */
 export async function streamFor(
   nc: NatsConnection,
   config: Partial<StreamConfig> & { name: string },
 ): Promise<void> {
   const manager = await managerOf(nc)
-  await until(() => manager.streams.add(config))
+  await addStream(manager.streams, config)
   await until(async () => {
     const { cluster } = await manager.streams.info(config.name)
     const others = cluster?.replicas ?? []
