@@ -46,6 +46,8 @@ async function removeStreams(t: TestContext, url: string): Promise<() => Promise
     }
     snapshots.push({ name, description: JSON.stringify({ config, state }), chunks })
   }
+  // Without any stream, NATS would remove the account's directory in the background, which can fail the first restore.
+  await streams.add({ name: 'PLACEHOLDER' })
   for (const { name } of snapshots) await streams.delete(name)
   return async () => {
     for (const { name, description, chunks } of snapshots) {
@@ -53,6 +55,7 @@ async function removeStreams(t: TestContext, url: string): Promise<() => Promise
       for (const chunk of [...chunks, new Uint8Array()])
         await request(reply.json<{ deliver_subject: string }>().deliver_subject, chunk)
     }
+    await streams.delete('PLACEHOLDER')
   }
 }
 

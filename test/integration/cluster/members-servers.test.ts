@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { limits } from '#actors/limits/limits.js'
+import { openBucket } from '#cluster/members/buckets.js'
 import { ShardOwner, tenuresOf, until } from '#test/support/cluster-member.js'
 import { connectionTo, managerOf } from '#test/support/nats/nats-fixture.js'
 import { startNatsCluster } from '#test/support/nats/start-cluster.js'
@@ -16,6 +17,10 @@ test('no member loses a shard when the leader of the members or shards bucket is
     await Promise.all(owners.map(owner => owner.leave(0)))
     await servers.stop()
   })
+  const nc = await connectionTo(t, servers.urls)
+  // Servers that have just started may not place replicas yet. A real member waits for that when it creates its streams.
+  for (const bucket of ['perdure_members', 'perdure_shards'])
+    await untilFound(() => openBucket(nc, bucket, 3))
   const setting = { cluster: { servers: servers.urls }, shards: SHARDS, replicas: 3, foundedMs: Date.now() }
   for (const id of ['a', 'b']) owners.push(await ShardOwner.join({ ...setting, id }))
   const isSettled = (): boolean =>
@@ -24,7 +29,7 @@ test('no member loses a shard when the leader of the members or shards bucket is
   await until('both own what they are meant to', isSettled)
   const before = owners.map(one => [...one.membership.epochs].sort((a, b) => a[0] - b[0]))
 
-  const jsm = await managerOf(await connectionTo(t, servers.urls))
+  const jsm = await managerOf(nc)
   for (const bucket of ['KV_perdure_members', 'KV_perdure_shards']) {
     // After the first kill, this bucket may still be electing its leader.
     const leader = await untilFound(async () => (await jsm.streams.info(bucket)).cluster?.leader || undefined)
