@@ -68,7 +68,8 @@ function probe({ hostname, port, src }: Server, timeout: number): Promise<boolea
       socket.destroy()
       resolve(isAlive)
     }
-    // A WebSocket server does not speak first, but it answers a hang-up with its own.
+    // A WebSocket server does not speak first, but it answers a hang-up with its own. So does a proxy in front of
+    // a dead one, whose dial then takes the whole timeout.
     if (/^wss?:/.test(src)) socket.end().on('end', finish(true))
     socket.on('data', finish(true))
     for (const event of ['error', 'timeout', 'close']) socket.on(event, finish(false))
