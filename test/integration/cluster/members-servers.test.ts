@@ -18,7 +18,8 @@ test('no member loses a shard when the leader of the members or shards bucket is
     await servers.stop()
   })
   const nc = await connectionTo(t, servers.urls)
-  // Servers that have just started may not place replicas yet. A real member waits for that when it creates its streams.
+  // Servers that have just started may not place replicas yet. A real member waits for that when it creates its
+  // streams.
   for (const bucket of ['perdure_members', 'perdure_shards'])
     await untilFound(() => openBucket(nc, bucket, 3))
   const setting = { cluster: { servers: servers.urls }, shards: SHARDS, replicas: 3, foundedMs: Date.now() }
