@@ -3,7 +3,7 @@ import { workerData } from 'node:worker_threads'
 import { openDatabase } from '../files/database.js'
 import type { CopierJob } from '../sqlite/writer/wal-copier.js'
 import type { ThreadData } from './start-thread.js'
-import { setTerminationLock, uninterrupted } from './termination.js'
+import { setTerminationLock, setTerminationProbe, uninterrupted } from './termination.js'
 
 const { role, job, lock } = workerData as ThreadData
 
@@ -17,7 +17,7 @@ const roles = {
 setTerminationLock(lock)
 try {
   // The first connection loads the native module.
-  uninterrupted(() => openDatabase(':memory:', {}).close())
+  uninterrupted(() => setTerminationProbe(openDatabase(':memory:', {})))
 } catch {
   // The role gets the same error, and reports it.
 }

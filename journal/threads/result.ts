@@ -1,6 +1,7 @@
 /** Results and errors in a form that can be posted between threads. Structured cloning loses an error's class and fields. */
 import { SetupError, type SetupErrorCode } from '#actors/errors/errors.js'
 import { translated } from '../files/database.js'
+import { haltIfTerminating } from './termination.js'
 
 export interface Failure {
   /** Set for a `SetupError`. */
@@ -33,5 +34,7 @@ export async function jobResultOf<Done>(file: string, work: () => Promise<Done>)
     return { done: await work() }
   } catch (error) {
     return { failure: failureOf(error, file) }
+  } finally {
+    haltIfTerminating()
   }
 }

@@ -1,7 +1,10 @@
 /**
  * Keeps a thread from being terminated at a moment at which that would abort the whole process: while it loads SQLite's native
  * module, or sets up a stream of `node:zlib`. The thread and its parent share a lock, which the parent takes before it ends the thread.
+ *
+ * Also keeps a thread that is being terminated from acting on SQLite's results.
  */
+import type { Connection, Statement } from '../files/database.js'
 
 const [FREE, HELD, ENDING] = [0, 1, 2]
 /** How long either thread waits for the other. */
@@ -9,6 +12,8 @@ const WAIT_MS_MAX = 10_000
 
 /** Undefined outside the journal's threads. */
 let ownLock: Int32Array | undefined
+/** Returns a row for as long as this thread's statements run. Undefined outside the journal's threads. */
+let probe: Statement | undefined
 
 export function terminationLock(): Int32Array {
   return new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT))
@@ -17,6 +22,21 @@ export function terminationLock(): Int32Array {
 /** Called first in the thread. */
 export function setTerminationLock(lock: Int32Array): void {
   ownLock = lock
+}
+
+/** @param db stays open until the thread ends. */
+export function setTerminationProbe(db: Connection): void {
+  probe = db.prepare('SELECT 1').pluck()
+}
+
+/**
+ * Never returns in a thread that is being terminated, as by `process.exit`. Node.js disables a thread's native modules
+ * a moment before it stops its JavaScript. In between, better-sqlite3 13 skips each statement without an error, even
+ * a COMMIT. So call this before a result of SQLite leaves the thread: if it returns, all earlier statements have run.
+ */
+export function haltIfTerminating(): void {
+  if (probe !== undefined && probe.get() === undefined)
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT)), 0, 0)
 }
 
 /** Runs `work` to its end. A thread that is about to be terminated waits for that instead. Calls must not be nested. */
