@@ -30,9 +30,10 @@ export function setTerminationProbe(db: Connection): void {
 }
 
 /**
- * Never returns in a thread that is being terminated, as by `process.exit`. Node.js disables a thread's native modules
- * a moment before it stops its JavaScript. In between, better-sqlite3 13 skips each statement without an error, even
- * a COMMIT. So call this before a result of SQLite leaves the thread: if it returns, all earlier statements have run.
+ * Returns only if all earlier statements have run. Call it before a result of SQLite goes into a file or a message.
+ *
+ * When Node.js terminates a thread, as at `process.exit`, it disables Node-API a moment before it stops JavaScript.
+ * In between, better-sqlite3 13 skips each statement without an error, even a COMMIT.
  */
 export function haltIfTerminating(): void {
   if (probe !== undefined && probe.get() === undefined)

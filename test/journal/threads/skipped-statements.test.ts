@@ -1,12 +1,12 @@
 /**
- * better-sqlite3 13 skips the statements of a thread that is being terminated. That lasts only while the parent is
- * preempted inside `terminate` or `process.exit`, which a test cannot arrange. So these threads skip them themselves.
+ * better-sqlite3 13 skips the statements of a thread that is being terminated. A test cannot time that to one
+ * statement, so these threads simulate it.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { Worker } from 'node:worker_threads'
 import type { JournalThread } from '#journal/index.js'
 import type { ThreadSetup } from '#journal/sqlite/writer/journal-writer.js'
@@ -15,9 +15,10 @@ import { terminationLock } from '#journal/threads/termination.js'
 import { CommitMaker } from '#test/support/journal-commits.js'
 import { openForTest, temporaryDirectory } from '#test/support/journal-files.js'
 import { refusal } from '#test/support/journal-refusal.js'
+import { ended } from '#test/support/until.js'
 
 /** A journal thread that skips all statements from the first that begins with `sql`. It exits once it waits. */
-function terminatedAt(sql: string, data: Omit<ThreadData, 'lock'>): Worker {
+function terminatedAt(t: TestContext, sql: string, data: Omit<ThreadData, 'lock'>): Worker {
   const program = `{
     const Database = require(${JSON.stringify(createRequire(import.meta.url).resolve('better-sqlite3'))})
     const statement = Object.getPrototypeOf(new Database(':memory:').prepare('SELECT 1'))
@@ -35,7 +36,10 @@ function terminatedAt(sql: string, data: Omit<ThreadData, 'lock'>): Worker {
     }
   }
   ${threadSource()}`
-  return new Worker(program, { eval: true, execArgv: [], workerData: { ...data, lock: terminationLock() } })
+  const workerData = { ...data, lock: terminationLock() }
+  const worker = new Worker(program, { eval: true, execArgv: [], workerData })
+  t.after(() => worker.terminate())
+  return worker
 }
 
 function asJournalThread(worker: Worker): JournalThread {
@@ -68,11 +72,11 @@ for (const [sql, stored] of [
     await journal.append(maker.make([{ address: 'order/1' }]))
     journal.close()
 
-    const worker = terminatedAt(sql, { role: 'write' })
+    const worker = terminatedAt(t, sql, { role: 'write' })
     const exited = once(worker, 'exit')
     journal = openForTest(path, { sharedThread: asJournalThread(worker) })
     const failure = await journal.append(maker.make([{ address: 'order/1' }])).catch(error => error)
-    await exited
+    await ended(exited)
     journal.close()
 
     journal = openForTest(path)
@@ -85,8 +89,10 @@ test('a job that is terminated reports no result', async t => {
   t.after(remove)
   openForTest(path).close()
   const results: unknown[] = []
-  const worker = terminatedAt('ATTACH', { role: 'checkpoint' }).on('message', result => results.push(result))
+  const worker = terminatedAt(t, 'ATTACH', { role: 'checkpoint' }).on('message', result =>
+    results.push(result),
+  )
   worker.postMessage({ number: 1, kind: 'make', from: path, file: join(path, 'checkpoint') })
-  assert.deepEqual(await once(worker, 'exit'), [7])
+  assert.deepEqual(await ended(once(worker, 'exit')), [7])
   assert.deepEqual(results, [])
 })
