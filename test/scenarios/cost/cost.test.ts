@@ -1,6 +1,8 @@
 /**
- * Bounds the function calls and the allocated bytes of typical work, 4 to 10 % above the measured values. Unlike a time, they do not depend
- * on the machine. Raise a bound only for a change that is worth it, and give the reason in its commit.
+ * Bounds the function calls and the allocated bytes of typical work, 4 to 10 % above the highest measured values.
+ * Unlike a time, they hardly depend on the machine. The bytes vary by a few percent between runs, for example because
+ * `waitFor` loads an order again if it has already ended, so set a bound from several runs under load.
+ * Raise a bound only for a change that is worth it, and give the reason in its commit.
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
@@ -13,8 +15,8 @@ import { temporaryDirectory } from '#test/support/journal-files.js'
 /** `bytes` are those of unoptimized code. `warmBytes` need a long warm-up, so only the soak measures them. */
 const BOUNDS = {
   workflow: { calls: 8_700, bytes: 126_000, warmBytes: 77_500 },
-  report: { calls: 51_000, bytes: 910_000, warmBytes: 570_000 },
-  event: { calls: 1_310, bytes: 26_200, warmBytes: 13_900 },
+  report: { calls: 51_000, bytes: 800_000, warmBytes: 570_000 },
+  event: { calls: 1_310, bytes: 24_800, warmBytes: 13_900 },
   order: { calls: 26_000, bytes: 410_000, warmBytes: 255_000 },
 }
 
