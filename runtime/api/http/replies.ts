@@ -1,12 +1,8 @@
-/** Writes responses as JSON or MessagePack, and maps errors to HTTP statuses. Responses must not be cached. */
+/** Writes responses and errors as JSON or MessagePack. Responses must not be cached. */
 
 import { encode, toJson, toReplyJson } from '#actors/codec/codec.js'
-import {
-  PerdureError,
-  type RequestErrorCode,
-  SetupError,
-  type SetupErrorCode,
-} from '#actors/errors/errors.js'
+import { PerdureError } from '#actors/errors/errors.js'
+import { httpStatusOf } from '#actors/errors/http-status.js'
 import {
   AccessError,
   accessStatuses,
@@ -106,7 +102,7 @@ export function replyError(
 function statusOf(error: PublicError): number {
   if (error instanceof HttpRefusal) return error.status
   if (error instanceof AccessError) return accessStatuses[error.accessCode]
-  return error instanceof SetupError ? setupStatuses[error.code] : requestStatuses[error.code]
+  return httpStatusOf(error)
 }
 
 /** Leaves out encoded states, which only a client with the definition can read. */
@@ -126,44 +122,6 @@ function withoutState(body: object): object {
 
 function accepts(request: HttpRequest, type: string): boolean {
   return (request.headers.accept ?? '').toLowerCase().includes(type)
-}
-
-/**
- * `StepFailed` is 422, not 500: the request was applied as a failed entry, and the server works. Proxies repeat requests after a 5xx by
- * themselves, which must not happen here.
- */
-export const requestStatuses: Readonly<Record<RequestErrorCode, number>> = {
-  InvalidEvent: 400,
-  NotFound: 404,
-  AlreadyExists: 409,
-  IdConflict: 409,
-  NotHandled: 409,
-  StepFailed: 422,
-  Overloaded: 503,
-  Unavailable: 503,
-  Timeout: 504,
-  JournalFull: 507,
-}
-
-/** Errors of journals and setup: 400 and 409 for what was requested, 5xx for a problem of the journal itself. */
-export const setupStatuses: Readonly<Record<SetupErrorCode, number>> = {
-  InvalidDefinition: 400,
-  DirectoryUnwritable: 400,
-  DirectoryHeld: 409,
-  DirectoryNotEmpty: 409,
-  JournalMissing: 409,
-  PortTaken: 409,
-  JournalTooNew: 500,
-  JournalTooOld: 500,
-  JournalCorrupt: 500,
-  JournalTruncated: 500,
-  NativeModuleMissing: 500,
-  Unsupported: 500,
-  JournalFailed: 503,
-  JournalFull: 507,
-  ClusterRefused: 500,
-  ServerUnfit: 500,
-  StreamMismatch: 500,
 }
 
 /** An error of the HTTP handler itself, with its status. */

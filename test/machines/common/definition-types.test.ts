@@ -145,6 +145,16 @@ function mistakes(): void {
   })
 }
 
+test('a reference from a definition addresses its type, and takes only its events', () => {
+  assert.deepEqual(ref(order, 'o-1'), ref('order', 'o-1'))
+  assert.throws(() => ref(undefined as never, 'o-1'), { code: 'InvalidEvent' })
+  sendTo(ref(order, 'o-1'), { type: 'APPROVE', by: 'ann' })
+  // @ts-expect-error not an event of the order
+  sendTo(ref(order, 'o-1'), { type: 'NOPE' })
+  // @ts-expect-error the event lacks `by`
+  sendTo(() => ref(order, 'o-1'), { type: 'APPROVE' })
+})
+
 test('definitions of different kinds fit in one list', () => {
   assert.equal(typeof mistakes, 'function')
   assert.deepEqual(

@@ -6,8 +6,8 @@ import {
   SetupError,
   type SetupErrorCode,
 } from '#actors/errors/errors.js'
+import { requestStatuses, setupStatuses } from '#actors/errors/http-status.js'
 import { documentedLimits, NO_LIMIT } from '#actors/limits/limits.js'
-import { requestStatuses, setupStatuses } from '#runtime/api/http/replies.js'
 import { ClusterMetrics } from '#runtime/core/observe/cluster-metrics.js'
 import { EngineMetrics } from '#runtime/core/observe/engine-metrics.js'
 import { exitCodeOf } from '#runtime/tools/cli/output/exit-codes.js'

@@ -1,11 +1,13 @@
-/** The reference lists the error codes that have no HTTP status, because only machines get them. */
+/** Each error has an HTTP status. The reference lists the error codes that have no HTTP status, because only machines get them. */
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
+import { PerdureError, SetupError } from '#actors/errors/errors.js'
+import { httpStatusOf, requestStatuses } from '#actors/errors/http-status.js'
+import { AccessError } from '#actors/errors/wire-error.js'
 import { COMPENSATION_FAILED } from '#actors/model/problem.js'
-import { requestStatuses } from '#runtime/api/http/replies.js'
 import { sourceRoot } from '#test/support/source-root.js'
 
 const root = sourceRoot(dirname(fileURLToPath(import.meta.url)))
@@ -34,4 +36,19 @@ test('the docs list every error code that the engine passes to a machine', () =>
     [],
     'nobody gives',
   )
+})
+
+test('httpStatusOf gives the status of a Perdure error, which has no field that a framework would read', () => {
+  const taken = new PerdureError('AlreadyExists', 'taken')
+  assert.equal(httpStatusOf(taken), 409)
+  assert.equal('status' in taken || 'statusCode' in taken, false)
+  assert.equal(httpStatusOf(new SetupError('JournalFailed', 'failed')), 503)
+  // The service's own token was refused. A 401 would blame the service's user.
+  assert.equal(httpStatusOf(new AccessError('Unauthorized', 'wrong token')), 503)
+})
+
+test('httpStatusOf gives 500 for anything else', () => {
+  const lookalike = Object.assign(new Error('no such file'), { code: 'NotFound', status: 404 })
+  for (const thrown of [lookalike, new TypeError('bug'), 'text', null, undefined])
+    assert.equal(httpStatusOf(thrown), 500)
 })
