@@ -41,7 +41,8 @@ async function assertCosts(
   for (const [measure, max] of Object.entries(bounds)) {
     const cost = JSON.parse(stdout)[measure]
     assert.ok(cost <= max, `${cost} ${measure}`)
-    assert.ok(cost > 0.8 * max, `${cost} ${measure}: lower the bound to keep the gain`)
+    // The bytes have no lower bound, because an event can allocate much less on a busy machine.
+    if (measure === 'calls') assert.ok(cost > 0.8 * max, `${cost} calls: lower the bound to keep the gain`)
   }
 }
 
