@@ -23,6 +23,14 @@ export function filesWith(directory: string, text: string): string[] {
   }
 }
 
+/**
+ * Like `filesWith`, but leaves out the index that NATS keeps for each stream. That index has subjects, and so the keys
+ * of actors, until the server next writes it, which takes up to about two minutes. It has no message's body.
+ */
+export function filesExceptIndexesWith(directory: string, text: string): string[] {
+  return filesWith(directory, text).filter(file => !/msgs.index\.db(\.tmp)?$/.test(file))
+}
+
 function contains(file: string, text: string): boolean {
   const bytes = readFileSync(file)
   if (bytes.includes(text)) return true

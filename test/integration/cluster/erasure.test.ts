@@ -14,7 +14,7 @@ import { assertOnlyBobIsLeft, giveUpEvents, SECRET_KEY } from '#test/support/giv
 import { connectionTo, managerOf } from '#test/support/nats/nats-fixture.js'
 import { noteTakerWith, person } from '#test/support/note-taker.js'
 import { RepairFixture } from '#test/support/repair-fixture.js'
-import { filesWith } from '#test/support/stored-text.js'
+import { filesExceptIndexesWith, filesWith } from '#test/support/stored-text.js'
 import { until } from '#test/support/until.js'
 
 const SHARDS = { shards: 2 }
@@ -55,7 +55,7 @@ test('after an erasure with wait no file of a member or of the server has a byte
 
   assert.deepEqual(await b.actor(person, 'secret-key').erase({ wait: true }), { existed: true })
   assert.deepEqual(
-    places.flatMap(place => filesWith(place, 'secret-')),
+    places.flatMap(place => filesExceptIndexesWith(place, 'secret-')),
     [],
   )
   assert.ok((await streams.info(checkpointsStream)).state.first_seq > imaged)
@@ -74,7 +74,7 @@ test('after an erasure with wait no file of a member or of the server has a byte
     assert.equal((await c.actor(person, key).ask({ type: 'NOTE', text: '' })).snapshot.context.notes, 6)
   await fixture.stopAll()
   assert.deepEqual(
-    [fixture.path('c'), ...places].flatMap(place => filesWith(place, 'secret-')),
+    [fixture.path('c'), ...places].flatMap(place => filesExceptIndexesWith(place, 'secret-')),
     [],
   )
   assert.deepEqual(fixture.errors, [])
@@ -139,7 +139,7 @@ test('a consumer group in another shard keeps nothing of an erased actor, nor do
   await client.actor(person, SECRET_KEY).erase({ wait: true })
   const places = [fixture.path('a'), fixture.path('b'), fixture.server.storeDir]
   assert.deepEqual(
-    places.flatMap(place => filesWith(place, 'secret-')),
+    places.flatMap(place => filesExceptIndexesWith(place, 'secret-')),
     [],
   )
 

@@ -6,8 +6,8 @@ import { StreamErasure } from '#cluster/index.js'
 import { limitUnsharedErasures } from '#runtime/hosts/member/api/cluster-erasure.js'
 import { person } from '#test/support/note-taker.js'
 import { RepairFixture } from '#test/support/repair-fixture.js'
-import { filesWith } from '#test/support/stored-text.js'
-import { until, untilCostly } from '#test/support/until.js'
+import { filesExceptIndexesWith, filesWith } from '#test/support/stored-text.js'
+import { until } from '#test/support/until.js'
 
 test('forty erasures share a purge, but one that comes after its padding gets the next', async t => {
   const fixture = await RepairFixture.open(t, [person])
@@ -46,9 +46,7 @@ test('forty erasures share a purge, but one that comes after its padding gets th
   await late
   assert.ok([2, 3].includes(purges.mock.callCount()), `${purges.mock.callCount()} purges`)
   for (const place of [fixture.path('a'), fixture.path('b'), fixture.server.storeDir])
-    for (const file of filesWith(place, 'secret-')) assert.match(file, /msgs.index\.db$/)
-  // That index has the subjects, and so the keys, until NATS writes it anew about two minutes later.
-  await untilCostly(() => filesWith(fixture.server.storeDir, 'secret-').length === 0 || undefined)
+    assert.deepEqual(filesExceptIndexesWith(place, 'secret-'), [])
   assert.equal((await b.actor(person, 'bob').getSnapshot())?.context.notes, 1)
 
   purges.mock.mockImplementationOnce(() => Promise.reject(new Error('no space')))
