@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { createInterface, type Interface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { bundled } from './bundled.js'
+import { ended } from './until.js'
 
 const EXIT_WITH_PARENT = new URL('./exit-with-parent.js', import.meta.url).href
 const OFTEN_STARTED =
@@ -58,7 +59,7 @@ export class ChildProgram {
    * @throws Error if it exits without printing a line.
    */
   async ready(): Promise<string> {
-    const line = await this.#firstLine
+    const line = await ended(this.#firstLine, `${this.#name} to print its first line`)
     if (line !== undefined) return line
     throw new Error(`${this.#name} ended with ${await this.ended()} before it was ready`)
   }

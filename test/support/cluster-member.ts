@@ -16,7 +16,8 @@ import {
   type ServerOptions,
   startNatsServer,
 } from '#runtime/tools/testing/nats-server/start-server.js'
-import { TIMEOUT_MS, testLimits } from './timeouts.js'
+import { testLimits } from './timeouts.js'
+import { untilTrue } from './until.js'
 
 export interface OwnerSetting {
   readonly id: string
@@ -226,7 +227,6 @@ export function gapsMs(tenures: readonly Tenure[]): number[] {
 }
 
 /** Polls until the condition holds. */
-export async function until(what: string, holds: () => boolean): Promise<void> {
-  for (const end = performance.now() + TIMEOUT_MS; !holds(); await delay(2))
-    if (performance.now() > end) assert.fail(`${what}: not within ${TIMEOUT_MS} ms`)
+export function until(what: string, holds: () => boolean): Promise<void> {
+  return untilTrue(`this to hold: ${what}`, holds, () => `${holds} was false`)
 }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import type { Client } from '#runtime/index.js'
 import { person } from './note-taker.js'
-import { until } from './until.js'
+import { untilEqual } from './until.js'
 
 export const SECRET_KEY = 'secret-key'
 
@@ -25,7 +25,7 @@ export async function giveUpEvents(client: User, name: string) {
   for (const text of ['secret-dropped', 'secret-retried', 'secret-left', 'secret-'.repeat(40_000)])
     await client.actor(person, SECRET_KEY).send({ type: 'NOTE', text })
   await client.actor(person, 'bob').send({ type: 'NOTE', text: 'public' })
-  await until(async () => (await group.status()).deadLettered === 5 || undefined)
+  await untilEqual(async () => (await group.status()).deadLettered, 5)
   await consumer.stop()
   const letters = await lettersOf(client)
   const idOf = (text: string) => letters.find(({ error }) => error.message.includes(text))!.id
@@ -42,7 +42,7 @@ export async function assertOnlyBobIsLeft(client: User, name: string): Promise<v
   const group = await client.consumerGroup(name, person)
   const texts: string[] = []
   const consumer = group.consume(({ event }) => void texts.push(event.text))
-  await until(async () => (await group.status()).pending === 0 || undefined)
+  await untilEqual(async () => (await group.status()).pending, 0)
   await consumer.stop()
   assert.deepEqual(texts, ['public'])
 }

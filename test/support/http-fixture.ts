@@ -12,6 +12,7 @@ import { MSGPACK } from '#runtime/api/http/paths.js'
 import { activity, defineMachine } from '#runtime/index.js'
 import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { engineFixture } from './engine-fixture.js'
+import { ended } from './until.js'
 
 const item = setup({
   types: { context: {} as { picked: number }, events: {} as { type: 'PICK' } },
@@ -219,7 +220,7 @@ class EventReader {
   async take<Data = Record<string, unknown>>(count: number): Promise<Data[]> {
     const taken: Data[] = []
     while (taken.length < count) {
-      const event = await this.next()
+      const event = await ended(this.next(), `${count} events of a stream`, () => JSON.stringify(taken))
       if (event === undefined) throw new Error(`the stream ended after ${taken.length} of ${count} events`)
       taken.push(JSON.parse(event.data) as Data)
     }

@@ -47,7 +47,7 @@ export function joinWithParts(
 /** Resolves once the shards of its cluster have settled. Without `cluster` it starts an embedded runtime, for tests that run on both. */
 export async function startRuntime(options: RuntimeOptions): Promise<Runtime> {
   const member = await joinMember(options)
-  if (options.cluster !== undefined) await until(() => isSettled(member) || undefined)
+  if (options.cluster !== undefined) await untilSettled(member)
   return member
 }
 
@@ -55,7 +55,26 @@ export async function startRuntime(options: RuntimeOptions): Promise<Runtime> {
 export async function owningAll(...members: ClusterMember[]): Promise<void> {
   const knowsAll = ({ membership }: ClusterMember) =>
     membership.format >= 5 && membership.members().length === members.length
-  await until(() => (members.every(knowsAll) && members.every(isSettled)) || undefined)
+  await until(
+    () => (members.every(knowsAll) && members.every(isSettled)) || undefined,
+    () => members.map(describeShards).join('\n'),
+  )
+}
+
+/** Resolves once the shards have settled, as far as this member knows. */
+export async function untilSettled(member: ClusterMember): Promise<void> {
+  await until(
+    () => isSettled(member) || undefined,
+    () => describeShards(member),
+  )
+}
+
+function describeShards({ membership, owned, shardCount }: ClusterMember): string {
+  const shards = Array.from({ length: shardCount }, (_, shard) => {
+    return `shard ${shard} is owned by ${membership.owner(shard)?.member} and assigned to ${membership.assignedTo(shard)[0]}`
+  })
+  const members = membership.members().map(({ id }) => id)
+  return `${membership.id} runs [${owned}] in format ${membership.format}, and knows [${members}]: ${shards.join('; ')}`
 }
 
 /** Whether, as far as this member knows, each shard is owned by the member that should have it, and its own shards run. */

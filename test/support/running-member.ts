@@ -8,8 +8,7 @@ import type { QueueSettings } from '#actors/contract/queues.js'
 import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
 import type { ClusterSettings, MemberParts } from '#runtime/hosts/member/compose-cluster.js'
 import type { AnyDefinition } from '#runtime/index.js'
-import { isSettled, joinWithParts } from './members.js'
-import { until } from './until.js'
+import { joinWithParts, untilSettled } from './members.js'
 
 /** Resolves once the shards of its cluster have settled. */
 export async function runningMember(
@@ -25,6 +24,6 @@ export async function runningMember(
     await member.stop()
     await rm(path, { recursive: true, maxRetries: 20 })
   })
-  await until(() => isSettled(member) || undefined)
+  await untilSettled(member)
   return member
 }

@@ -4,7 +4,7 @@ import type { StreamConfig } from '@nats-io/jetstream'
 import type { Api } from '#actors/contract/contract.js'
 import type { SourceView } from '#actors/contract/system.js'
 import type { Client } from '#runtime/index.js'
-import { addStream, connectionTo, jetstreamOf, managerOf } from './nats/nats-fixture.js'
+import { connectionTo, jetstreamOf, managerOf } from './nats/nats-fixture.js'
 import { untilCostly } from './until.js'
 
 export async function rawStream(
@@ -14,7 +14,7 @@ export async function rawStream(
 ) {
   const nc = await connectionTo(t, servers, { maxReconnectAttempts: -1, reconnectTimeWait: 50 })
   const [js, { streams }] = [jetstreamOf(nc), await managerOf(nc)]
-  const create = () => addStream(streams, { name: 'ORDERS', subjects: ['orders.>'], ...config })
+  const create = () => streams.add({ name: 'ORDERS', subjects: ['orders.>'], ...config })
   await create()
   /** Resolves with the last sequence. */
   const publish = async (bodies: readonly (string | Uint8Array)[], subject = 'orders.raw'): Promise<number> =>

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { limits } from '#actors/limits/limits.js'
-import { openBucket } from '#cluster/members/buckets.js'
 import { ShardOwner, tenuresOf, until } from '#test/support/cluster-member.js'
 import { connectionTo, managerOf } from '#test/support/nats/nats-fixture.js'
 import { startNatsCluster } from '#test/support/nats/start-cluster.js'
@@ -18,10 +17,6 @@ test('no member loses a shard when the leader of the members or shards bucket is
     await servers.stop()
   })
   const nc = await connectionTo(t, servers.urls)
-  // Servers that have just started may not place replicas yet. A real member waits for that when it creates its
-  // streams.
-  for (const bucket of ['perdure_members', 'perdure_shards'])
-    await untilFound(() => openBucket(nc, bucket, 3))
   const setting = { cluster: { servers: servers.urls }, shards: SHARDS, replicas: 3, foundedMs: Date.now() }
   for (const id of ['a', 'b']) owners.push(await ShardOwner.join({ ...setting, id }))
   const isSettled = (): boolean =>

@@ -4,13 +4,7 @@ import { suite, type TestContext, test } from 'node:test'
 import { DeliverPolicy, type JetStreamClient, type JetStreamManager } from '@nats-io/jetstream'
 import type { NatsConnection } from '@nats-io/transport-node'
 import { commitBatch } from '#test/support/nats/atomic-batch.js'
-import {
-  addStream,
-  connectionTo,
-  jetstreamOf,
-  managerOf,
-  serverFor,
-} from '#test/support/nats/nats-fixture.js'
+import { connectionTo, jetstreamOf, managerOf, serverFor } from '#test/support/nats/nats-fixture.js'
 import { TIMEOUT_MS } from '#test/support/timeouts.js'
 
 const SHARDS = 64
@@ -207,7 +201,7 @@ suite('reading a journal', () => {
     const { jsm } = await withJournal(t)
     const { created } = await jsm.streams.info('J')
     await jsm.streams.delete('J')
-    await addStream(jsm.streams, { name: 'J', subjects: ['j.>'] })
+    await jsm.streams.add({ name: 'J', subjects: ['j.>'] })
     assert.notEqual((await jsm.streams.info('J')).created, created)
   })
 })

@@ -11,7 +11,7 @@ import { serverFor } from '#test/support/nats/nats-fixture.js'
 import { itemsOf, lettersOf, list } from '#test/support/outbox-actors.js'
 import { type PostgresServer, startPostgres } from '#test/support/postgres.js'
 import { testLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { until, untilEqual } from '#test/support/until.js'
 
 const PROGRAM = new URL('../../support/outbox-program.js', import.meta.url)
 const directory = temporaryDirectory()
@@ -89,7 +89,7 @@ async function run(
     runtimes[index] = await startRuntime(index)
   }
   assert.deepEqual(await Promise.all(writers.map(one => one.ended())), [0, 0, 0])
-  await until(async () => (await outbox.status()).pending === 0 || undefined)
+  await untilEqual(async () => (await outbox.status()).pending, 0)
   await using client = await connected()
   await assertApplied(t, client, table, transactions)
 }

@@ -18,7 +18,7 @@ import { temporaryDirectory } from '#test/support/journal-files.js'
 import { joinMember } from '#test/support/members.js'
 import { serverFor } from '#test/support/nats/nats-fixture.js'
 import { rawStream, sourceIs } from '#test/support/source-fixture.js'
-import { until } from '#test/support/until.js'
+import { until, untilEqual } from '#test/support/until.js'
 
 const profile = defineStore({
   type: 'profile',
@@ -121,7 +121,7 @@ test('endless messages between shards shut out neither a source nor clients', as
   hopsMax = hops + 4 * MESSAGES
   const [streamed, sent] = ['abcdefgh', 'stuvwxyz']
   await Promise.all([publish([...streamed]), ...[...sent].map(by => hub.send({ type: 'PAY', by }))])
-  await until(async () => paidAt.size === 16 || undefined)
+  await untilEqual(async () => paidAt.size, 16)
   assert.ok(Math.max(...paidAt.values()) < hopsMax, String([...paidAt]))
   for (const input of [streamed, sent])
     assert.equal([...paidAt.keys()].filter(by => input.includes(by)).join(''), input)

@@ -10,7 +10,7 @@ import { connect, createRuntime, type Runtime } from '#runtime/index.js'
 import { temporaryDirectory } from '../journal-files.js'
 import { serverFor } from '../nats/nats-fixture.js'
 import { testLimits } from '../timeouts.js'
-import { until } from '../until.js'
+import { until, untilEqual } from '../until.js'
 import { refundScript, type Shop, shopOf } from './shop.js'
 import { Tab } from './tab.js'
 
@@ -111,5 +111,5 @@ async function populate({
       runtime.count(shipment, { status: 'error' }),
       runtime.count(refunds, { state: 'waiting' }),
     ])
-  await until(async () => String(await counts()) === '6,1,1' || undefined)
+  await untilEqual(async () => String(await counts()), '6,1,1')
 }

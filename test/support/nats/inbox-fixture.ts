@@ -18,7 +18,7 @@ import { waitForStreams } from '#runtime/api/nats/connect-cluster.js'
 import { SystemClock } from '#runtime/core/util/system-clock.js'
 import type { NatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
 import { testLimits } from '../timeouts.js'
-import { until } from '../until.js'
+import { ended, until } from '../until.js'
 import { jetstreamOf, managerOf, serverFor } from './nats-fixture.js'
 import type { NatsCluster } from './start-cluster.js'
 
@@ -131,7 +131,10 @@ class ReadInbox {
 
   /** Resolves when `count` deliveries have been collected in total. */
   async until(count: number): Promise<readonly Delivery[]> {
-    while (this.deliveries.length < count) await new Promise<void>(resolve => this.#waiting.push(resolve))
+    while (this.deliveries.length < count) {
+      const arrival = new Promise<void>(resolve => this.#waiting.push(resolve))
+      await ended(arrival, `${count} deliveries`, () => `${this.deliveries.length}, with the ids ${this.ids}`)
+    }
     return this.deliveries
   }
 

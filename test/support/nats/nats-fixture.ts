@@ -3,22 +3,35 @@
  */
 import type { TestContext } from 'node:test'
 import {
+  JetStreamApiError,
   type JetStreamClient,
   type JetStreamManager,
   jetstream,
   jetstreamManager,
-  type StreamAPI,
   type StreamConfig,
 } from '@nats-io/jetstream'
-import { connect, type NatsConnection, type NodeConnectionOptions } from '@nats-io/transport-node'
+import {
+  connect,
+  type NatsConnection,
+  type NodeConnectionOptions,
+  TimeoutError,
+} from '@nats-io/transport-node'
 import {
   type NatsServer,
   type ServerOptions,
   startNatsServer,
 } from '#runtime/tools/testing/nats-server/start-server.js'
 import { REQUEST_TIMEOUT_MS } from '../timeouts.js'
-import { until } from '../until.js'
+import { until, untilMatches } from '../until.js'
 import { startNatsCluster } from './start-cluster.js'
+
+/** The codes with which NATS may refuse a valid stream. */
+const BRIEF_REFUSALS = [
+  // Servers that have just started count a peer as offline, or have no leader yet.
+  10005, 10008, 10009,
+  // A server that has just deleted an account's last stream is still removing the account's directory.
+  10049,
+]
 
 export async function serverFor(
   t: Pick<TestContext, 'after'>,
@@ -57,17 +70,28 @@ export function jetstreamOf(nc: NatsConnection): JetStreamClient {
   return jetstream(nc, { timeout: REQUEST_TIMEOUT_MS })
 }
 
-/** A JetStream manager with the same timeout. Waits until JetStream is available. */
-export function managerOf(nc: NatsConnection): Promise<JetStreamManager> {
-  return until(() => jetstreamManager(nc, { timeout: REQUEST_TIMEOUT_MS }))
+/**
+ * A JetStream manager with the same timeout. Waits until JetStream is available. Its `streams.add` repeats a request
+ * that NATS refuses only for a moment, so no test has to.
+ */
+export async function managerOf(nc: NatsConnection): Promise<JetStreamManager> {
+  const manager = await until(() => jetstreamManager(nc, { timeout: REQUEST_TIMEOUT_MS }))
+  const add = manager.streams.add.bind(manager.streams)
+  manager.streams.add = async config => {
+    const [outcome] = await untilMatches(
+      () => Promise.allSettled([add(config)]),
+      ([outcome]) => outcome.status === 'fulfilled' || !isBriefRefusal(outcome.reason),
+    )
+    if (outcome.status === 'rejected') throw outcome.reason
+    return outcome.value
+  }
+  return manager
 }
 
-/**
- * Retries, since NATS may refuse a valid stream for a moment: servers that have just started place no replicas, and one
- * that has just deleted its last stream is still removing the directory.
- */
-export function addStream(streams: StreamAPI, config: Partial<StreamConfig> & { name: string }) {
-  return until(() => streams.add(config))
+function isBriefRefusal(error: unknown): boolean {
+  if (error instanceof JetStreamApiError) return BRIEF_REFUSALS.includes(error.code)
+  // Servers that are electing a leader do not answer.
+  return error instanceof TimeoutError
 }
 
 /** Creates a stream and waits until it has a leader and current replicas, which takes a while with several servers. */
@@ -76,7 +100,7 @@ export async function streamFor(
   config: Partial<StreamConfig> & { name: string },
 ): Promise<void> {
   const manager = await managerOf(nc)
-  await addStream(manager.streams, config)
+  await manager.streams.add(config)
   await until(async () => {
     const { cluster } = await manager.streams.info(config.name)
     const others = cluster?.replicas ?? []

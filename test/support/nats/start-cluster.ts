@@ -1,5 +1,7 @@
-/** Starts a cluster of nats-servers. It is ready when JetStream has a metadata leader and all servers are healthy. */
+/** Starts a cluster of nats-servers. It is ready when all servers are healthy, and a stream can be placed on them. */
 import { setTimeout as delay } from 'node:timers/promises'
+import { jetstreamManager } from '@nats-io/jetstream'
+import { connect } from '@nats-io/transport-node'
 import { UnavailableError } from '#actors/errors/errors.js'
 import {
   freePort,
@@ -7,6 +9,7 @@ import {
   type NatsServer,
   type ServerOptions,
 } from '#runtime/tools/testing/nats-server/start-server.js'
+import { untilCostly } from '../until.js'
 
 const readyMsMax = 240_000
 /** Each look takes eight requests, and an election takes seconds. */
@@ -78,6 +81,8 @@ export async function startNatsCluster(options: NatsClusterOptions = {}): Promis
     if (launched.failure === undefined) {
       try {
         await cluster.ready()
+        // These options may require credentials or certificates, which only the test has.
+        if (options.config === undefined && options.tls === undefined) await placeFirstStream(cluster)
         return cluster
       } catch (error) {
         launched.failure = error
@@ -86,6 +91,16 @@ export async function startNatsCluster(options: NatsClusterOptions = {}): Promis
     await cluster.stop()
     if (starts === startsMax) throw launched.failure
   }
+}
+
+/**
+ * A new leader may refuse to place replicas although it reports its peers as current, so only a stream shows that it is
+ * ready. The stream stays, because deleting an account's last stream can fail the creation of the next.
+ */
+async function placeFirstStream({ urls }: NatsCluster): Promise<void> {
+  const nc = await connect({ servers: urls })
+  const config = { name: 'PLACEHOLDER', num_replicas: urls.length }
+  await untilCostly(async () => (await jetstreamManager(nc)).streams.add(config)).finally(() => nc.close())
 }
 
 interface Launched {
