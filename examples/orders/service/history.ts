@@ -48,6 +48,7 @@ const Customers = z.array(
       purchases: Pairs.max(purchasesMax),
       firstAt: number.optional(),
       chargebacks: Count.optional(),
+      frauds: z.int().min(0).optional(),
     }),
     knownAt: number.optional(),
   }),

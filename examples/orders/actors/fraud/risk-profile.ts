@@ -38,6 +38,8 @@ export interface RiskProfile extends Marked {
 
 export interface CustomerHistory extends Pick<RiskProfile, 'purchases' | 'chargebacks'> {
   readonly firstAt?: number
+  /** How many of the customer's orders the file marks as fraud. Absent if none, and in the imports of 1.3 and earlier. */
+  readonly frauds?: number
 }
 
 export const noHistory: CustomerHistory = { purchases: [] }
@@ -128,6 +130,23 @@ function endAllowance(profile: RiskProfile, knownAt = 0): RiskProfile {
   return profile.mark?.kind === 'allow' && profile.mark.at <= knownAt ? removeMark(profile) : profile
 }
 
+/**
+ * Ends an allowance if an import has more frauds than the one before it. The time of a fraud cannot tell whether it is
+ * new: without `reported_at`, a recent fraud counts from the time of the export, which is later each day.
+ */
+function endAllowanceAtNewFraud(profile: RiskProfile, { frauds, chargebacks }: CustomerHistory): RiskProfile {
+  // Imports of 1.3 have no number of frauds. They went by the time, and must replay to the same state.
+  if (frauds === undefined) return endAllowance(profile, chargebacks?.at)
+
+  const previous = profile.imported ?? noHistory
+  if (previous.chargebacks && previous.frauds === undefined) {
+    // The previous import was made by 1.3, and its faded count tells only how many frauds it had at least.
+    const mayBeNew = frauds > Math.ceil(previous.chargebacks.month)
+    return mayBeNew ? endAllowance(profile, chargebacks?.at) : profile
+  }
+  return frauds > (previous.frauds ?? 0) ? endAllowance(profile, Number.POSITIVE_INFINITY) : profile
+}
+
 export const riskProfileStore = createStore({
   context: emptyProfile,
   on: {
@@ -135,7 +154,7 @@ export const riskProfileStore = createStore({
     CHARGEBACK: (profile: RiskProfile, event: Omit<FraudReport, 'type'>) =>
       afterReport(event.count > 0 ? endAllowance(profile, Number.POSITIVE_INFINITY) : profile, event),
     IMPORT: (profile: RiskProfile, event: CustomerImport): RiskProfile => ({
-      ...endAllowance(profile, event.imported.chargebacks?.at),
+      ...endAllowanceAtNewFraud(profile, event.imported),
       customer: event.customer,
       ...(!mayBeErased(profile, event) && { imported: event.imported }),
     }),

@@ -55,6 +55,7 @@ export function computeProfiles(
         firstAt: at,
         ...imported,
         purchases: filePurchase(imported.purchases, [at, amount]),
+        ...(reportedAt !== undefined && { frauds: (imported.frauds ?? 0) + 1 }),
       }),
       knownAt: knownAt ?? (isKnown(at) ? at : undefined),
     })
