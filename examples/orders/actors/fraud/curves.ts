@@ -38,7 +38,10 @@ export interface TrainedModel extends Thresholds {
   readonly trainedOn?: 'file'
 }
 
-/** What a model may learn from. The service and the training both call this. */
+/**
+ * What a model may learn from. The service and the training both call this. The conditions of REVIEW_IF are checked
+ * against these inputs at each replay too, so an input must keep its name and its value.
+ */
 export function inputsOf(facts: FraudCase): Inputs {
   const { purchase, features } = facts
   const { amount } = purchase

@@ -61,14 +61,20 @@ export const signalInWords = (name: string): string => signalNames.get(name) ?? 
 /**
  * For example `Accounts in about a month with this card: 10`. A name that only a shop's own model knows stays as it is.
  */
-export function reasonInWords({ signal, value, category }: Reason): string {
+export function reasonInWords(reason: Reason): string {
+  const text = inputInWords(reason)
+  return reason.condition === undefined ? text : `${text} (the shop's rule ${reason.condition})`
+}
+
+function inputInWords({ signal, value, category }: Reason): string {
   const [, name = '', feature = ''] = /^(\w+)\.(\w+)$/.exec(signal) ?? []
   const ofSignal = signalWords.get(feature)
   const text = ofSignal
     ? `${ofSignal} ${signalInWords(name)}`
     : (words.get(signal) ?? signal.replace(shopPrefix, "The shop's input "))
   if (category !== undefined) return category === '' ? `${text} is missing` : `${text}: ${category}`
-  if (value === undefined || signal === 'night' || signal === 'hastyNewcomer') return text
+  if (value === undefined) return text
+  if (signal === 'night' || signal === 'hastyNewcomer') return value === 0 ? `${text}: no` : text
   return `${text}: ${Number(value.toFixed(ofSignal && value >= 1 ? 0 : 2))}`
 }
 

@@ -1,13 +1,20 @@
-/** The rules that overrule a model. The precedence is block, amount, allowance, earlier fraud, score. */
+/**
+ * The rules that overrule a model. From the strongest to the weakest, they are a block, a large amount, an allowance,
+ * and then, with equal rank, an earlier fraud and the conditions of REVIEW_IF.
+ */
 import type { Purchase } from '../order/facts.js'
-import type { ProfileAnswers } from './marks.js'
+import { explainMatches } from './conditions.js'
+import { inputsOf } from './curves.js'
+import { type ProfileAnswers, stripMarks } from './marks.js'
 import { isPersonal } from './models.js'
 import type { FraudVerdict, Reason } from './scoring.js'
 
 const ruleNames = /^(largeAmount|earlierFraud|allowedCustomer|blockedCustomer|\w+\.blocked)$/
 
 /** Only a person may answer a review that has such a reason. */
-export const isRule = ({ signal, weight }: Reason): boolean => weight === 0 && ruleNames.test(signal)
+export function isRule({ signal, weight, condition }: Reason): boolean {
+  return condition !== undefined || (weight === 0 && ruleNames.test(signal))
+}
 
 /** What a shadow run replies, which no rule may change. */
 export function acceptWithoutRules({ probability, reasons, model }: FraudVerdict): FraudVerdict {
@@ -15,12 +22,9 @@ export function acceptWithoutRules({ probability, reasons, model }: FraudVerdict
 }
 
 /** Applies the weakest rule first, so that the strongest decides. */
-export function applyRules(
-  scored: FraudVerdict,
-  { intake }: Purchase,
-  answers: ProfileAnswers,
-): FraudVerdict {
-  let verdict = scored
+export function applyRules(scored: FraudVerdict, purchase: Purchase, answers: ProfileAnswers): FraudVerdict {
+  const { intake } = purchase
+  let verdict = applyConditions(scored, purchase, answers)
   function overrule(decision: FraudVerdict['decision'], signal: string): void {
     verdict = {
       ...verdict,
@@ -43,4 +47,18 @@ export function applyRules(
       overrule(isPersonal(name) || verdict.decision === 'reject' ? 'reject' : 'review', `${name}.blocked`)
   if (answers.mark === 'block') overrule('reject', 'blockedCustomer')
   return verdict
+}
+
+/** Sends an order that meets a condition of REVIEW_IF to a person, unless the model has rejected it. */
+function applyConditions(scored: FraudVerdict, purchase: Purchase, answers: ProfileAnswers): FraudVerdict {
+  const conditions = purchase.intake?.reviewIf
+  if (conditions === undefined) return scored
+  const matches = explainMatches(conditions, inputsOf({ purchase, features: stripMarks(answers) }))
+  if (matches.length === 0) return scored
+  return {
+    ...scored,
+    decision: scored.decision === 'reject' ? 'reject' : 'review',
+    reasons: [...matches, ...scored.reasons],
+    modelDecision: scored.decision,
+  }
 }

@@ -27,6 +27,8 @@ export interface Reason {
   readonly value?: number
   /** The value of a risk input that is a text, which a customer may have written. Empty if the input is missing. */
   readonly category?: string
+  /** The condition of REVIEW_IF that this input has met, such as `shop:radar>=65`. A model's reasons have none. */
+  readonly condition?: string
 }
 
 export interface FraudVerdict {
@@ -36,7 +38,7 @@ export interface FraudVerdict {
   /** What increased the probability, strongest first. */
   readonly reasons: readonly Reason[]
   readonly model: string
-  /** The model's own decision, if a mark or an earlier fraud is among the reasons. */
+  /** The model's own decision, if a mark, an earlier fraud or a condition of REVIEW_IF is among the reasons. */
   readonly modelDecision?: FraudVerdict['decision']
 }
 

@@ -19,7 +19,7 @@ export function readRiskInputs(given: unknown, onDropped?: (cause: string) => vo
     return void onDropped?.('expected an object of names and values')
   const inputs = new Map<string, number | string>()
   for (const [givenName, givenValue] of givenFields(given)) {
-    const [name, value] = [signalName.safeParse(givenName).data, normalize(givenValue)]
+    const [name, value] = [signalName.safeParse(givenName).data, normalizeRiskValue(givenValue)]
     if (value === '') continue
     if (name === undefined) onDropped?.('expected names of up to 32 letters and digits, such as age')
     else if (value === undefined)
@@ -31,14 +31,14 @@ export function readRiskInputs(given: unknown, onDropped?: (cause: string) => vo
 }
 
 /** A value in quotes counts like one without, since a file cannot tell them apart. Undefined if it is invalid. */
-function normalize(value: unknown): number | string | undefined {
+export function normalizeRiskValue(value: unknown): number | string | undefined {
   if (typeof value === 'number') return Math.abs(value) < 1e15 ? value || 0 : undefined
   if (typeof value === 'boolean') return Number(value)
   if (typeof value !== 'string') return undefined
   const text = value.normalize('NFKC').trim().toLowerCase()
   if (text.length > 100 || /[\p{Cc}\p{Cs}]/u.test(text)) return undefined
   if (text === 'true' || text === 'false') return Number(text === 'true')
-  return decimal.test(text) ? normalize(Number(text)) : text
+  return decimal.test(text) ? normalizeRiskValue(Number(text)) : text
 }
 
 /** Returns an `onDropped` that warns only once, since every purchase may have the same mistake. */

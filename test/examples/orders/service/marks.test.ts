@@ -1,22 +1,28 @@
 /** What marks do to verdicts, how long they last, and the route that sets them. */
 import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { test } from 'node:test'
+import type { Services } from 'perdure'
 import { counted, noCount } from '#examples/orders/actors/fraud/fading-count.js'
 import { isRule } from '#examples/orders/actors/fraud/rules.js'
 import type { FraudVerdict } from '#examples/orders/actors/fraud/scoring.js'
 import { emptySignal } from '#examples/orders/actors/fraud/signal-features.js'
 import { order, riskProfile, signalProfile } from '#examples/orders/service/definitions.js'
+import { scorerOf } from '#examples/orders/service/providers/trained-model.js'
 import { rejectsAsFraud } from '#examples/orders/training/from-service.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { dayMs, noon } from '../actors/order-life.js'
 import { chargeback, reversed } from '../actors/shop-fixture.js'
 import { openMarkedShop } from './marked-shop.js'
 
 type Decision = FraudVerdict['decision']
 
 const fraud = { ...chargeback, amount: 20, reason: 'fraud' }
-const rules = { REVIEW_FROM_AMOUNT: '1000', REVIEW_AFTER_FRAUD: 'on' }
+const rules = { REVIEW_FROM_AMOUNT: '1000', REVIEW_AFTER_FRAUD: 'on', REVIEW_IF: 'shop:risk=high' }
 const scores: Decision[] = ['accept', 'review', 'reject']
 
-/** What applies to an order; its decisions for those three scores; and the first reason for the score `review`. */
+/** What applies to an order; its decisions for those three scores; and the strongest rule for the score `review`. */
 const precedence = [
   ['', 'accept review reject', undefined],
   ['fraud', 'review review reject', 'earlierFraud'],
@@ -24,6 +30,14 @@ const precedence = [
   ['fraud allow', 'accept accept review', 'allowedCustomer'],
   ['allow fraud', 'review review reject', 'earlierFraud'],
   ['stolenCard allow', 'accept review reject', undefined],
+  ['risky', 'review review reject', 'shop:risk'],
+  ['fraud risky', 'review review reject', 'earlierFraud'],
+  ['risky allow', 'accept accept review', 'allowedCustomer'],
+  ['risky stolenCard allow', 'review review reject', 'shop:risk'],
+  ['risky allow large', 'review review review', 'largeAmount'],
+  ['risky allow ip', 'review review review', 'ip.blocked'],
+  ['risky card', 'reject reject reject', 'card.blocked'],
+  ['risky underpaid', 'reject reject reject', 'underpaid'],
   ['allow large', 'review review review', 'largeAmount'],
   ['ip', 'review review reject', 'ip.blocked'],
   ['allow ip', 'review review review', 'ip.blocked'],
@@ -37,44 +51,77 @@ const precedence = [
   ['block underpaid', 'reject reject reject', 'underpaid'],
 ] as const
 
-test("the precedence, with the shop's own model, which sees no mark", async t => {
-  let score: Decision = 'accept'
-  const seen: unknown[] = []
-  const shop = await openMarkedShop(t, rules, {
-    async score(facts) {
-      seen.push(facts)
-      return { decision: score, probability: 0.5, reasons: [], model: 'own' }
-    },
-  })
-  async function prepare(id: string, condition: string): Promise<object | undefined> {
-    if (condition === 'large') return { amount: 1_000 }
-    if (condition === 'guest') return { customer: undefined }
-    if (condition === 'underpaid') return { items: [{ sku: 'ring', price: 5_000 }] }
-    if (condition === 'allow' || condition === 'block') await shop.mark({ kind: condition, customer: id })
-    else if (condition === 'fraud' || condition === 'stolenCard') {
-      score = 'accept'
-      await shop.buy(`before-${id}`, condition === 'fraud' ? { customer: id } : { signals: { card: id } })
-      await shop.send(`before-${id}`, fraud)
-    } else if (condition) await shop.mark({ kind: 'block', signal: condition, value: id })
-    return undefined
-  }
-  for (const [row, [conditions, decisions, reason]] of precedence.entries())
-    for (const [column, scored] of scores.entries()) {
-      const id = `${row + 1}${column}`
-      const purchase = { customer: id, signals: { card: id, email: id, phone: id, device: id, ip: id } }
-      for (const condition of conditions.split(' ')) Object.assign(purchase, await prepare(id, condition))
-      score = scored
-      const verdict = await shop.buy(id, purchase)
-      const name = `${conditions}, scored ${scored}`
-      assert.equal(verdict.decision, decisions.split(' ')[column], name)
-      if (scored === 'review') assert.equal(verdict.reasons[0]?.signal, reason, name)
-      if (verdict.decision === 'review' && scored !== 'review') assert.ok(verdict.reasons.some(isRule), name)
-      const entries = await shop.entries(id)
-      if (scored !== 'reject') assert.ok(!entries.some(rejectsAsFraud), `a mark is no label: ${name}`)
-      seen.push(entries)
+/** After so many orders within an hour, the bundled model gives each score to the customer's next small order. */
+const burstSizes = { accept: 0, review: 4, reject: 12 }
+
+/** Decides by the risk input `score`. */
+const trainedModel = {
+  ...{ name: 'trained', reviewFrom: 0.4, rejectFrom: 0.9, bias: -5 },
+  curves: [{ input: 'shop:score', x: [0, 2], y: [0, 10] }],
+}
+
+for (const model of ['the bundled model', 'a trained model', "the shop's own model"])
+  test(`the precedence, with ${model}, which sees no mark and no condition`, async t => {
+    const directory = temporaryDirectory()
+    t.after(() => directory.remove())
+    const path = join(directory.path, 'model.json')
+    writeFileSync(path, JSON.stringify(trainedModel))
+    const trained = scorerOf(path, () => {}, false)!
+    const seenByModel: unknown[] = []
+    const score: Services['score'] = async facts => {
+      seenByModel.push(facts)
+      if (model === 'a trained model') return await trained(facts)
+      const decision = scores[Number(facts.purchase.intake?.riskInputs?.score ?? 0)]!
+      return { decision, probability: 0.5, reasons: [], model: 'own' }
     }
-  assert.doesNotMatch(JSON.stringify(seen), /"mark"|hasFraud|private note/)
-})
+    const isBundled = model === 'the bundled model'
+    const shop = await openMarkedShop(t, rules, isBundled ? {} : { score })
+    async function prepare(id: string, condition: string): Promise<object | undefined> {
+      if (condition === 'large') return { amount: 1_000 }
+      if (condition === 'guest') return { customer: undefined }
+      if (condition === 'underpaid') return { items: [{ sku: 'ring', price: 5_000 }] }
+      if (condition === 'allow' || condition === 'block') await shop.mark({ kind: condition, customer: id })
+      else if (condition === 'fraud' || condition === 'stolenCard') {
+        const buyer = condition === 'fraud' ? { customer: id } : { signals: { card: id } }
+        await shop.buy(`before-${id}`, { ...buyer, ts: noon - 40 * dayMs })
+        await shop.send(`before-${id}`, fraud)
+      } else if (condition && condition !== 'risky')
+        await shop.mark({ kind: 'block', signal: condition, value: id })
+      return undefined
+    }
+    const published: unknown[] = []
+    for (const [row, [conditions, decisions, reason]] of precedence.entries()) {
+      // The bundled model has its own doubts about a stolen card, and cannot count the orders of a guest.
+      if (isBundled && /stolenCard|guest/.test(conditions)) continue
+      for (const [column, scored] of scores.entries()) {
+        const id = `${row + 1}${column}`
+        const purchase = {
+          customer: id,
+          ts: noon,
+          signals: { card: id, email: id, phone: id, device: id, ip: id },
+          riskInputs: { score: column, risk: conditions.includes('risky') ? 'High' : 'Low' },
+        }
+        for (const condition of conditions.split(' ')) Object.assign(purchase, await prepare(id, condition))
+        if (isBundled) {
+          const count = conditions.includes('large') && scored === 'review' ? 1 : burstSizes[scored]
+          const imported = { purchases: Array.from({ length: count }, () => [noon, 20]), firstAt: noon }
+          await shop.request('PUT', '/history/customers', [{ customer: id, imported }])
+        }
+        const verdict = await shop.buy(id, purchase)
+        const name = `${conditions}, scored ${scored}`
+        assert.equal(verdict.decision, decisions.split(' ')[column], name)
+        assert.equal(verdict.modelDecision ?? scored, scored, name)
+        const rule = verdict.reasons.find(one => isRule(one) || verdict.model === 'rules')
+        if (scored === 'review') assert.equal(rule?.signal, reason, name)
+        if (verdict.decision === 'review' && scored !== 'review') assert.ok(rule, name)
+        const entries = await shop.entries(id)
+        if (scored !== 'reject') assert.ok(!entries.some(rejectsAsFraud), `a rule is no label: ${name}`)
+        published.push(entries)
+      }
+    }
+    assert.doesNotMatch(JSON.stringify([seenByModel, published]), /"mark"|hasFraud|private note/)
+    assert.doesNotMatch(JSON.stringify(seenByModel), /reviewIf/)
+  })
 
 test('with the bundled model, an allowed regular is never rejected, until the allowance ends', async t => {
   const shop = await openMarkedShop(t)
@@ -132,7 +179,31 @@ test('an earlier fraud counts only with its setting, does not fade, and ends wit
   }
 })
 
-test('an imported chargeback ends an allowance only if it came later', async t => {
+test('an import ends an allowance only if it has more frauds than the one before', async t => {
+  const shop = await openMarkedShop(t)
+  let day = 0
+  /** Each export is a day later, and so is the time from which its recent frauds count. */
+  async function importNextDay(customer: string, count: number, isCounted = true) {
+    await shop.runtime.advance('1d')
+    const chargebacks = counted(noCount, noon + ++day * dayMs + 1, count)
+    const imported = { purchases: [], chargebacks, ...(isCounted && { frauds: count }) }
+    await shop.request('PUT', '/history/customers', [{ customer, imported }])
+    return (await shop.runtime.actor(riskProfile, customer).getSnapshot())?.context.mark?.kind
+  }
+  for (const customer of ['ann', 'imported by 1.3']) {
+    await importNextDay(customer, 2, customer === 'ann')
+    await shop.mark({ kind: 'allow', customer })
+    assert.equal(await importNextDay(customer, 2), 'allow', 'the same frauds')
+    assert.equal(await importNextDay(customer, 1), 'allow', 'a dispute was won')
+    assert.equal(await importNextDay(customer, 2), undefined, 'a new fraud')
+  }
+  await importNextDay('bo', 1, false)
+  await shop.mark({ kind: 'allow', customer: 'bo' }, { kind: 'block', customer: 'tom' })
+  assert.equal(await importNextDay('bo', 2), undefined)
+  assert.equal(await importNextDay('tom', 1), 'block')
+})
+
+test('without the number of frauds, an imported chargeback ends an allowance if it came later', async t => {
   const shop = await openMarkedShop(t)
   await shop.mark({ kind: 'allow', customer: 'ann' })
   const markOf = async () => (await shop.runtime.actor(riskProfile, 'ann').getSnapshot())?.context.mark

@@ -79,7 +79,10 @@ for (const scorer of [undefined, 'provider'] as const)
   })
 
 test('a purchase that is repeated under other settings has the same digest', () => {
-  const changed = readPurchase({ amount: 5 }, { REVIEW_HOURS: '72', AMOUNT_SCALE: '160' })
+  const changed = readPurchase(
+    { amount: 5 },
+    { REVIEW_HOURS: '72', AMOUNT_SCALE: '160', REVIEW_IF: 'amount>=1' },
+  )
   assert.equal(changed.intake?.digest, readPurchase({ amount: 5 }).intake?.digest)
 })
 
