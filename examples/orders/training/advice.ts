@@ -1,8 +1,10 @@
 /** The end of a training: the settings to deploy, and the reviews that the shop will get with them. */
+import { formatCondition } from '../actors/fraud/conditions.js'
 import { scoreCurves } from '../actors/fraud/curves.js'
 import { stricter } from '../actors/fraud/scoring.js'
 import { type Example, lastWeekOf, type Score } from './examples.js'
 import { count } from './report.js'
+import { applySettings } from './rules.js'
 import type { Training } from './training.js'
 
 /** The bundled model breaks the budget if it adds more than this share of it, and the total exceeds it. */
@@ -49,6 +51,7 @@ export function adviseDeploy(training: Training, test: readonly Example[]): stri
     !withBundled && 'FRAUD_BUNDLED=off',
     withBundled && options.amountScale !== undefined && `AMOUNT_SCALE=${options.amountScale}`,
     options.reviewFromAmount !== undefined && `REVIEW_FROM_AMOUNT=${options.reviewFromAmount}`,
+    options.reviewIf?.length && `REVIEW_IF=${options.reviewIf.map(formatCondition).join()}`,
   ]
   const stopped = ` In the test, it rejects or reviews ${count(countStopped(withBundled))} of ${count(frauds.length)} frauds.`
   return [
@@ -58,12 +61,8 @@ export function adviseDeploy(training: Training, test: readonly Example[]): stri
   ]
 }
 
-function decide(
-  { options, examples, model }: Training,
-  order: Example,
-  withBundled: boolean,
-): Score['decision'] {
-  if (order.amount >= (options.reviewFromAmount ?? Number.POSITIVE_INFINITY)) return 'review'
-  const own: Score = scoreCurves(model, examples.inputsOf(order))
-  return (withBundled ? stricter(own, order.bundled) : own).decision
+function decide(training: Training, order: Example, withBundled: boolean): Score['decision'] {
+  const own: Score = scoreCurves(training.model, training.examples.inputsOf(order))
+  const { decision } = withBundled ? stricter(own, order.bundled) : own
+  return applySettings(training, order, decision).decision
 }
