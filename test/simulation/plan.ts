@@ -74,7 +74,8 @@ function limitsFor(random: Random): Limits {
     walPauseBytesMax: random.pick([0, 128 * 1024, defaults.walPauseBytesMax]),
     markSyncCommitsMax: random.pick([1, 3, 256]),
     pageRowsMax: random.pick([2, 1_000]),
-    settleAfterMs: random.pick([1, 50]),
+    // Half of the seeds materialize in every pause, so that faults often hit a materialization.
+    ...random.pick([{ settleAfterMs: 1, materializeIntervalMs: 0 }, {}]),
     journalFullRetryMs: 20,
     stopMsMax: 3_000,
   }

@@ -53,7 +53,7 @@ suite('a shard host', () => {
   afterEach(() => rmSync(path, { recursive: true, force: true }))
 
   test('that has no disk space to materialize keeps running and loses nothing', async () => {
-    const bounds = { ...limits, settleAfterMs: 0 }
+    const bounds = { ...limits, settleAfterMs: 0, materializeIntervalMs: 0 }
     let id = 0
     const runtime = new EmbeddedRuntime({
       actors: [note],
