@@ -19,6 +19,8 @@ export interface Move {
 export interface Plan extends Setup {
   readonly actors: readonly Actor[]
   readonly groups: readonly RootType[]
+  /** The consumers' option of that name. */
+  readonly gatherMs?: number
   readonly moves: readonly Move[]
   /** Whether `perdure verify` runs at the end, which costs a process. */
   readonly verifies: boolean
@@ -85,6 +87,7 @@ export function drawPlan(
     hasRetention: random.chance(0.2),
     actors,
     groups: Array.from({ length: random.pick([0, 0, 0, 0, 1, 1, 2]) }, () => random.pick(actors).type),
+    ...(seed % 5 < 2 && { gatherMs: host === 'virtual' ? 1_000 : 300 }),
     moves: [...starts, ...others],
     verifies: seed % (3 * DIRECTORY_EVERY) === 0,
   }

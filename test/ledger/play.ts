@@ -36,7 +36,7 @@ const ROUNDS_MAX = 12
 export async function play(plan: Plan, options: PlayOptions = {}): Promise<Result> {
   const outside = new Outside()
   const host = new HOSTS[plan.host](plan, outside)
-  const scene = new Scene(host, outside, plan.actors, plan.groups)
+  const scene = new Scene(host, outside, plan)
   const lines: string[] = []
   try {
     host.database = options.pool && (await emptyDatabase(options.pool))

@@ -51,6 +51,13 @@ export const secretOf = ({ key }: Actor): string => `the ${key} secret`
 export const idOf = ({ type, key }: Actor): string => `${type}/${key}`
 export const groupOf = (index: number): string => `group-${index}`
 
+/** The part of a plan that says which actors and consumers there are. */
+interface Cast {
+  readonly actors: readonly Actor[]
+  readonly groups: readonly RootType[]
+  readonly gatherMs?: number
+}
+
 export class Scene {
   readonly host: Host
   readonly outside: Outside
@@ -77,14 +84,16 @@ export class Scene {
   /** Whether a deploy of changed code was accepted. */
   hasRunChanges = false
   passedMs = 0
+  readonly #gatherMs: number
   #consumers: Consumer[] = []
   #ids = 0
 
-  constructor(host: Host, outside: Outside, actors: readonly Actor[], groups: readonly RootType[]) {
+  constructor(host: Host, outside: Outside, { actors, groups, gatherMs = 0 }: Cast) {
     this.host = host
     this.outside = outside
     this.actors = actors
     this.groups = groups
+    this.#gatherMs = gatherMs
   }
 
   newId(prefix: string): string {
@@ -130,7 +139,7 @@ export class Scene {
             seq,
             key: idempotencyKey,
           }),
-        { retry: { attempts: 2, initialMs: 1 } },
+        { retry: { attempts: 2, initialMs: 1 }, gatherMs: this.#gatherMs },
       )
       this.#consumers.push(consumer)
     }
