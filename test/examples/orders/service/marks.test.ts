@@ -218,13 +218,29 @@ test('without the number of frauds, an imported chargeback ends an allowance if 
   }
 })
 
-test('in a shadow run, a mark changes only the shadow verdict', async t => {
-  const shop = await openMarkedShop(t, { SHADOW: 'on', GATEWAY: 'off', MAIL: 'off', CARRIER: 'off' })
+test('in a shadow run, a mark or a condition changes only the shadow verdict', async t => {
+  const shop = await openMarkedShop(t, {
+    ...rules,
+    SHADOW: 'on',
+    GATEWAY: 'off',
+    MAIL: 'off',
+    CARRIER: 'off',
+  })
   await shop.mark({ kind: 'block', customer: 'tom' }, { kind: 'block', signal: 'ip', value: 'eve' })
   const ts = Date.now()
   const views = []
-  for (const [customer, decision] of Object.entries({ ann: 'accept', tom: 'reject', eve: 'review' })) {
-    await shop.buy(customer, { customer, ts, signals: { ip: customer } })
+  for (const [customer, decision] of Object.entries({
+    ann: 'accept',
+    tom: 'reject',
+    eve: 'review',
+    bo: 'review',
+  })) {
+    await shop.buy(customer, {
+      customer,
+      ts,
+      signals: { ip: customer },
+      riskInputs: { risk: customer === 'bo' ? 'high' : 'low' },
+    })
     const { shadowVerdict, orderId: _, ...view } = (await shop.request('GET', `/orders/${customer}`)).body
     assert.equal(shadowVerdict.decision, decision)
     views.push({ ...view, seq: (await shop.runtime.actor(order, customer).getSnapshot())?.seq })

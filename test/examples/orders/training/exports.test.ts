@@ -13,11 +13,14 @@ import { readPage } from '#test/support/manual.js'
 const { path, remove } = temporaryDirectory()
 after(remove)
 
-function flagsFor(platform: string): string[] {
+/** @param column 2 for the options that read the file, and 3 for those of its signals and its rating */
+function flagsFor(platform: string, column = 2): string[] {
   const row = readPage('docs/orders/trial.md')
     .text.split('\n')
     .find(line => line.startsWith('|') && line.includes(platform))!
-  return [...(row.split('`')[1] ?? '').matchAll(/'([^']*)'|\S+/g)].map(([word, quoted]) => quoted ?? word)
+  return [...(row.split('|')[column]!.split('`')[1] ?? '').matchAll(/'([^']*)'|\S+/g)].map(
+    ([word, quoted]) => quoted ?? word,
+  )
 }
 
 async function read(t: TestContext, content: string, flags: string[] = []) {
@@ -26,15 +29,17 @@ async function read(t: TestContext, content: string, flags: string[] = []) {
   const options = readOptions([join(path, 'export.csv'), ...flags])!
   const orders: string[] = []
   const times: string[] = []
+  const intakes: unknown[] = []
   for await (const { orderId, purchase, isFraud } of ordersOfFile(options, () => () => {}, assert.fail)) {
     orders.push(
       `${orderId} ${purchase.amount} ${isFraud === undefined ? 'unlabeled' : isFraud ? 'fraud' : 'good'}`,
     )
+    intakes.push({ ...purchase.intake?.signals, ...purchase.intake?.riskInputs })
     times.push(new Date(purchase.at).toISOString().slice(5, 16))
   }
   const said = warn.mock.calls.map(call => call.arguments[0]).join('\n')
   warn.mock.restore()
-  return { orders, times, said }
+  return { orders, times, intakes, said }
 }
 
 const stripe = `id,Created date (UTC),Amount,Amount Refunded,Currency,Captured,Converted Amount,Converted Currency,Status,Customer ID,Customer Email,Dispute Date (UTC),Dispute Reason,Dispute Status
@@ -96,6 +101,22 @@ test("Shopify's orders", async t => {
   assert.equal(said, '')
 })
 
+test('the signals and ratings of Shopify and Stripe get the names that the checkout sends', async t => {
+  const shopify = `Name,Email,Financial Status,Total,Created at,Lineitem name,Id,Risk Level,Phone,fraud
+#1,A@example.com,paid,30.00,2026-03-01 10:00:00 -0500,Tea,901,High,+15550100,1
+#1,A@example.com,,,2026-03-01 10:00:00 -0500,Cup,,,,
+#2,b@example.com,paid,40.00,2026-03-02 10:00:00 -0500,Tea,902,Low,,`
+  assert.deepEqual((await read(t, shopify, flagsFor('Shopify', 3))).intakes, [
+    { email: 'a@example.com', phone: '15550100', risk: 'high' },
+    { email: 'b@example.com', risk: 'low' },
+  ])
+  const [header, first] = stripe.split('\n')
+  const file = `${header},Card Fingerprint,outcome_risk_score\n${first!.replace('cus_a,', 'cus_a,a@example.com')},fp1,71`
+  assert.deepEqual((await read(t, file, [...flagsFor('Stripe'), ...flagsFor('Stripe', 3)])).intakes, [
+    { card: 'fp1', email: 'a@example.com', radar: 71 },
+  ])
+})
+
 test("WooCommerce's orders", async t => {
   const file = `Date,Order #,Status,Customer,Net Sales,fraud
 2026-03-01 10:00:00,1,wc-failed,Ann,10,
@@ -119,7 +140,7 @@ test("PayPal's activity", async t => {
 03/17/2026,10:00:00,PDT,Cy,Website Payment,Denied,USD,30.00,0.00,c@example.com,F,,
 03/18/2026,10:00:00,PDT,Di,Website Payment,Completed,USD,40.00,-1.00,d@example.com,G,,
 03/28/2026,10:00:00,PDT,Di,Chargeback,Completed,USD,-40.00,0.00,shop@example.com,H,G,1`
-  const { orders, times, said } = await read(t, file, flagsFor('PayPal'))
+  const { orders, times, said } = await read(t, file, [...flagsFor('PayPal'), ...flagsFor('PayPal', 3)])
   assert.deepEqual(orders, ['A 1200 unlabeled', 'C 20 good', 'G 40 fraud'])
   assert.deepEqual(times, ['03-01T18:00', '03-15T17:00', '03-18T17:00'])
   assert.match(said, /refunds.*: 2\n.*transfers.*: 3\n.*failed payments: 1$/)

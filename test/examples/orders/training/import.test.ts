@@ -125,6 +125,21 @@ test("an import adds to the service's own orders, replaces the last one, and wri
   await assertHistory([...newer, own], '7,ann,2025-03-07 10:00,50,A,0,')
 })
 
+test('an allowance outlasts the daily import of a recent fraud, and ends with a new one', async t => {
+  const { runtime, load, readProfile } = await openShop(t)
+  await runtime.actor(riskProfile, 'ida').send({ type: 'MARK', kind: 'allow', by: 'ann', note: 'the owner' })
+  const rows = ['1,ida,2025-03-01,90,A,0,']
+  async function importWith(row: string) {
+    rows.push(row)
+    await load(rows)
+    return (await readProfile('ida'))!.context.mark?.kind
+  }
+  assert.equal(await importWith('2,ida,2025-03-02,90,A,1,'), undefined)
+  await runtime.actor(riskProfile, 'ida').send({ type: 'MARK', kind: 'allow', by: 'ann', note: 'the owner' })
+  assert.equal(await importWith('3,bo,2025-03-03,20,B,0,'), 'allow')
+  assert.equal(await importWith('4,ida,2025-03-04,90,A,1,'), undefined)
+})
+
 test('a file that has less than the last one needs --replace, which drops the rest', async t => {
   const { load, assertRefused, assertHistory } = await openShop(t)
   await load(past)

@@ -101,7 +101,7 @@ test("on random labels the new model is not clearly better, and the bundled mode
     assert.match(output, /FRAUD_MODEL=model.json and FRAUD_BUNDLED=off\n.* 0\.0 reviews a day in total.*\n$/)
 })
 
-test('the bundled model stays if it alone stops much of the fraud, and the total has the reviews by amount', () => {
+test('the bundled model stays if it alone stops much of the fraud, and the total has the reviews by the settings', () => {
   // The shared card appears only after the training part.
   const output = train(
     n => {
@@ -109,14 +109,21 @@ test('the bundled model stays if it alone stops much of the fraud, and the total
       return {
         card: isShared ? 'shared' : '',
         amount: n % 60 === 1 ? 200 : 20,
+        risk: n % 60 === 2 ? 'High' : 'Low',
         fraud: isShared || random(n) < 0.05,
       }
     },
-    '--as-of 2025-06-01 --signals card --reviews-per-day 0',
-    { REVIEW_FROM_AMOUNT: '200' },
+    '--as-of 2025-06-01 --signals card --inputs risk --reviews-per-day 0 --stopped stopped.csv',
+    { REVIEW_FROM_AMOUNT: '200', REVIEW_IF: 'shop:risk=high' },
   )
   assert.match(output, /Keep it if/)
-  assert.match(output, /FRAUD_MODEL=model.json and REVIEW_FROM_AMOUNT=200\n.* 7\.0 reviews a day in total/)
+  assert.match(
+    output,
+    /FRAUD_MODEL=model.json and REVIEW_FROM_AMOUNT=200 and REVIEW_IF=shop:risk=high\n.* 8\.0 reviews a day in total/,
+  )
+  const stopped = readFileSync(join(path, 'stopped.csv'), 'utf8')
+  for (const ending of ['review,accept,REVIEW_FROM_AMOUNT', 'review,accept,shop:risk=high', 'review,review,'])
+    assert.match(stopped, new RegExp(`,${ending}$`, 'm'))
 })
 
 test('the comparison names what gives labels away', () => {
