@@ -6,7 +6,7 @@ import { createTestRuntime, explore } from 'perdure/testing'
 import { importPage, type PageMachine } from '#test/support/import-page.js'
 
 const logger = { warn() {}, error() {} }
-const withoutDefer = (code: string) => code.replace(/, defer: \[.*?\]/, '')
+const withoutDefer = (code: string) => code.replace(/,\s+defer: \[.*?\]/, '')
 
 async function importMachine(page: string, name: string, edit = (code: string) => code) {
   const isWanted = (code: string) => code.includes(`export const ${name} =`)
