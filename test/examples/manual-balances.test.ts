@@ -1,4 +1,4 @@
-/** Runs the files of "Keep balances and pay out" against a bank that loses responses, lists transfers late, and forgets keys. */
+/** Runs the files of the guide to balances against a bank that loses responses, lists transfers late, and forgets keys. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'

@@ -1,4 +1,4 @@
-/** Runs the files of "Keep small records in stores". The page's own test for Vitest runs with Node's `test`. */
+/** Runs the files of the guide to stores. The page's own test for Vitest runs with Node's `test`. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createTestRuntime } from 'perdure/testing'
