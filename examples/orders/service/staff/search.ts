@@ -47,7 +47,7 @@ export class StaffSearch {
 
   /** Tries the text as an order's id, as a customer, and as the value of each signal. */
   async findText(text: string): Promise<Findings> {
-    const { names } = await this.#describeIndex()
+    const { names } = await describeSignalIndex(this.#client)
     const values = this.#signalKey
       ? [...names, ...personalSignals, 'ip'].map(name => [name, text] as const)
       : []
@@ -70,7 +70,8 @@ export class StaffSearch {
 
   async #find(subjects: Subject[], queried: Subject[], exceptId?: string): Promise<Findings> {
     // Before the queries, since the indexing may end while they run.
-    const mayBeIncomplete = subjects.some(one => 'signal' in one) && !(await this.#describeIndex()).isIndexed
+    const mayBeIncomplete =
+      subjects.some(one => 'signal' in one) && !(await describeSignalIndex(this.#client)).isIndexed
     const [marks, ids] = await Promise.all([
       readMarks(this.#client, subjects),
       mapInChunks(queried, one => this.#listOrders(one, exceptId)),
@@ -87,11 +88,12 @@ export class StaffSearch {
       if (key !== exceptId) ids.push(key)
     return ids.slice(0, matchesMax)
   }
+}
 
-  async #describeIndex(): Promise<{ names: string[]; isIndexed: boolean }> {
-    const path = `/suggestions/${order.type}?prefix=${signalPrefix}&limit=${signalNamesMax}`
-    const reply = await requestApi<{ attributes: string[]; isIndexed?: boolean }>(this.#client, 'staff', path)
-    const names = reply.attributes.map(name => name.slice(signalPrefix.length))
-    return { names, isIndexed: reply.isIndexed === true }
-  }
+/** Returns the names of the signals that orders have had, and whether all orders are in the index yet. */
+export async function describeSignalIndex(client: Client): Promise<{ names: string[]; isIndexed: boolean }> {
+  const path = `/suggestions/${order.type}?prefix=${signalPrefix}&limit=${signalNamesMax}`
+  const reply = await requestApi<{ attributes: string[]; isIndexed?: boolean }>(client, 'staff', path)
+  const names = reply.attributes.map(name => name.slice(signalPrefix.length))
+  return { names, isIndexed: reply.isIndexed === true }
 }

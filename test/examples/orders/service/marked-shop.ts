@@ -33,6 +33,12 @@ export async function openMarkedShop(
   }
 }
 
+/** The routes compare a mark's expiry with `Date.now()`, so they see marks only if that is the virtual time too. */
+export function shareVirtualClock(t: TestContext, runtime: Runtime): void {
+  const { clock } = runtime as Runtime & { clock: { now(): number } }
+  t.mock.method(Date, 'now', () => clock.now())
+}
+
 export function connect(runtime: Runtime, env: NodeJS.ProcessEnv = {}, scorer?: 'provider') {
   const app = routesOf(runtime, readSettings({ SIGNAL_KEY, ...env }), scorer)
   async function request(method: string, path: string, body?: object) {
@@ -58,7 +64,7 @@ export function connect(runtime: Runtime, env: NodeJS.ProcessEnv = {}, scorer?: 
         headers: { origin: 'http://localhost' },
         body: new URLSearchParams(form),
       }
-      const response = await app.request(`/reviews${path}`, post)
+      const response = await app.request(`/reviews${path}`, post ?? { headers: { accept: 'text/html' } })
       return { status: response.status, text: await response.text() }
     },
   }
