@@ -21,13 +21,10 @@ export function searchPage(visit: Visit, findings: Findings, text?: string): Htm
     'Search',
     visit,
     html`${text && html`<p>You have searched for <strong><bdi>${text}</bdi></strong>.</p>`}
-${marksSection(findings)}
+${section('Blocked and allowed', marksTable(findings.marks))}
 ${section('Orders', matchesTable(findings) ?? nothing)}`,
   )
 }
-
-export const marksSection = ({ marks }: Findings): Html | undefined =>
-  section('Blocked and allowed', marksTable(marks))
 
 export function matchesTable({ orders, subjects, mayBeIncomplete }: Findings): Html | undefined {
   if (orders.length === 0 && !mayBeIncomplete) return undefined
@@ -47,13 +44,17 @@ ${table(['Order', 'Customer', 'Amount', 'State', 'Same'], rows)}
 ${rows.length >= matchesMax && html`<small>These are the latest ${matchesMax} orders of each customer or signal.</small>`}`
 }
 
+/** Such as “Blocked card #Qw83Lm”. Of a signal, the service knows only the hash. */
+export function markTitle(mark: ListedMark): Html {
+  const name = 'customer' in mark ? mark.customer : `#${mark.hash.slice(0, 6)}`
+  return html`<strong>${mark.kind === 'block' ? 'Blocked' : 'Allowed'}</strong> ${subjectInWords(mark)} <bdi>${name}</bdi>`
+}
+
 function marksTable(marks: readonly ListedMark[]): Html | undefined {
   const rows = marks.map(mark => {
     const [, key] = profileOf(mark)
-    const name = 'customer' in mark ? mark.customer : `#${mark.hash.slice(0, 6)}`
     return [
-      html`<strong>${mark.kind === 'block' ? 'Blocked' : 'Allowed'}</strong> ${subjectInWords(mark)}
-<bdi>${name}</bdi><small>until ${timeText(mark.until)}</small>`,
+      html`${markTitle(mark)}<small>until ${timeText(mark.until)}</small>`,
       html`<q>${mark.note}</q><small><bdi>${mark.by}</bdi>, ${timeText(mark.at)}</small>`,
       html`<form class="row" method="post" action="/reviews/search">
   <input type="hidden" name="${'customer' in mark ? 'customer' : 'signal'}" value="${key}">

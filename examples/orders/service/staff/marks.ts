@@ -89,6 +89,15 @@ export async function readMarks(client: Client, subjects: readonly Subject[]): P
   return marks.flat()
 }
 
+/** Returns the mark of the purchase's customer, even if it has expired. */
+export async function readCustomerMark(
+  client: Client,
+  purchase: Purchase | undefined,
+): Promise<Mark | undefined> {
+  if (!purchase || purchase.intake?.isGuest) return undefined
+  return (await client.actor(riskProfile, purchase.customer).getSnapshot())?.context.mark
+}
+
 /** Newest first. */
 export async function listMarks(client: Client, limit = Number.POSITIVE_INFINITY): Promise<ListedMark[]> {
   const lists = [riskProfile, signalProfile].map(async definition => {

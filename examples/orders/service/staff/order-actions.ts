@@ -11,7 +11,7 @@ import { order } from '../definitions.js'
 import { answersTo } from './answers.js'
 import { type Form, readNote } from './forms.js'
 import { orderPath } from './layout.js'
-import { changeMark, fieldOf, personalSubjectsOf, subjectsOf } from './marks.js'
+import { changeMark, fieldOf, personalSubjectsOf, readMarks, subjectsOf } from './marks.js'
 import type { OrderFile } from './open-cases.js'
 
 interface Submission {
@@ -25,6 +25,7 @@ interface Submission {
 export function submitForm(submission: Submission): Promise<string> {
   const { form } = submission
   if (form('mark')) return setMarks(submission)
+  if (form('remove')) return removeMarks(submission)
   return form('cancel') ? cancelOrder(submission) : answerCase(submission)
 }
 
@@ -62,6 +63,17 @@ async function setMarks({ client, reviewer, file, form }: Submission): Promise<s
   if (!(days > 0 && days <= max)) refuse(400, `Give a number of days from 1 to ${max}.`)
   const request = { kind, by: reviewer, note: readNote(form), days } as const
   await Promise.all(subjects.map(one => changeMark(client, reviewer, one, request)))
+  return orderPath(file.orderId)
+}
+
+async function removeMarks({ client, reviewer, file, form }: Submission): Promise<string> {
+  const selected = subjectsOf(file.purchase).filter(subject => form(fieldOf(subject)))
+  if (selected.length === 0) refuse(400, 'Select the marks to remove.')
+  const marks = await readMarks(client, selected)
+  // Somebody may have set a new mark since the page was shown, and the reviewer has not read its note.
+  if (marks.some(mark => String(mark.at) !== form(fieldOf(mark))))
+    refuse(409, 'Nothing was removed, since one of these marks has changed. Read them, and select again.')
+  await Promise.all(marks.map(mark => changeMark(client, reviewer, mark, undefined)))
   return orderPath(file.orderId)
 }
 

@@ -1,10 +1,11 @@
-/** The forms with which a reviewer blocks, allows and cancels. order-actions.ts takes them. */
+/** The forms with which a reviewer blocks, allows, removes marks and cancels. order-actions.ts takes them. */
 import { html } from 'hono/html'
 import { type MarkKind, markDays } from '../../actors/fraud/marks.js'
 import { isFullyCharged } from '../../actors/order/sale.js'
+import { markTitle } from './findings.js'
 import { noteField } from './forms.js'
-import { amountText, type Html, orderPath, section } from './layout.js'
-import { fieldOf, isOfOnePerson, subjectInWords, subjectsOf } from './marks.js'
+import { amountText, type Html, orderPath, section, timeText } from './layout.js'
+import { fieldOf, isOfOnePerson, type ListedMark, subjectInWords, subjectsOf } from './marks.js'
 import type { OrderFile } from './open-cases.js'
 import { refundOnCancel } from './order-actions.js'
 
@@ -21,6 +22,19 @@ export function actionsSection(file: OrderFile): Html | undefined {
       : [],
   )
   return forms.length > 0 ? section('Actions', html`${forms}`) : undefined
+}
+
+/** Lists the marks of an order's customer and signals. The value of a checkbox is the time at which its mark was set. */
+export function marksForm(orderId: string, marks: readonly ListedMark[]): Html | undefined {
+  if (marks.length === 0) return undefined
+  const boxes = marks.map(
+    mark => html`<label class="row mark"><input type="checkbox" name="${fieldOf(mark)}" value="${mark.at}">
+  <span>${markTitle(mark)}<q>${mark.note}</q>
+  <small>By <bdi>${mark.by}</bdi> on ${timeText(mark.at)}, until ${timeText(mark.until)}</small></span></label>`,
+  )
+  return html`<form class="stack" method="post" action="${orderPath(orderId)}">${boxes}
+  <div class="row"><button name="remove" value="marks">Remove the selected marks</button></div>
+</form>`
 }
 
 function cancelFields(file: OrderFile): Html | undefined {

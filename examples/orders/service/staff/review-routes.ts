@@ -16,7 +16,7 @@ import { type Form, formOf } from './forms.js'
 import { addHistory } from './history.js'
 import { page, pageHeaders, type Visit } from './layout.js'
 import { createLinks } from './links.js'
-import { changeMark, listMarks, parseSignalKey, type Subject } from './marks.js'
+import { changeMark, listMarks, parseSignalKey, readCustomerMark, type Subject } from './marks.js'
 import { readOrderFile, recentOrders } from './open-cases.js'
 import { submitForm } from './order-actions.js'
 import { orderPage } from './order-page.js'
@@ -42,12 +42,14 @@ export function reviewRoutes(client: Client, settings: Settings): Hono<WithRevie
   async function showOrder(c: Context<WithReviewer>, status: HTTPException['status'], notice?: string) {
     const file = await readOrderFile(client, orderIdOf(c))
     if (!file.order && !file.afterSale) throw new HTTPException(404, { message: 'There is no such order.' })
-    const [full, others, related] = await Promise.all([
+    const [full, others, related, customerMark] = await Promise.all([
       addHistory(client, file),
       recentOrders(client, file).then(files => Promise.all(files.map(one => addHistory(client, one)))),
       staffSearch.findRelated(file),
+      // If the profile cannot be read, `findRelated` fails too, and the page says that it is incomplete.
+      readCustomerMark(client, file.purchase).catch(() => undefined),
     ])
-    return c.html(orderPage(visitOf(c, notice), full, others, related, links), status)
+    return c.html(orderPage(visitOf(c, notice), full, { others, related, customerMark }, links), status)
   }
 
   async function takeForm(c: Context<WithReviewer>) {

@@ -32,6 +32,7 @@ q { display: block; white-space: pre-line }
 
 header, nav, .row { display: flex; flex-wrap: wrap; gap: .5rem .75rem; align-items: center }
 main, section, .stack { display: grid; grid-template-columns: minmax(0, 1fr); gap: .75rem; align-content: start }
+.stack:not(:has(*)) { display: none }
 header, main { padding: 1.5rem max(1rem, 50% - 36rem) }
 header {
   justify-content: space-between; min-height: 3.25rem; padding-block: .5rem;
@@ -51,10 +52,11 @@ input, textarea { width: 100%; max-width: 40rem; font-weight: 400; resize: verti
 button { font-weight: 500; cursor: pointer }
 main button:first-child { border-color: transparent; background: var(--text); color: var(--surface) }
 button[value^=Refuse] { color: var(--danger) }
-main td button:first-child { border-color: var(--border-strong); background: none; color: inherit }
+main td button:first-child, main button[name=remove]:first-child { border-color: var(--border-strong); background: none; color: inherit }
 label.row, td .row { flex-wrap: nowrap; font-weight: 400 }
 td button { white-space: nowrap }
 input[type=checkbox] { width: auto }
+label.mark { align-items: baseline }
 summary { font-weight: 500; cursor: pointer }
 details form { padding-block: .75rem }
 [role=search] { flex: 1 18rem; justify-content: end }
@@ -64,11 +66,12 @@ nav [aria-current] { border-color: var(--info); background: var(--info-soft); co
 table { width: 100%; border-collapse: collapse; font-variant-numeric: tabular-nums }
 th, td { min-width: 7rem; padding: .5rem .75rem .5rem 0; text-align: left; vertical-align: top }
 th, td::before { color: var(--muted); font-size: .75rem; font-weight: 500 }
+td[data-column=Risk] { max-width: 20rem }
 tbody tr { border-top: 1px solid var(--border) }
 
 @media (min-width: 68rem) {
-  .beside { grid-template-columns: minmax(0, 1fr) 23rem }
-  .beside > :first-child { order: 1 }
+  .beside { grid-template-columns: minmax(0, 1fr) 23rem; grid-template-rows: auto 1fr }
+  .beside > .answers { grid-area: 1 / 2 / 3 }
 }
 /* Each row of a table becomes a list. A phone would zoom into a field with smaller text. */
 @media (max-width: 42rem) {
@@ -80,6 +83,7 @@ tbody tr { border-top: 1px solid var(--border) }
   tr { padding-block: .5rem }
   tbody tr:first-child { padding-top: 0; border: 0 }
   td { display: grid; grid-template-columns: 5.5rem minmax(0, 1fr); align-items: baseline; padding: .125rem 0 }
+  td[data-column=Risk] { max-width: none }
   td::before { content: attr(data-column) }
   td:has(> :empty) { display: none }
   td a { display: block }
