@@ -30,7 +30,7 @@ export function marksForm(orderId: string, marks: readonly ListedMark[]): Html |
   const boxes = marks.map(
     mark => html`<label class="row mark"><input type="checkbox" name="${fieldOf(mark)}" value="${mark.at}">
   <span>${markTitle(mark)}<q>${mark.note}</q>
-  <small>By <bdi>${mark.by}</bdi> on ${timeText(mark.at)}, until ${timeText(mark.until)}</small></span></label>`,
+  <small>By <bdi>${mark.by}</bdi> on <time>${timeText(mark.at)}</time>, until <time>${timeText(mark.until)}</time></small></span></label>`,
   )
   return html`<form class="stack" method="post" action="${orderPath(orderId)}">${boxes}
   <div class="row"><button name="remove" value="marks">Remove the selected marks</button></div>

@@ -10,7 +10,7 @@ import { type Html, section } from './layout.js'
 
 const verdictWords = { accept: 'accepted it', review: 'asked for a review', reject: 'rejected it' }
 
-/** From this risk on, the model's strongest reason says more about a large order than its amount does. */
+/** From this risk on, the model's strongest reasons say more about an order than its amount or REVIEW_IF does. */
 const notableRisk = 0.2
 
 /** The risk and the main reason, for a cell of the list. */
@@ -20,7 +20,9 @@ export function riskCell(verdict: FraudVerdict | undefined): Html | undefined {
   // Even an ordinary order has reasons, but they have had no effect.
   if (verdict.decision === 'accept') return html`${riskInWords(verdict)}`
   const [main] = rankReasons(verdict)
-  return html`<strong>${riskInWords(verdict)}</strong>${main && html`<p>${reasonInWords(main)}</p>`}`
+  // The order's page names the condition of REVIEW_IF. Here the input and its value are enough.
+  const reason = main && reasonInWords({ ...main, condition: undefined })
+  return html`<strong>${riskInWords(verdict)}</strong>${reason && html`<p>${reason}</p>`}`
 }
 
 /** @param customerMark the customer's present mark, even if it has expired */
@@ -37,12 +39,15 @@ export function riskSection(file: FullFile, customerMark: Mark | undefined): Htm
     `Risk of fraud: ${riskInWords(verdict)}`,
     html`<p>The fraud check ${file.purchase?.intake?.isShadow ? 'would have' : 'has'} ${verdictWords[verdict.decision]}.</p>
 ${reasons.length > 0 && html`<ul>${reasons}</ul>`}
+${verdict.reasons.some(isRule) && html`<small>The percentage is the model’s estimate. The shop’s rules do not change it.</small>`}
 ${allowance}`,
   )
 }
 
 function riskInWords({ probability }: FraudVerdict): string {
-  return probability < 0.005 ? 'under 1 %' : `${Math.round(100 * probability)} %`
+  const percent = Math.round(100 * probability)
+  if (percent === 0) return 'under 1 %'
+  return percent === 100 ? 'over 99 %' : `${percent} %`
 }
 
 /**
@@ -50,14 +55,15 @@ function riskInWords({ probability }: FraudVerdict): string {
  * with a stolen card would look like any large order.
  */
 function rankReasons({ reasons, probability }: FraudVerdict): Reason[] {
-  const rules = reasons.filter(isRule)
-  const large = rules.filter(({ signal }) => signal === 'largeAmount')
-  const allowed = rules.filter(({ signal }) => signal === 'allowedCustomer')
-  const suspicions = rules.filter(rule => !large.includes(rule) && !allowed.includes(rule))
+  function rank(reason: Reason): number {
+    if (!isRule(reason)) return probability >= notableRisk && reason.weight >= notableWeight ? 1 : 4
+    if (reason.condition !== undefined) return 2
+    if (reason.signal === 'largeAmount') return 3
+    // The other rules are blocks and earlier frauds, which the shop knows for certain.
+    return reason.signal === 'allowedCustomer' ? 5 : 0
+  }
   // A shop's own model may give its reasons in any order, and also those that speak for the order.
-  const ofModel = reasons
-    .filter(reason => !isRule(reason) && reason.weight >= 0)
-    .sort((a, b) => b.weight - a.weight)
-  const ahead = probability >= notableRisk ? 1 : 0
-  return [...suspicions, ...ofModel.slice(0, ahead), ...large, ...ofModel.slice(ahead), ...allowed]
+  const against = reasons.filter(({ weight }) => weight >= 0)
+  const notableWeight = Math.max(0, ...against.map(({ weight }) => weight)) / 2
+  return against.sort((a, b) => rank(a) - rank(b) || b.weight - a.weight)
 }

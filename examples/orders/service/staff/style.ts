@@ -54,7 +54,7 @@ main button:first-child { border-color: transparent; background: var(--text); co
 button[value^=Refuse] { color: var(--danger) }
 main td button:first-child, main button[name=remove]:first-child { border-color: var(--border-strong); background: none; color: inherit }
 label.row, td .row { flex-wrap: nowrap; font-weight: 400 }
-td button { white-space: nowrap }
+td button, time { white-space: nowrap }
 input[type=checkbox] { width: auto }
 label.mark { align-items: baseline }
 summary { font-weight: 500; cursor: pointer }
@@ -64,14 +64,17 @@ details form { padding-block: .75rem }
 nav [aria-current] { border-color: var(--info); background: var(--info-soft); color: var(--info) }
 
 table { width: 100%; border-collapse: collapse; font-variant-numeric: tabular-nums }
-th, td { min-width: 7rem; padding: .5rem .75rem .5rem 0; text-align: left; vertical-align: top }
+th, td { min-width: 5rem; padding: .5rem .75rem .5rem 0; text-align: left; vertical-align: top }
 th, td::before { color: var(--muted); font-size: .75rem; font-weight: 500 }
-td[data-column=Risk] { max-width: 20rem }
 tbody tr { border-top: 1px solid var(--border) }
 
 @media (min-width: 68rem) {
   .beside { grid-template-columns: minmax(0, 1fr) 23rem; grid-template-rows: auto 1fr }
   .beside > .answers { grid-area: 1 / 2 / 3 }
+  th, td { min-width: 7rem }
+  td[data-column=Risk] { width: 17rem }
+  td[data-column=Deadline] { white-space: nowrap }
+  td[data-column=Risk] + td { min-width: 11rem }
 }
 /* Each row of a table becomes a list. A phone would zoom into a field with smaller text. */
 @media (max-width: 42rem) {
@@ -83,7 +86,6 @@ tbody tr { border-top: 1px solid var(--border) }
   tr { padding-block: .5rem }
   tbody tr:first-child { padding-top: 0; border: 0 }
   td { display: grid; grid-template-columns: 5.5rem minmax(0, 1fr); align-items: baseline; padding: .125rem 0 }
-  td[data-column=Risk] { max-width: none }
   td::before { content: attr(data-column) }
   td:has(> :empty) { display: none }
   td a { display: block }

@@ -17,18 +17,20 @@ async function read(shop: Shop, path: string): Promise<string> {
 }
 
 test('the list has the risk and the main reason, and a stolen card counts more than the amount', async t => {
-  const shop = await openMarkedShop(t, { REVIEW_FROM_AMOUNT: '400' })
+  const shop = await openMarkedShop(t, { REVIEW_FROM_AMOUNT: '400', REVIEW_IF: 'shop:radar>=65' })
   for (const customer of ['a', 'b', 'c']) await shop.buy(customer, { customer, signals: { card: 'stolen' } })
   await shop.mark({ kind: 'block', signal: 'ip', value: '192.0.2.1' })
   await shop.buy('stolen', { customer: 'd', amount: 450, signals: { card: 'stolen' } })
   await shop.buy('large', { customer: 'e', amount: 450 })
   await shop.buy('blocked', { customer: 'f', amount: 450, signals: { ip: '192.0.2.1' } })
+  await shop.buy('rated', { customer: 'g', amount: 450, riskInputs: { radar: 71 } })
   await shop.send('a', chargeback)
   const list = await read(shop, '')
   for (const row of [
     /\|stolen\|Doubtful order\|\d\d %\|Accounts in about a month with this card: 4\|d\|/,
     /\|large\|Doubtful order\|1 %\|A person decides on every order of this amount\|e\|/,
     /\|blocked\|Doubtful order\|1 %\|The staff has blocked this IP address\|f\|/,
+    /\|rated\|Doubtful order\|1 %\|[^|]* radar: 71\|g\|/,
     /\|a\|Chargeback\|under 1 %\|a\|/,
   ])
     assert.match(list, row)
@@ -46,7 +48,7 @@ test('reasons and marks come before the buttons, and one form removes the select
   )
   assert.match(
     await read(shop, '/order?id=o'),
-    /A person decides.*Blocked\|customer\|ann\|&lt;b&gt;a thief\|By\|kim\|on 2018-05-17 12:00 UTC, until 2018-05-18.*Remove the selected.*\|Approve\|/s,
+    /A person decides.*Blocked\|customer\|ann\|&lt;b&gt;a thief\|By\|kim\|on\|2018-05-17 12:00 UTC\|, until\|2018-05-18.*Remove the selected.*\|Approve\|/s,
   )
   const boxes = (await shop.open('/order?id=o')).text.matchAll(/"checkbox" name="([\w.]+)" value="(\d{13})"/g)
   const shown = Object.fromEntries([...boxes].map(([, name, value]) => [name, value]))
