@@ -49,14 +49,18 @@ const CONNECT_OPTIONS = new OptionNames<ConnectOptions>(
 )
 
 /**
- * Connects to a cluster, or to the runtime on a data directory, in this process or another. Handles work like those of
- * a runtime: predicates are evaluated in the client for every state, selectors in the runtime.
+ * Returns a client that is connected to a cluster, or to the runtime on a data directory. That runtime may be in this
+ * process or in another. The client's handles work like those of a runtime. Selectors run in the runtime, while a
+ * predicate that you wait for runs in the client, once for every state.
  *
  * If the runtime or a shard's owner stops or is killed, the client waits up to `limits.remoteAwayMsMax`. It then
- * resends commands with the same ids, and resumes subscriptions after the last state received. Events that an actor
- * `emit`s meanwhile are missed. Commands carry the caller's active OpenTelemetry span and baggage.
- * @throws PerdureError `Unavailable` if no runtime, server or member responds, or the two sides share no version of a
- *   type; `NotFound` for a type that the runtime does not have.
+ * resends commands with the same ids, and resumes subscriptions after the last state received. The client misses the
+ * events that actors `emit` during that time.
+ *
+ * Commands carry the caller's active OpenTelemetry span and baggage.
+ * @throws PerdureError `Unavailable` if no runtime, server or member responds, or if client and runtime have no version
+ * of a type in common.
+ * @throws PerdureError `NotFound` for a type that the runtime does not have.
  * @throws SetupError for invalid definitions, a definition whose structure differs from the runtime's under the same
  *   version, or a cluster that denies access or does not exist.
  * @example

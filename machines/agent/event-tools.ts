@@ -8,7 +8,10 @@ export interface EventTool<Fields = object> {
   readonly description?: string
   /** The fields of the event besides `type`. Default: none. */
   readonly inputSchema?: FlexibleSchema<Fields>
-  /** Fields for the call of `can`, where guards read them. */
+  /**
+   * Sample fields of the event, used to ask `can` whether the actor would take it. Give them if a guard reads the
+   * event's fields.
+   */
   readonly example?: Fields
 }
 
@@ -49,8 +52,11 @@ const NO_FIELDS = jsonSchema<object>(
 )
 
 /**
- * One tool for each listed event, named as the event with `_` for characters that providers refuse. The model is offered those that
- * the actor `can` take at that moment. A call is applied once, also after a crash, and returns the actor's new state value.
+ * Creates tools with which a model can send events to an actor, one tool for each listed event. A tool has its event's
+ * name, with `_` in place of characters that providers refuse.
+ *
+ * The model is offered only the tools whose events the actor `can` take at that moment. A tool call is applied once,
+ * even after a crash, and returns the actor's new state value.
  * @param target gives the actor's handle for the key of the agent
  * @example
  * const tools = eventTools(key => runtime.actor(order, key), { CANCEL: { description: 'Cancels the order' } })

@@ -26,7 +26,10 @@ export interface ActorDefinition<
   Type extends string = string,
 > extends Definition,
     Searchable<Found> {
-  /** The machine as given; for a store, equivalent XState logic that runs under `createActor`. */
+  /**
+   * The machine that was passed to the definition. For a store, this is equivalent XState logic, which runs under
+   * `createActor`.
+   */
   readonly machine: Logic
   /** The selectors, as they were given. */
   readonly selectors: Named

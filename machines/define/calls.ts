@@ -26,9 +26,10 @@ export interface CallsOptions {
 const CALLS_OPTIONS = new OptionNames<CallsOptions>('calls', { timeoutMs: true })
 
 /**
- * Creates logic that calls a workflow. Invoked with `{ key, event }`, it sends the event to the workflow with that key, once. Its output is
- * what that workflow passes to `reply`, and it fails as `handle.call` does.
- * @throws SetupError `InvalidDefinition` for another kind of actor.
+ * Creates logic that calls a workflow and waits for its reply. Invoke the logic with `{ key, event }`. The event is
+ * sent once to the workflow with that key, and the value that the workflow passes to `reply` becomes the output. The
+ * logic fails with the same errors as `handle.call`.
+ * @throws SetupError `InvalidDefinition` if the definition is not a workflow.
  * @example
  * const actors = { callCart: calls(cart) }
  */
@@ -66,9 +67,11 @@ export function calls(called: AnyDefinition | string, options: CallsOptions = {}
 }
 
 /**
- * Creates logic that sends an event to another actor, once and in order, and does not wait for that actor. Unlike `sendTo` it is a step,
- * so a replay notices if an edit has moved or changed it. Invoke it with `{ key, event }`, and with `start` to start or reopen that actor.
- * An event that the actor cannot take becomes a dead letter.
+ * Creates logic that sends an event to another actor, once and in order, without waiting for that actor. Invoke the
+ * logic with `{ key, event }`. Add `start` to start or reopen the receiving actor. If the receiver cannot take the
+ * event, the event becomes a dead letter.
+ *
+ * Unlike `sendTo`, `sends` is recorded as a step, so a replay notices if a code change has moved or altered it.
  * @example
  * const actors = { tellOrder: sends(order) }
  */

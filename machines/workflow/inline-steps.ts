@@ -10,12 +10,15 @@ import { nameOf } from './pending-waits.js'
 import { runningMaker, WorkflowMistake } from './steps.js'
 import type { Step } from './types.js'
 
-/** The options of `step`: `input`, and those of `activity` without queues and limits. */
+/**
+ * The options of `step`. They are `input` and the options of `activity`, except those for queues, concurrency and rate.
+ */
 export interface StepOptions<Input = undefined>
   extends Pick<ActivityOptions, 'retry' | 'attemptMs' | 'overallMs' | 'heartbeatMs' | 'once' | 'onStop'> {
   /**
-   * Stored with the call, passed to its function, and compared in a replay. Give it in loops, for payments, and for
-   * values that another branch may change.
+   * A value that is stored with the step and passed to its function. A replay checks that the code still passes the
+   * same value. Give an `input` to steps in loops, to payments, and to steps that use a value which another branch may
+   * change.
    */
   readonly input?: Input
 }
@@ -40,8 +43,9 @@ const STEP_OPTIONS = new OptionNames<StepOptions>(
 const DEFAULT_POLICY = editionPolicy()
 
 /**
- * Runs a function as an activity of the calling workflow: it is retried, and its result is recorded. The function may read the
- * workflow's variables. It must not change them, since a replay does not run it.
+ * Runs a function as an activity of the calling workflow. The function is retried if it fails, and its result is
+ * recorded. It may read the workflow's variables, but must not change them, because a replay uses the recorded result
+ * and does not run the function again.
  *
  * @example
  * const receipt = yield* step('charge', ({ idempotencyKey }) => payments.charge(cents, idempotencyKey), {

@@ -14,8 +14,11 @@ let running = 0
 const waiting = new Set<() => void>()
 
 /**
- * The rows of one `SELECT` on the views `history` and `actors` of a data directory, whether a runtime runs on it or not. Unlike another SQLite
- * library, it is safe in the process of that runtime. Values are not redacted.
+ * Runs one `SELECT` on the SQL views `history` and `actors` of a data directory, and returns the rows. Values are not
+ * redacted.
+ *
+ * It works whether or not a runtime is using the directory. It is also safe inside that runtime's process, where
+ * opening the journal with another SQLite library is not.
  * @param parameters the values for the `?` in `sql`
  * @param signal ends the query, which then throws its reason
  * @throws SetupError `JournalMissing`; TypeError if the statement is invalid or would write

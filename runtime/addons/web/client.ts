@@ -14,8 +14,11 @@ export { PerdureError } from '#actors/errors/errors.js'
 export type { Live, WebClient, WebClientOptions, WebHandle, WebSnapshot } from './types.js'
 
 /**
- * A client of the HTTP API, for browsers, edge functions and other services. Its type argument has the types of the definitions:
- * `createClient<[typeof order]>(…)`, or by name `createClient<{ order: typeof order }>(…)`. It connects on demand, and needs no closing.
+ * Creates a client of the HTTP API, for browsers, edge functions and other services. The client connects on demand, and
+ * need not be closed.
+ *
+ * Pass the types of your definitions as the type argument, either as a list, `createClient<[typeof order]>(…)`, or by
+ * name, `createClient<{ order: typeof order }>(…)`.
  * @throws SetupError `InvalidDefinition`
  * @example
  * const client = createClient<[typeof order]>({ url: '/perdure' })

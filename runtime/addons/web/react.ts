@@ -6,7 +6,10 @@ import type { FetchHandle } from './handle.js'
 import type { Live, SelectedBy, Selection, WebHandle, WebSnapshot } from './types.js'
 import { PENDING } from './watches.js'
 
-/** `send` and `call` are those of the handle. They keep their identity while the hook has the same actor. */
+/**
+ * What `useActor` returns. `send` and `call` work like the handle's methods. They remain the same function objects
+ * across renders, as long as the hook watches the same actor.
+ */
 export type UsedActor<L extends AnyActorLogic, Data> = Live<Data> &
   Pick<WebHandle<L, unknown>, 'send' | 'call'>
 
@@ -19,9 +22,14 @@ const NO_ACTOR: Partial<FetchHandle> = {
 }
 
 /**
- * The actor's snapshot, or the value of a selector, kept up to date. Handle and options may be new in each render; the client may not.
- * On the server nothing is requested. `initialData` is the `data` there, and until the first value or refusal arrives.
- * While the key is not known, pass `undefined` as the handle: nothing is watched, and `send` and `call` reject.
+ * A React hook that returns an actor's snapshot, or the value of a selector, and keeps it up to date. You may create
+ * the handle and the options anew in each render, but the client must stay the same object.
+ *
+ * During server rendering, no request is made and `data` is `initialData`. In the browser, `data` is `initialData`
+ * until the first value or refusal arrives.
+ *
+ * If you do not know the actor's key yet, pass `undefined` as the handle. The hook then watches nothing, and `send` and
+ * `call` reject.
  * @example
  * const { data: amount, send } = useActor(client.actor('order', 'o-1'), { select: 'amount' })
  */

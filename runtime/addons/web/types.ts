@@ -24,9 +24,15 @@ export interface WebClientOptions {
   readonly headers?: HeaderFields | (() => HeaderFields | Promise<HeaderFields>)
   /** Replaces the global `fetch`, for example to send cookies to another origin. */
   readonly fetch?: (url: string, init: RequestInit) => Promise<Response>
-  /** How long a request is repeated and awaited, unless it has its own `timeoutMs`. Default: 30 s. */
+  /**
+   * How long the client keeps retrying a request and waiting for its response, unless the request has its own
+   * `timeoutMs`. Default: 30 s.
+   */
   readonly timeoutMs?: Duration
-  /** Watches, streams and waits without a timeout give up their connections while the tab is hidden, and catch up when it is shown. Default: off. */
+  /**
+   * Closes connections while the browser tab is hidden, and catches up when the tab is shown again. This applies to
+   * watches, to streams, and to waits that have no timeout. Default: off.
+   */
   readonly pauseWhenHidden?: boolean
 }
 
@@ -43,9 +49,15 @@ type ByName<Actors extends WebDefinitions> = Actors extends readonly (infer Acto
 type HandleOf<Actor> = Actor extends AnyDefinition ? WebHandle<Actor['machine'], Actor['selectors']> : never
 
 export interface WebClient<Actors extends WebDefinitions> {
-  /** A handle on a root actor. Making one sends nothing. @throws PerdureError `InvalidEvent` for an invalid key */
+  /**
+   * Returns a handle on a root actor. No request is sent until you use the handle. @throws PerdureError `InvalidEvent`
+   * for an invalid key
+   */
   actor<Type extends keyof ByName<Actors> & string>(type: Type, key: string): HandleOf<ByName<Actors>[Type]>
-  /** Call it after a login or logout. Watches drop their values, and all streams are opened again with the current credentials. */
+  /**
+   * Opens all streams again with the current credentials, and makes watches discard their values. Call it after a login
+   * or logout.
+   */
   reconnect(): void
 }
 
@@ -67,11 +79,14 @@ export type Selection<S, K extends keyof S> = { readonly select: K } & ([] exten
 
 /** What is known of a watched value. */
 export interface Live<Data> {
-  /** The latest value. It is kept while the client is offline, and undefined before the first one and with an `error`. */
+  /**
+   * The latest value, which is kept while the client is offline. It is undefined until the first value arrives, and
+   * whenever `error` is set.
+   */
   readonly data: Data | undefined
   /** Why there is no value: the actor does not exist, the caller is refused, the selector throws, or the server was never reached. */
   readonly error: PerdureError | undefined
-  /** Whether changes arrive at present. */
+  /** Whether the client is currently receiving changes. */
   readonly isLive: boolean
 }
 
@@ -88,8 +103,8 @@ export interface WebHandle<L extends AnyActorLogic, S>
     options?: Wait & { id?: string; until?: WebUntil<L> },
   ): Promise<WebApplied<L> & { created: boolean }>
   /**
-   * Sends an event, and resolves when it is durable and applied.
-   * `start: undefined` starts nothing: call `start` for an actor without an input.
+   * Sends an event, and resolves when it is durable and applied. Unlike on an `ActorHandle`, the option
+   * `start: undefined` does not start the actor. To start an actor that has no input, call the method `start` first.
    * @example
    * await handle.send({ type: 'APPROVE', by: 'ann' }, { id: 'click-7' })
    */

@@ -22,9 +22,14 @@ export interface Permission {
   readonly verb: string
   /** The role that the verb needs. */
   readonly role: Role
-  /** The type of the actors. Absent: the request is about all types, or about no actor. */
+  /**
+   * The type of the actors that the request concerns. It is absent if the request is about all types, or about no
+   * actor.
+   */
   readonly type?: string
-  /** The key of the root actor. Absent: the request is about all actors of the type. */
+  /**
+   * The key of the root actor that the request concerns. It is absent if the request is about all actors of the type.
+   */
   readonly key?: string
   /** For `poll`: the name of the queue. */
   readonly queue?: string

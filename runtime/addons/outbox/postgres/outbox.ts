@@ -37,13 +37,16 @@ import { DEFAULT_TABLE, OutboxTable } from './table.js'
 export interface PostgresOutboxOptions {
   /** `name` or `schema.name`. Each data directory or cluster needs a table of its own. Default: `perdure_outbox`. */
   readonly table?: string
-  /** Create the table if it is missing. With `false`, a migration has run `outboxSchema()`. Default: on. */
+  /** Create the table if it is missing. Set it to `false` if your own migration runs `outboxSchema()`. Default: on. */
   readonly createTable?: boolean
   /** How long a runtime waits after it has found no rows. Default: 50 ms. */
   readonly pollMs?: Duration
   /** How long delivered rows stay. Default: 7 days. */
   readonly retainMs?: Duration
-  /** How long the store that delivers the table must be silent before this one takes over. Default: 1 minute. */
+  /**
+   * Only one data directory or cluster delivers a table at a time. If another one is delivering this table, it must be
+   * silent for this long before this runtime takes over. Default: 1 minute.
+   */
   readonly takeoverMs?: Duration
   /** The runtime's limits for events, inputs and blobs, if you have changed them. */
   readonly limits?: Pick<LimitOptions, 'payloadBytesMax' | 'blobBytesMax'>
@@ -51,17 +54,26 @@ export interface PostgresOutboxOptions {
 
 /** A table of commands. Pass it to `createRuntime`, which delivers them. */
 export interface PostgresOutbox extends Outbox {
-  /** Gives handles that write in this transaction. */
+  /**
+   * Returns an object whose `actor` method gives handles that write their commands to the outbox within this
+   * transaction.
+   */
   in(transaction: OutboxTransaction): {
     actor<L extends AnyActorLogic, S>(definition: ActorDefinition<L, S>, key: string): OutboxHandle<L>
   }
-  /** Counts the rows that wait. */
+  /** Counts the rows that are committed but not delivered yet. */
   status(): Promise<OutboxStatus>
-  /** After a restore: has the rows that were delivered since then delivered again. Resolves with their number. */
+  /**
+   * Marks the rows that were delivered since the given time to be delivered again, and resolves with their number. Call
+   * it after you have restored the runtime from a backup.
+   */
   redeliver(options: { since: Date }): Promise<number>
 }
 
-/** Like the methods of an actor's handle, but each resolves once its row is written, with the id of its command. */
+/**
+ * A handle that writes commands for one actor to the outbox. Each method resolves with the command's id once the row is
+ * written. The actor gets the command later.
+ */
 export interface OutboxHandle<L extends AnyActorLogic> {
   /**
    * Writes a row that starts the actor.
@@ -108,7 +120,8 @@ const START_OPTIONS = new OptionNames<{ id?: string }>(
 )
 
 /**
- * Opens an outbox in the database of a pool of `pg` or postgres.js, so that starts and events commit with the application's rows or not at all.
+ * Opens a transactional outbox in PostgreSQL, using a pool of `pg` or postgres.js. With the outbox, your application
+ * writes starts and events in the same transaction as its own rows, so that either both are committed or neither is.
  * @throws SetupError for invalid options or a missing table, and the errors of the pool.
  * @example
  * const outbox = await postgresOutbox(pool)

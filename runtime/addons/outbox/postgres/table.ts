@@ -34,8 +34,9 @@ const RESERVED = "'perdure.reserved_rows'"
 const MS = "interval '1 millisecond'"
 
 /**
- * The statements that create the tables of an outbox or upgrade older ones, for a migration. They may be run again. They revoke the
- * rights of `anon` and `authenticated`, with which Supabase serves browsers.
+ * Returns the SQL statements that create the tables of an outbox, or upgrade older tables. Run them in a migration.
+ * They are safe to run more than once. They also revoke the rights of the roles `anon` and `authenticated`, which
+ * Supabase uses for requests from browsers.
  * @example
  * await pool.query(outboxSchema())
  */
