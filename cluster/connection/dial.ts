@@ -11,10 +11,16 @@ export function isWebSocket(address: string): boolean {
   return WEBSOCKET.test(address)
 }
 
-/** @throws SetupError `InvalidDefinition` for addresses of both kinds, `ClusterRefused` for a TLS file that cannot be read */
-export async function dial(settings: NodeConnectionOptions): Promise<NatsConnection> {
+/**
+ * @param givenHosts the hosts that the user has named, for the check of certificates
+ * @throws SetupError `InvalidDefinition` for addresses of both kinds, `ClusterRefused` for a TLS file that cannot be read
+ */
+export async function dial(
+  settings: NodeConnectionOptions,
+  givenHosts?: readonly string[],
+): Promise<NatsConnection> {
   const servers = [settings.servers ?? []].flat()
-  if (!servers.some(isWebSocket)) return openWithOwnTransport(connect, settings)
+  if (!servers.some(isWebSocket)) return openWithOwnTransport(connect, settings, givenHosts)
   if (!servers.every(isWebSocket))
     throw new SetupError(
       'InvalidDefinition',

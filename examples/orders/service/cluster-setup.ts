@@ -17,10 +17,10 @@ export interface ClusterPlan {
 /** @throws if a new cluster would read and charge the orders of an earlier one again */
 export async function planCluster(
   nats: NatsConnection,
-  { PERDURE_CLUSTER_NAME, SHARDS }: Settings,
+  { PERDURE_CLUSTER_NAME, PERDURE_NATS_DOMAIN, SHARDS }: Settings,
   published: readonly string[],
 ): Promise<ClusterPlan> {
-  const api = await streamsOf(nats)
+  const api = await streamsOf(nats, PERDURE_NATS_DOMAIN)
   // Before the list of streams: a member that starts at the same time may create the cluster and publish in between.
   const usedOutput = PERDURE_CLUSTER_NAME && (await findStreamWithEntries(api, published))
   const streams = await request('list the streams', async () => {

@@ -5,6 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { jetstream } from '@nats-io/jetstream'
 import { type NatsConnection, RequestError, TimeoutError } from '@nats-io/transport-node'
+import { publishFailures } from './counters.js'
 
 /** A message that is sent during an election gets no reply, so it is sent again. */
 const replyMs = 3_000
@@ -28,7 +29,10 @@ export function createPublisher(nats: NatsConnection): Publish {
         return
       } catch (error) {
         const now = performance.now()
-        if (!isUnanswered(error) || now - begunAt >= publishMsMax) throw error
+        if (!isUnanswered(error) || now - begunAt >= publishMsMax) {
+          publishFailures.inc()
+          throw error
+        }
         if (now < stayUntil) continue
         stayUntil = now + serverMsMin
         await nats.reconnect()

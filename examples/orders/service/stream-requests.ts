@@ -12,8 +12,9 @@ const retryDelayMs = 250
 /** Servers that have just started reply with 10005 (a peer is missing), or with 10008 or 10009 (no leader yet). */
 const transientCodes: readonly number[] = [JetStreamApiCodes.StreamNotFound, 10005, 10008, 10009]
 
-export async function streamsOf(nats: NatsConnection): Promise<StreamAPI> {
-  return (await request('use JetStream', () => jetstreamManager(nats, { timeout: timeoutMs }))).streams
+export async function streamsOf(nats: NatsConnection, domain: string | undefined): Promise<StreamAPI> {
+  return (await request('use JetStream', () => jetstreamManager(nats, { domain, timeout: timeoutMs })))
+    .streams
 }
 
 /**
@@ -43,7 +44,7 @@ function isTransient(error: unknown): boolean {
 function adviceFor(message: string): string {
   if (/permissions violation/i.test(message)) return "Allow that subject for the service's user"
   if (/not enabled|no responders/i.test(message))
-    return 'Start nats-server with -js, and enable JetStream for the account'
+    return 'Start nats-server with -js, and enable JetStream for the account. Behind a leaf node, set PERDURE_NATS_DOMAIN'
   if (/replicas|peers/i.test(message))
     return 'Set REPLICAS to at most the number of NATS servers that are running'
   if (/name already in use/i.test(message)) return 'Add the subjects to that stream, with `nats stream edit`'

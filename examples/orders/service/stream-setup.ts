@@ -16,10 +16,10 @@ export const afterSaleSubject = 'orders.after-sale'
 /** @throws an error that says what to change */
 export async function setUpStreams(
   nats: NatsConnection,
-  { ORDERS_SUBJECT, REPLICAS }: Settings,
+  { ORDERS_SUBJECT, REPLICAS, PERDURE_NATS_DOMAIN }: Settings,
   published: string[],
 ): Promise<FoundStreams> {
-  const streams = await streamsOf(nats)
+  const streams = await streamsOf(nats, PERDURE_NATS_DOMAIN)
   const streamOf = async (subject: string): Promise<string | undefined> =>
     (await request('list the streams', () => streams.names(subject).next()))[0]
   const add = async (name: string, subjects: string[]): Promise<string> => {

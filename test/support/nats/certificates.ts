@@ -15,14 +15,20 @@ export interface Certificates {
   readonly client: Certificate
 }
 
-/** Creates the files in `directory` and returns their paths. */
-export async function certificatesIn(directory: string): Promise<Certificates> {
+/**
+ * Creates the files in `directory` and returns their paths.
+ * @param names the hosts for which the certificates are valid
+ */
+export async function certificatesIn(
+  directory: string,
+  names = 'IP:127.0.0.1,DNS:localhost',
+): Promise<Certificates> {
   const file = (name: string) => join(directory, name)
   const newKey = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes']
   const ca = { cert: file('ca.pem'), key: file('ca-key.pem') }
   const caFiles = ['-keyout', ca.key, '-out', ca.cert]
   await openssl(['req', '-x509', ...newKey, '-days', '1', '-subj', '/CN=perdure test authority', ...caFiles])
-  await writeFile(file('names'), 'subjectAltName=IP:127.0.0.1,DNS:localhost\n')
+  await writeFile(file('names'), `subjectAltName=${names}\n`)
   const signed = async (name: string): Promise<Certificate> => {
     const made = { cert: file(`${name}.pem`), key: file(`${name}-key.pem`) }
     const request = file(`${name}.csr`)

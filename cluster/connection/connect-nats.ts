@@ -1,0 +1,34 @@
+/** `connectNats` of `perdure/nats`. It loads the NATS library only when it is called. */
+import type { NatsConnection } from '@nats-io/transport-node'
+import { limits } from '#actors/limits/limits.js'
+import type { ClusterOptions } from './connection-settings.js'
+import { DialFailures, logOutages } from './dial-failures.js'
+
+/** How a connection of your own shows in monitoring. */
+export interface ConnectNatsOptions {
+  /** The name under which the servers list the connection. Default: `application`. */
+  readonly label?: string
+  /** Gets a warning with the cause if the connection stays down. Without a logger, nothing is logged. */
+  readonly logger?: { warn(fields: object, message: string): void }
+}
+
+/**
+ * Opens a plain NATS connection of your own, from the same options as `cluster`. It logs in, checks certificates and
+ * leaves a dead server as a member's connection does, and reconnects until you close it. A connection has no JetStream
+ * domain, so pass `domain` to `jetstream()` yourself.
+ *
+ * @example
+ * const nats = await connectNats({ servers: 'tls://nats-1:4222' }, { label: 'mailer' })
+ * nats.publish('mail.sent', 'o-1')
+ * await nats.drain()
+ */
+export async function connectNats(
+  cluster: ClusterOptions,
+  options: ConnectNatsOptions = {},
+): Promise<NatsConnection> {
+  const { label = 'application', logger } = options
+  const { openConnection } = await import('./open-connection.js')
+  const nc = await openConnection(cluster, label, limits)
+  if (logger !== undefined) logOutages(new DialFailures(nc, limits.leaseMs), label, logger)
+  return nc
+}

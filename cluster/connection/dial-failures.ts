@@ -1,0 +1,79 @@
+/** Tells why a connection stays down, from the errors of its dials. */
+import type { NatsConnection } from '@nats-io/transport-node'
+import { messageOf } from './message-of.js'
+
+/** A dial of one server has failed. */
+export class DialError extends Error {
+  readonly server: string
+
+  constructor(server: string, cause: unknown) {
+    super(`${server}: ${describeCause(cause)}`, { cause })
+    this.server = server
+  }
+}
+
+/** A short text that is the same each time the cause occurs. */
+export function describeCause(cause: unknown): string {
+  if (cause === undefined) return 'the connection was closed'
+  // The message of an error of OpenSSL has a thread's id and a source file, and `reason` has only the words.
+  const { library, reason } = Object(cause)
+  return library !== undefined && typeof reason === 'string' ? reason : messageOf(cause)
+}
+
+/** Follows a connection until it is closed. */
+export class DialFailures {
+  /** For each server, why its last dial in this outage has failed. */
+  readonly #failures = new Map<string, string>()
+  readonly #reported = new Set<string>()
+  readonly #listeners: ((cause: string) => void)[] = []
+  #downSinceMs: number | undefined
+
+  /** @param quietMs an outage that ends sooner, such as a change of the server, is not reported to listeners */
+  constructor(nc: NatsConnection, quietMs: number) {
+    void this.#follow(nc, quietMs)
+  }
+
+  /** Why the servers cannot be reached. Undefined while connected, and until a dial has failed. */
+  get cause(): string | undefined {
+    return [...this.#failures.values()].sort().join('; ') || undefined
+  }
+
+  /** Calls the listener while the connection stays down, whenever a server fails in a way that it has not yet heard of. */
+  onLastingOutage(listener: (cause: string) => void): void {
+    this.#listeners.push(listener)
+  }
+
+  async #follow(nc: NatsConnection, quietMs: number): Promise<void> {
+    for await (const status of nc.status()) {
+      if (status.type === 'disconnect') this.#downSinceMs ??= performance.now()
+      if (status.type === 'reconnect') this.#endOutage()
+      if (status.type !== 'error' || !(status.error instanceof DialError)) continue
+      this.#failures.set(status.error.server, status.error.message)
+      if (performance.now() - (this.#downSinceMs ?? 0) >= quietMs) this.#report()
+    }
+  }
+
+  #report(): void {
+    const failures = [...this.#failures.values()]
+    if (failures.every(failure => this.#reported.has(failure))) return
+    for (const failure of failures) this.#reported.add(failure)
+    for (const listener of this.#listeners) listener(this.cause!)
+  }
+
+  #endOutage(): void {
+    this.#downSinceMs = undefined
+    this.#failures.clear()
+    this.#reported.clear()
+  }
+}
+
+/** Logs the cause of an outage that lasts. @param label the name under which the servers list the connection */
+export function logOutages(
+  failures: DialFailures,
+  label: string,
+  logger: { warn(fields: object, message: string): void },
+): void {
+  failures.onLastingOutage(cause =>
+    logger.warn({ connection: label, cause }, 'a connection to NATS stays down'),
+  )
+}
