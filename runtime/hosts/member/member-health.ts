@@ -15,6 +15,8 @@ export interface WatchedMember {
   readonly isConnected: boolean
   readonly isStopping: boolean
   readonly connectionProblem: string | undefined
+  /** Why its dials fail, while it has no connection. */
+  readonly outageCause: string | undefined
   /** Why it has stopped by itself. */
   readonly failure: Error | undefined
 }
@@ -30,7 +32,7 @@ export function memberHealth(member: WatchedMember, storage: StorageHealth, wasR
   const failure = member.failure?.message
   if (failure !== undefined) return { unhealthy: failure, unready: failure }
   if (isStopping) return { unready: 'the member is stopping' }
-  if (!isConnected) return { unready: member.connectionProblem ?? 'the member has no connection to NATS' }
+  if (!isConnected) return { unready: member.connectionProblem ?? describeOutage(member.outageCause) }
   // Checked first, since it may be the reason why the lease is not renewed.
   if (storage.problem !== undefined) return { unready: storage.problem }
   const validity = membership.validity()
@@ -48,6 +50,10 @@ export function memberHealth(member: WatchedMember, storage: StorageHealth, wasR
     return { unready: `shards assigned to this member that are not running yet: ${missing.join(', ')}` }
   const { unready } = member.historyKeeper
   return unready === undefined ? {} : { unready }
+}
+
+function describeOutage(cause: string | undefined): string {
+  return `the member has no connection to NATS${cause === undefined ? '' : ` (${cause})`}`
 }
 
 /** Counts how often shards came to this member and left it, for metrics. */

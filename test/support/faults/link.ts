@@ -105,6 +105,16 @@ export class Link {
     await Promise.all(closed)
   }
 
+  /** Resets the oldest connection, and leaves the others open. New ones are refused until the returned function is called. */
+  dropOldest(): () => void {
+    const [oldest] = this.#clients
+    this.#refuses = true
+    oldest?.resetAndDestroy()
+    return () => {
+      this.#refuses = false
+    }
+  }
+
   async close(): Promise<void> {
     const closed = new Promise(resolve => this.#server.close(resolve))
     await this.cut()
