@@ -4,9 +4,13 @@
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
+import { cp } from 'node:fs/promises'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
+import { pipeline } from 'node:stream'
 import { type TestContext, test } from 'node:test'
-import { connectionTo, managerOf } from '#test/support/nats/nats-fixture.js'
+import { strict } from '#test/support/http-fixture.js'
+import { owningAll } from '#test/support/members.js'
+import { connectionTo, managerOf, serverFor } from '#test/support/nats/nats-fixture.js'
 import { add, RepairFixture, totalOf } from '#test/support/repair-fixture.js'
 import { NEVER_MS } from '#test/support/timeouts.js'
 import { until } from '#test/support/until.js'
@@ -55,6 +59,66 @@ test('acceptLogLoss applies to a running member once the loss has lasted', async
   assert.equal(await totalOf(member, 's-1'), 5)
   assert.equal((await fixture.aside('m1')).length, 1)
 })
+
+test('a stopped standby whose last commit is purged meanwhile continues from a checkpoint', async t => {
+  const fixture = await RepairFixture.open(t)
+  const outdated = await serverFor(t)
+  const start = async (id: string) => {
+    const link = await switchableLink(t, fixture.server.port)
+    return { link, member: await fixture.start(id, { servers: link.url }, { mismatchCheckMs: 2_000 }) }
+  }
+  const both = [await start('m1'), await start('m2')]
+  await owningAll(...both.map(({ member }) => member))
+  const owner = both.find(({ member }) => member.owned.length > 0)!.member
+  const { member: standby, link } = both.find(({ member }) => member !== owner)!
+  await add(owner, 's-1', 5)
+  await outdated.kill()
+  process.kill(fixture.server.pid, 'SIGSTOP')
+  await cp(fixture.server.storeDir, outdated.storeDir, { recursive: true })
+  process.kill(fixture.server.pid, 'SIGCONT')
+  await outdated.restart()
+  await add(owner, 's-1', 5)
+  await until(() => standby.shards[0]?.journal?.position === owner.shards[0]!.journal!.position || undefined)
+
+  link.switchTo(outdated.port)
+  await until(
+    () => standby.broken.has(0) || undefined,
+    () => logOf(fixture),
+  )
+  link.switchTo(undefined)
+  await add(owner, 's-2', 1)
+  // An erasure purges the log up to a new checkpoint.
+  await owner.actor(strict, 's-2').erase({ wait: true })
+  link.switchTo(fixture.server.port)
+
+  const isAdvised = () => ADVICE.test(logOf(fixture))
+  await until(
+    () => isAdvised() || (!standby.broken.has(0) && standby.shards[0]?.readTo !== undefined) || undefined,
+  )
+  assert.doesNotMatch(logOf(fixture), ADVICE)
+})
+
+/** A link whose target can change. A change closes its connections, and without a target it refuses new ones. */
+async function switchableLink(t: TestContext, firstTarget: number) {
+  let target: number | undefined = firstTarget
+  const sockets: Socket[] = []
+  const server = createServer({ noDelay: true }, near => {
+    if (target === undefined) return void near.destroy()
+    const far = connect({ port: target, host: '127.0.0.1', noDelay: true })
+    sockets.push(near, far)
+    pipeline(near, far, near, () => {})
+  })
+  const switchTo = (next: number | undefined) => {
+    target = next
+    for (const socket of sockets.splice(0)) socket.destroy()
+  }
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  t.after(() => {
+    switchTo(undefined)
+    server.close()
+  })
+  return { url: `nats://127.0.0.1:${(server.address() as AddressInfo).port}`, switchTo }
+}
 
 test('a real loss keeps its shard stopped and its journal, also after the log has grown past it', async t => {
   const { fixture, member } = await stoppedMember(t, false)
