@@ -1,5 +1,5 @@
 /** The marker of a data directory whose actors have moved elsewhere. No runtime starts on it. It is in no backup. */
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { SetupError } from '#actors/errors/errors.js'
 import { syncDirectory } from '#journal/index.js'
@@ -10,6 +10,13 @@ const FILE = 'retired-by'
 export function readRetiredBy(directory: string): string | undefined {
   const file = join(directory, FILE)
   return existsSync(file) ? readFileSync(file, 'utf8') : undefined
+}
+
+/** When the marker was first written, in ms since 1970. If the file system does not know, when it was last written. */
+export function readRetiredAt(directory: string): number {
+  const { birthtimeMs, mtimeMs } = statSync(join(directory, FILE))
+  // A copy of the directory has a new time of birth, but may have kept the time of the last write.
+  return Math.min(birthtimeMs || mtimeMs, mtimeMs)
 }
 
 /** Undefined removes the marker. The caller holds the directory. */

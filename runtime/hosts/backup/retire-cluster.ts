@@ -103,6 +103,11 @@ class RetiringCluster implements Original {
     return isRetired ? runId : undefined
   }
 
+  /** A cluster is paused before it is closed, and stays so. */
+  async idleSince(): Promise<number | undefined> {
+    return (await this.#readPause())?.since
+  }
+
   async isOnlyPaused(): Promise<boolean> {
     return !(await this.#gates.read()).isRetired && (await this.#readPause())?.reason === MOVE_REASON
   }

@@ -12,7 +12,7 @@ import {
   openJournal,
 } from '#journal/index.js'
 import { readPause, writePause } from '#runtime/core/shard/pause-file.js'
-import { readRetiredBy, writeRetiredBy } from '#runtime/core/shard/retired-file.js'
+import { readRetiredAt, readRetiredBy, writeRetiredBy } from '#runtime/core/shard/retired-file.js'
 import { sourceNote } from '#runtime/core/shard/source-note.js'
 import type { Move } from './move-file.js'
 import { PendingDeadlines } from './pending-deadlines.js'
@@ -23,6 +23,7 @@ import { MOVE_REASON, type Original, type RetireDeps, retire, revokeMove } from 
 export function retireDirectory(path: string, to: string, deps: RebuildDeps & RetireDeps): Promise<Move> {
   const original: Original = {
     retiredBy: async () => readRetiredBy(path),
+    idleSince: async () => readRetiredAt(path),
     async closeAndBackUp(runId, complete) {
       if (lockedSessions(path).length > 0)
         throw new UnavailableError(`a former runtime of ${path} still runs attempts: wait until it has ended`)

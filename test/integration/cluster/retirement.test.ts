@@ -18,6 +18,7 @@ import { NEVER_MS } from '#test/support/timeouts.js'
 import { ended, until } from '#test/support/until.js'
 
 const RETIRED = /is retired/
+const ALREADY_RETIRED = /warning: the original was already retired, and has done no work since 20\d\d-/
 
 async function setUp(t: TestContext) {
   const directory = temporaryDirectory()
@@ -71,7 +72,9 @@ test('a retired directory starts no runtime until it is undone, and is paused th
   mkdirSync(path('move.unfinished'))
   const report = await succeed(...retire)
   assert.match(report, /2 pending call\(s\) of 'print' can time out .* job\/j-1 at /)
-  assert.equal(await succeed(...retire), report)
+  const repeated = await perdure(undefined, ...retire)
+  assert.deepEqual([repeated.code, repeated.stdout], [0, report])
+  assert.match(repeated.stderr, ALREADY_RETIRED)
   await assertFails(/stays retired/, 'backup', path('usual'), '--retire', ...data)
   await assert.rejects(start('data'), RETIRED)
   await assert.rejects(start('data', { ifHeld: 'share' }), RETIRED)
@@ -103,7 +106,9 @@ test("a move keeps a running source, a waiting source and an operator's pause as
   }
   async function move(name: string, from: string[], ...to: string[]): Promise<void> {
     await succeed('backup', path(name), '--retire', ...from)
-    assert.doesNotMatch(await succeed('restore', path(name), ...to, '--move'), /after the backup|outbox/)
+    const report = await succeed('restore', path(name), ...to, '--move')
+    assert.doesNotMatch(report, /after the backup|outbox/)
+    assert.match(report, /the backup's last commit was at 20\d\d-/)
   }
   await (await assertReads(await start('a'))).stop()
   await move('from-a', ['--path', path('a')], path('b'))
@@ -143,6 +148,10 @@ test('members, clients and commands say that a cluster is retired, and its membe
   await until(() => logged.find(line => RETIRED.test(line)))
   for (const member of members) await ended(member.stop())
   await assert.rejects(start('a', { cluster }), RETIRED)
+  assert.match(
+    (await perdure(undefined, 'backup', path('move'), '--retire', ...nats)).stderr,
+    ALREADY_RETIRED,
+  )
 
   await succeed('unretire', ...nats)
   await assertFails(/--move needs/, 'restore', path('move'), path('copy'), '--move')
