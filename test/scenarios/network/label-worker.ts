@@ -1,9 +1,10 @@
 /** The worker of labels.ts, as a program. */
+import { clusterOptionsOf } from '#cluster/index.js'
 import { createWorker } from '#runtime/index.js'
 import { print } from './labels.js'
 
 await createWorker({
-  servers: process.env.NATS_URL!,
+  ...clusterOptionsOf(process.env)!,
   name: 'labels',
   queue: 'printers',
   activities: { print },

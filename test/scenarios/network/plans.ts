@@ -3,8 +3,8 @@ import { Random } from '#test/simulation/random.js'
 import type { Layout } from './deployment.js'
 import type { FaultName } from './faults.js'
 
-/** A host, by what it does for the first shard before any fault. */
-export type Role = 'owner' | 'standby' | 'third'
+/** A host, by what it does for the first shard before any fault. `named` is the one whose server is named with `+tls`. */
+export type Role = 'owner' | 'standby' | 'third' | 'named'
 
 export interface Strike {
   readonly fault: FaultName
@@ -30,6 +30,7 @@ const SCENARIOS: Record<string, Pick<Strike, 'fault' | 'role'> & { mayStopShop?:
   'owner-dies': { fault: 'die', role: 'owner' },
   'standby-dies': { fault: 'die', role: 'standby' },
   'third-dies': { fault: 'die', role: 'third' },
+  'named-dies': { fault: 'die', role: 'named' },
   'owner-cut': { fault: 'cut', role: 'owner' },
   'standby-cut': { fault: 'cut', role: 'standby' },
   'third-cut': { fault: 'cut', role: 'third' },
@@ -53,6 +54,7 @@ const MODIFIERS = {
   busy: 'a rush of large orders comes with the fault',
   shards: 'four shards on three members, instead of one on two',
   worker: 'a second cluster has a worker on the third host',
+  tls: "mutual TLS, and members are given only one server's name",
 }
 
 const SOAKED = [
@@ -68,21 +70,25 @@ const SOAKED = [
   'owner-dies+worker+attached',
   'third-dies+worker',
   'third-cut+worker+attached',
+  'owner-dies+tls',
+  'named-dies+tls+attached',
 ]
 
-export const USAGE = `A round is random-SEED, or a scenario with any modifiers, such as owner-dies+leads+attached.
+export const USAGE = `A round is random-SEED, random-SEED+tls, or a scenario with any modifiers, such as owner-dies+leads+attached.
 The scenarios are ${Object.keys(SCENARIOS).join(', ')}.
 ${Object.entries({ ...MODIFIERS, 90: `the fault lasts so many seconds, instead of ${FAULT_SECONDS}` })
   .map(([name, meaning]) => `  +${name.padEnd(10)}${meaning}`)
   .join('\n')}`
 
-/** Even seeds take the scenarios in turn, and odd ones are random sequences. */
+/** Even seeds take the scenarios in turn, and odd ones are random sequences, every other one with TLS. */
 export function roundOf(seed: number): string {
-  return seed % 2 === 0 ? SOAKED[(seed / 2) % SOAKED.length]! : `random-${seed}`
+  if (seed % 2 === 0) return SOAKED[(seed / 2) % SOAKED.length]!
+  return seed % 4 === 3 ? `random-${seed}+tls` : `random-${seed}`
 }
 
 export function planOf(round: string): Plan | undefined {
-  if (/^random-\d+$/.test(round)) return generatePlan(new Random(Number(round.split('-')[1])))
+  const [, seed, tls] = /^random-(\d+)(\+tls)?$/.exec(round) ?? []
+  if (seed !== undefined) return generatePlan(new Random(Number(seed)), tls === undefined ? [] : ['tls'])
   const [name = '', ...modifiers] = round.split('+')
   const scenario = SCENARIOS[name]
   if (scenario === undefined || !modifiers.every(word => word in MODIFIERS || /^\d+$/.test(word)))
@@ -93,8 +99,9 @@ export function planOf(round: string): Plan | undefined {
 }
 
 /** The faults often overlap, so NATS may lose its majority, or be struck while it recovers. */
-function generatePlan(random: Random): Plan {
+function generatePlan(random: Random, givenModifiers: readonly string[]): Plan {
   const modifiers = [
+    ...givenModifiers,
     random.weighted({ '': 3, shards: 2, worker: 1 }),
     random.pick(['', 'leads']),
     random.pick(['', 'attached']),
@@ -127,5 +134,5 @@ function generatePlan(random: Random): Plan {
 
 function layoutOf(modifiers: readonly string[]): Layout {
   const size = modifiers.includes('shards') ? { members: 3, shards: 4 } : { members: 2, shards: 1 }
-  return { ...size, hasWorker: modifiers.includes('worker') }
+  return { ...size, hasWorker: modifiers.includes('worker'), hasTls: modifiers.includes('tls') }
 }

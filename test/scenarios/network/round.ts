@@ -1,7 +1,8 @@
 /** One round. run.ts starts it as the first process of new namespaces, so all that it starts ends with it. */
 import { loadavg } from 'node:os'
+import { certificatesIn } from '#test/support/nats/certificates.js'
 import type { Order } from './books.js'
-import { Deployment, PORTS } from './deployment.js'
+import { Deployment, NAMED_HOST, PORTS } from './deployment.js'
 import { FAULTS } from './faults.js'
 import { Monitor } from './monitor.js'
 import { HOSTS, othersThan } from './network.js'
@@ -19,7 +20,12 @@ const [name, directory, timelineFile] = process.argv.slice(2) as [string, string
 const plan = planOf(name)!
 const has = (modifier: string) => plan.modifiers.includes(modifier)
 const timeline = new Timeline(timelineFile)
-const deployment = new Deployment(directory, plan.layout, timeline)
+// The certificates have only names, while the servers advertise IP addresses.
+const serverNames = HOSTS.map(host => `DNS:nats-${host}`).join()
+const certificates = plan.layout.hasTls ? await certificatesIn(directory, serverNames) : undefined
+const deployment = new Deployment(directory, plan.layout, timeline, certificates)
+// The monitor connects as the command line does.
+Object.assign(process.env, deployment.tlsEnv)
 const monitor = new Monitor(deployment)
 
 await startPrograms()
@@ -73,7 +79,7 @@ async function findRoles(): Promise<Record<Role, number>> {
   await waitFor('a calm shop', () => shop.isServed(6) && shop.books.orders.every(isOnTime) && isWhole())
   const { owner, standby } = (await monitor.readShards().catch(() => []))[0] ?? {}
   if (!owner || !standby) return findRoles()
-  return { owner, standby, third: othersThan(owner).find(host => host !== standby)! }
+  return { owner, standby, third: othersThan(owner).find(host => host !== standby)!, named: NAMED_HOST }
 }
 
 async function moveLeaders(to: readonly number[]): Promise<void> {

@@ -23,6 +23,7 @@ const PACKAGES = {
   unshare: 'util-linux',
   ip: 'iproute2',
   nft: 'nftables',
+  openssl: 'openssl',
   vde_switch: 'vde-switch',
   wirefilter: 'vde-wirefilter',
 }
