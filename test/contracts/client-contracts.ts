@@ -6,6 +6,7 @@ import type { FixtureMaker } from './client-fixtures.js'
 import { clientFollowingContract } from './client-following.contract.js'
 import { clientListingContract } from './client-listing.contract.js'
 import { clientOperationsContract } from './client-operations.contract.js'
+import { clientStacksContract } from './client-stacks.contract.js'
 import { clientWaitsContract } from './client-waits.contract.js'
 
 export function clientContracts(name: string, open: FixtureMaker): void {
@@ -15,5 +16,6 @@ export function clientContracts(name: string, open: FixtureMaker): void {
   clientFollowingContract(name, open)
   clientListingContract(name, open)
   clientOperationsContract(name, open)
+  clientStacksContract(name, open)
   clientWaitsContract(name, open)
 }

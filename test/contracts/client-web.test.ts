@@ -11,6 +11,7 @@ import { clientDeferredContract } from './client-deferred.contract.js'
 import { clientErrorsContract } from './client-errors.contract.js'
 import { type FixtureMaker, localFixture } from './client-fixtures.js'
 import { clientFollowingContract } from './client-following.contract.js'
+import { clientStacksContract } from './client-stacks.contract.js'
 import { clientWaitsContract } from './client-waits.contract.js'
 
 function overlaid<Base extends object>(base: Base, own: object): Base {
@@ -54,6 +55,7 @@ for (const contract of [
   clientDeferredContract,
   clientErrorsContract,
   clientFollowingContract,
+  clientStacksContract,
   clientWaitsContract,
   clientBlobsContract,
 ])

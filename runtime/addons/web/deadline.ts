@@ -1,5 +1,6 @@
 /** The time limit of one call of a handle, and the pauses between its attempts. */
 
+import { withCallerStack } from '#actors/errors/caller-stack.js'
 import { InvalidEventError, TimeoutError } from '#actors/errors/errors.js'
 import { A_DURATION, toMs } from '#actors/options/duration.js'
 import { onAbort } from '#actors/util/listeners.js'
@@ -40,6 +41,8 @@ export async function within<Result>(
   const stop = signal && onAbort(signal, () => ending.abort(signal.reason))
   try {
     return await unlessAborted(ending.signal, () => work(deadline))
+  } catch (error) {
+    throw withCallerStack(error, signal)
   } finally {
     clearTimeout(timer)
     stop?.()

@@ -5,6 +5,7 @@
 
 import type { Subscription } from 'xstate'
 import type { ActorView } from '#actors/contract/views.js'
+import { throwToCaller, withCallerStack } from '#actors/errors/caller-stack.js'
 import {
   heldIn,
   InvalidEventError,
@@ -320,7 +321,7 @@ export class FetchHandle {
   ): AsyncGenerator<Item> {
     const { connection } = this.shared
     const page = mayPause ? connection.page : undefined
-    const from = await Promise.resolve(start).catch(error => signal?.aborted || Promise.reject(error))
+    const from = await Promise.resolve(start).catch(error => signal?.aborted || throwToCaller(error))
     const view = (atSeq?: number) => this.#within({ signal }, deadline => this.#view(deadline, atSeq))
     let seen: SeenState | undefined | null = typeof from === 'object' ? (from as SeenState) : null
     let after = seen?.seq ?? from ?? 0
@@ -342,7 +343,7 @@ export class FetchHandle {
           yield convert(connection.revive(json), id)
         }
       } catch (error) {
-        if (!isRetryable(error) && !signal?.aborted) throw error
+        if (!isRetryable(error) && !signal?.aborted) throw withCallerStack(error)
       }
     }
   }

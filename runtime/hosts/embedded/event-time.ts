@@ -8,6 +8,7 @@
  */
 
 import type { AnyActorLogic, EventFromLogic } from 'xstate'
+import { throwToCaller } from '#actors/errors/caller-stack.js'
 import { InvalidEventError, type PerdureError } from '#actors/errors/errors.js'
 import type { Limits } from '#actors/limits/limits.js'
 import { type Address, addressOf, childAddress, rootOf } from '#actors/model/address.js'
@@ -115,7 +116,7 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
       throw new InvalidEventError(address, "milliseconds since 1970 as 'at'", String(at))
     const to = { address, behavior: definition[behavior], service }
     const message = messageCommand(to, event, { id })
-    const applied = await inOrder(to, message, given => this.#queued({ ...given, at }))
+    const applied = await inOrder(to, message, given => this.#queued({ ...given, at })).catch(throwToCaller)
     return { handled: applied.handled, ...receipt(applied) }
   }
 
@@ -129,15 +130,19 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
   }
 
   settled({ type }: AnyDefinition, key: string): Promise<void> {
-    return new Promise((resolve, reject) => {
+    return new Promise<void>((resolve, reject) => {
       if (this.#ended !== undefined) throw this.#ended
       const queue = this.#queueOf(addressOf(type, key))
       queue.idleWaiters.push({ resolve, reject })
       this.#advance(queue)
-    })
+    }).catch(throwToCaller)
   }
 
-  async finish(): Promise<void> {
+  finish(): Promise<void> {
+    return this.#finish().catch(throwToCaller)
+  }
+
+  async #finish(): Promise<void> {
     this.#finishing = true
     if (this.#resuming !== undefined) await this.#resuming
     let limit = this.service.limits.dueActorsPageMax
