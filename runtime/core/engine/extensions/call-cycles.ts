@@ -25,6 +25,8 @@ export class CallCycles implements Extension {
   readonly #callers = new Map<Address, number>()
   /** The same for those that were found in a cycle. */
   readonly #reported = new BoundedMap<Address, number>(CALLERS_MAX)
+  /** For each caller in a circle that was no deadlock, when it was checked last. */
+  readonly #checkedAt = new Map<Address, number>()
   #cancelCheck: (() => void) | undefined
 
   constructor(options: ShardOptions) {
@@ -51,7 +53,12 @@ export class CallCycles implements Extension {
   #update({ address, invocations }: ActorRecord): void {
     for (const invocation of invocations)
       if (isOpenCall(invocation)) return void this.#callers.set(address, invocation.startedAt)
+    this.#forget(address)
+  }
+
+  #forget(address: Address): void {
     this.#callers.delete(address)
+    this.#checkedAt.delete(address)
   }
 
   /** A test's clock has no background timers, so it never skips to a check. Its `advance` checks instead. */
@@ -63,11 +70,16 @@ export class CallCycles implements Extension {
     })
   }
 
-  /** Checking a call once is enough, since the call that closes a cycle gets its own check. */
+  /**
+   * A call outside any circle is checked once, since the call that closes a circle gets its own check. A circle with an
+   * actor that also waits for something else is checked every 15 minutes, since that wait may end without a reply.
+   */
   async check(): Promise<void> {
     const { clock, logger, whyEach } = this.#options
     const before = clock.now() - STUCK_MS
-    const due = [...this.#callers].filter(([, since]) => since <= before)
+    const due = [...this.#callers].filter(
+      ([address, since]) => Math.max(since, this.#checkedAt.get(address) ?? since) <= before,
+    )
     while (due.length > 0 && this.#callers.size > 0) {
       const batch = new Map(due.splice(-CALLERS_PER_REQUEST))
       const views = await whyEach?.({ addresses: [...batch.keys()] }).catch(() => undefined)
@@ -78,8 +90,13 @@ export class CallCycles implements Extension {
         this.#reported.keep(id, batch.get(id)!)
         logger.warn({ actor: id, why: sentence }, MESSAGE)
       }
-      for (const [address, since] of batch)
-        if (this.#callers.get(address) === since) this.#callers.delete(address)
+      const inCircles = new Set(views.filter(view => view.isInCircle).map(view => view.id))
+      for (const [address, since] of batch) {
+        // The call has ended during the request.
+        if (this.#callers.get(address) !== since) continue
+        if (inCircles.has(address)) this.#checkedAt.set(address, clock.now())
+        else this.#forget(address)
+      }
     }
   }
 }

@@ -1,14 +1,64 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import { setup } from 'xstate'
+import { calls, defineMachine, defineWorkflow, sleep, starts } from '#runtime/index.js'
 import { engineFixture } from '#test/support/engine-fixture.js'
 import { account } from '#test/support/paying-accounts.js'
+
+/** A clerk asks its office for a turn, or with `{ naps: true }` only sleeps for an hour. */
+const clerk = defineWorkflow({
+  type: 'clerk',
+  version: '1',
+  actors: { askTurn: calls<{ type: 'TURN' }, undefined>('office') },
+  *run({ askTurn }, { naps }: { naps?: boolean }) {
+    if (naps) yield* sleep('1h')
+    else yield* askTurn({ key: 'o', event: { type: 'TURN' } })
+  },
+})
+
+/** An office waits for a clerk, and never gives it a turn. For an hour it also waits for a timer or another clerk. */
+const office = defineWorkflow({
+  type: 'office',
+  version: '1',
+  types: { events: {} as { type: 'TURN' } },
+  actors: { clerk: starts(clerk) },
+  *run({ all, clerk }, other: 'timer' | 'clerk') {
+    const nap = other === 'timer' ? sleep('1h') : clerk({ key: 'napping', input: { naps: true } })
+    yield* all([clerk({ key: 'asking', input: {} }), nap])
+  },
+})
+
+/** A branch starts a machine, which calls the branch back but gives up after an hour. */
+const courier = defineMachine({
+  version: '1',
+  machine: setup({ actors: { ring: calls('branch') } }).createMachine({
+    id: 'courier',
+    initial: 'ringing',
+    states: {
+      ringing: {
+        invoke: { src: 'ring', input: { key: 'b', event: { type: 'RING' } } },
+        after: { 3600000: 'gone' },
+      },
+      gone: { type: 'final' },
+    },
+  }),
+})
+const branch = defineWorkflow({
+  type: 'branch',
+  version: '1',
+  types: { events: {} as { type: 'RING' } },
+  actors: { courier: starts(courier) },
+  *run({ courier }) {
+    yield* courier({ key: 'c' })
+  },
+})
 
 async function openBank(t: TestContext) {
   const warned: string[] = []
   const warn = (fields: object, message: string) => {
     if (/each other.*timeoutMs/.test(message) && 'actor' in fields) warned.push(String(fields.actor))
   }
-  const rt = await engineFixture([account], {}, { warn, error() {} })
+  const rt = await engineFixture([account, clerk, office, courier, branch], {}, { warn, error() {} })
   t.after(() => rt.stop())
   return { rt, warned, pay: (from: string, to: string) => rt.actor(account, from).send({ type: 'PAY', to }) }
 }
@@ -45,4 +95,27 @@ test('a cycle that a cancellation has ended is not reported', async t => {
   await rt.advance('1h')
   assert.equal((await rt.actor(account, 'b').getSnapshot())?.status, 'error')
   assert.deepEqual(warned, [])
+})
+
+for (const other of ['timer', 'clerk'] as const)
+  test(`a circle is reported only once its wait for a ${other} outside it has ended`, async t => {
+    const { rt, warned } = await openBank(t)
+    const why = async () => (await rt.engine.api.why({ address: 'clerk/asking' }))?.kind
+    await rt.actor(office, 'o').start(other)
+    for (let step = 0; step < 5; step++) await rt.advance('10m')
+    assert.deepEqual([warned, await why()], [[], 'timer'])
+    for (let step = 0; step < 6; step++) await rt.advance('10m')
+    assert.deepEqual([warned, await why()], [['clerk/asking'], 'cycle'])
+  })
+
+test("a circle that a machine's timer will end is not reported", async t => {
+  const { rt, warned } = await openBank(t)
+  await rt.actor(branch, 'b').start()
+  await rt.advance('30m')
+  assert.equal(
+    (await rt.engine.api.why({ address: 'courier/c' }))?.sentence,
+    'ring waits for the reply of branch/b',
+  )
+  await rt.advance('1h')
+  assert.deepEqual([warned, (await rt.actor(branch, 'b').getSnapshot())?.status], [[], 'done'])
 })
