@@ -23,11 +23,12 @@ export function modelOptions({
   }
 }
 
-/** With `maxRetries: Infinity`, timeouts are still not retried without end, since they may be billed. */
-export function withTimeoutLimit(source: ActivitySource, { maxRetries }: Settings): ActivitySource {
-  return Number.isFinite(maxRetries)
-    ? source
-    : { ...source, policy: { ...source.policy, timeoutRetriesMax: DEFAULT_RETRIES } }
+/** Adds the rules for timeouts that the options of an activity cannot express. */
+export function withTimeoutRules(source: ActivitySource, { maxRetries }: Settings): ActivitySource {
+  const timeoutAdvice = "if the model needs more time, raise 'timeout.stepMs'"
+  // With `maxRetries: Infinity`, timeouts are still not retried without end, since they may be billed.
+  const limit = Number.isFinite(maxRetries) ? {} : { timeoutRetriesMax: DEFAULT_RETRIES }
+  return { ...source, policy: { ...source.policy, timeoutAdvice, ...limit } }
 }
 
 /** Whether a failure is final despite `maxRetries: Infinity`, since further attempts may be billed. */

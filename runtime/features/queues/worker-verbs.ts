@@ -8,7 +8,14 @@ import type { Limits } from '#actors/limits/limits.js'
 import { idOf } from '#actors/model/address.js'
 import { readAttemptToken } from '#actors/model/attempt-token.js'
 import type { ActorEvent, InvocationToken, Operation } from '#actors/model/command.js'
-import { type Bindings, currentTask, isStopping, type PollRequest } from '#runtime/core/engine/index.js'
+import { invocationIn, taskAt } from '#actors/model/record.js'
+import {
+  type Bindings,
+  currentTask,
+  isCallOver,
+  isStopping,
+  type PollRequest,
+} from '#runtime/core/engine/index.js'
 import { admitPayload } from '#runtime/core/handle/admission.js'
 import { completionCommand, heartbeatCommand } from '#runtime/core/handle/completing.js'
 import type { Shard, ShardService } from '#runtime/core/shard/shard-service.js'
@@ -172,8 +179,19 @@ async function applyReport(
     }
     return {}
   } catch (thrown) {
-    return refusedReport(thrown)
+    const refusal = refusedReport(thrown)
+    const isCanceled = thrown instanceof AttemptOverError && hasNoFurtherAttempt(token, deps.shard())
+    return isCanceled ? { ...refusal, canceled: true } : refusal
   }
+}
+
+/** Returns false if that is unknown, as when the shard has ended. */
+function hasNoFurtherAttempt(token: InvocationToken, { host }: Shard): boolean {
+  if (host.refusal !== undefined) return false
+  const record = host.read(token.actor)?.record
+  const invocation =
+    record?.incarnation === token.incarnation ? invocationIn(record.invocations, token) : undefined
+  return isCallOver(invocation && taskAt(invocation, token.task))
 }
 
 function assertLeased(host: Shard['host'], token: InvocationToken): void {
