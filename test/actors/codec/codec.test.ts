@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { inspect } from 'node:util'
 import fc from 'fast-check'
 import { Packr } from 'msgpackr'
 import { decode, encode, encodePayload, normalize, toErrorValue, toJson } from '#actors/codec/codec.js'
@@ -107,6 +108,14 @@ describe('the codec', () => {
     assert.ok(back.cause instanceof RangeError)
     assert.equal(back.stack, 'Declined: no')
     assert.deepStrictEqual(normalize(back), back)
+  })
+
+  it("stores a row of Prisma with a computed field, without its hint for Node's printing", () => {
+    const fields = { id: 7, joined: new Date(0), fullName: 'Ann Lee' }
+    const rows = [new Proxy({ ...fields, [inspect.custom]: () => 'a member' }, {})]
+    assert.deepStrictEqual(decode(encode(rows)), [fields])
+    assert.deepStrictEqual(normalize(rows), [fields])
+    assert.equal(toJson(rows), toJson([fields]))
   })
 
   const refused: readonly [string, unknown, string, RegExp][] = [
