@@ -38,4 +38,19 @@ export async function inferredTasks(t: TestContext, { browser, isCluster }: Fixt
     await tab.shows('Reset to entry 2.')
     assert.equal((await runtime.actor(fixed, 'o').getSnapshot())?.context.total, 5)
   })
+
+  await t.test('the timeline of an actor from before a change of code does not report damage', async t => {
+    const { path, remove } = temporaryDirectory()
+    t.after(remove)
+    const noting = (target: string) => orderWith({ on: { NOTE: target } })
+    const [old, changed] = [noting('paid'), noting('expired')]
+    {
+      await using before = await createRuntime({ path, actors: [old], limits: testLimits })
+      await before.actor(old, 'o').send({ type: 'NOTE' }, { start: undefined })
+    }
+    await using runtime = await createRuntime({ path, actors: [changed], limits: testLimits })
+    await using context = await browser.newContext()
+    const tab = await Tab.open(t, context, `${await serve(t, runtime.console)}/admin/console#/actors/order/o`)
+    await tab.shows('This actor ran before a code change, so some details cannot be shown.')
+  })
 }

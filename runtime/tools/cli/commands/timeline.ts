@@ -44,7 +44,7 @@ async function timeline(actor: Address, flags: Flags): Promise<void> {
   printTable(found.rows.flatMap(linesOf), columns, ['entry', 'took'])
   if (found.to < found.lastSeq) printLine(`later entries: --after ${found.to}`)
   if (found.incomplete !== undefined)
-    printLine(`inputs and the start of first attempts are missing: ${found.incomplete}`)
+    printLine(`inputs and the start of first attempts cannot be shown: ${found.incomplete}`)
 }
 
 /** A single attempt says nothing that its row does not, except for its worker. */

@@ -53,10 +53,10 @@ export function TimelineCard({ loaded, ...selection }: { loaded: LoadedTimeline 
   )
   return (
     <Card title="Timeline" actions={scaleChoice} isFlush>
-      {error !== undefined && <TimelineNotice text={`This may be out of date: ${error.message}`} />}
-      {incomplete !== undefined && (
-        <TimelineNotice text={`Inputs and the start of first attempts are missing: ${incomplete}`} />
+      {error !== undefined && (
+        <TimelineNotice tone="warning" text={`This may be out of date: ${error.message}`} />
       )}
+      {incomplete !== undefined && <TimelineNotice tone="neutral" text={incompleteText(incomplete)} />}
       {after > 0 && (
         <div class="timeline-more row small muted">
           {after >= firstSeq ? (
@@ -90,10 +90,17 @@ export function TimelineCard({ loaded, ...selection }: { loaded: LoadedTimeline 
   )
 }
 
-function TimelineNotice({ text }: { text: string }) {
+/** After a deploy, old actors often cannot be replayed in detail. Their history is whole, so that is no warning. */
+function incompleteText(reason: string): string {
+  if (/with the present code|code has changed since/.test(reason))
+    return 'This actor ran before a code change, so some details cannot be shown.'
+  return `Some details cannot be shown: ${reason}`
+}
+
+function TimelineNotice({ text, tone }: { text: string; tone: 'neutral' | 'warning' }) {
   return (
     <div class="timeline-more">
-      <Notice tone="warning">
+      <Notice tone={tone}>
         <Text>{text}</Text>
       </Notice>
     </div>
