@@ -114,6 +114,7 @@ type Server = Awaited<ReturnType<typeof serve>>
 /** The application's route, the authentication, and commands, reads and a stream of the HTTP API. */
 async function assertServes({ url, request, place }: Server): Promise<void> {
   assert.equal(await place('o-1'), 'charged 900 cents')
+  await assert.rejects(request('/orders/o-1', { cents: 5 }), /409 {"code":"AlreadyExists"}/)
   assert.equal((await fetch(`${url}/perdure/actors/order/o-1`)).status, 401)
   assert.equal((await request('/perdure/actors/order/o-1')).actor.status, 'done')
   assert.equal((await request('/perdure/')).mode, 'live')
