@@ -53,9 +53,9 @@ const CONNECT_OPTIONS = new OptionNames<ConnectOptions>(
  * process or in another. The client's handles work like those of a runtime. Selectors run in the runtime, while a
  * predicate that you wait for runs in the client, once for every state.
  *
- * If the runtime or a shard's owner stops or is killed, the client waits up to `limits.remoteAwayMsMax`. It then
- * resends commands with the same ids, and resumes subscriptions after the last state received. The client misses the
- * events that actors `emit` during that time.
+ * If the runtime or a shard's owner stops or is killed, the client waits up to `limits.remoteAwayMsMax`. The client
+ * then resends commands with the same ids, and resumes subscriptions after the last state received. The client misses
+ * the events that actors `emit` during that time.
  *
  * Commands carry the caller's active OpenTelemetry span and baggage.
  * @throws PerdureError `Unavailable` if no runtime, server or member responds, or if client and runtime have no version

@@ -81,6 +81,6 @@ export interface OutboxStore {
 /** The rows of an outbox that are committed and not delivered yet. */
 export interface OutboxStatus {
   readonly pending: number
-  /** The age of the oldest; 0 if there is none. */
+  /** The age of the oldest such row in milliseconds, or 0 if there is none. */
   readonly oldestMs: number
 }

@@ -20,7 +20,10 @@ type HeaderFields = Readonly<Record<string, string>>
 export interface WebClientOptions {
   /** Where `runtime.fetch` or `runtime.handler` is mounted. In a browser it may be a path. */
   readonly url: string
-  /** Sent with every request. A function is called for each attempt, so it can renew a token. */
+  /**
+   * Headers to send with every request. If you give a function, it is called again for each attempt of a request, so it
+   * can supply a renewed token.
+   */
   readonly headers?: HeaderFields | (() => HeaderFields | Promise<HeaderFields>)
   /** Replaces the global `fetch`, for example to send cookies to another origin. */
   readonly fetch?: (url: string, init: RequestInit) => Promise<Response>
@@ -77,7 +80,7 @@ export type Selection<S, K extends keyof S> = { readonly select: K } & ([] exten
   ? { readonly argument?: ArgumentOf<S[K]>[number] }
   : { readonly argument: ArgumentOf<S[K]>[number] })
 
-/** What is known of a watched value. */
+/** The latest value of a watch, with the state of its connection. */
 export interface Live<Data> {
   /**
    * The latest value, which is kept while the client is offline. It is undefined until the first value arrives, and
@@ -90,7 +93,10 @@ export interface Live<Data> {
   readonly isLive: boolean
 }
 
-/** The methods of `ActorHandle` that applications need, and `watch`. Each request is repeated until its `timeoutMs`. */
+/**
+ * A handle that uses the HTTP API. It has those methods of `ActorHandle` that applications need, and also `watch`. A
+ * request is retried until its `timeoutMs` has passed.
+ */
 export interface WebHandle<L extends AnyActorLogic, S>
   extends Pick<ActorHandle<L, S>, 'id' | 'call' | 'select' | 'events'> {
   /**
@@ -147,8 +153,9 @@ export interface WebHandle<L extends AnyActorLogic, S>
    */
   changes(options?: { afterSeq?: number; signal?: AbortSignal }): AsyncIterable<WebSnapshot<L>>
   /**
-   * Calls the listener with the current snapshot, or a selector's value, and again when that changes or the connection is lost or back. It
-   * may skip values, but ends up with the latest. All watches of a client share one connection.
+   * Calls the listener with the actor's current snapshot, or with a selector's value. The listener is called again when
+   * that value changes, and when the connection is lost or restored. It may miss values in between, but always gets the
+   * latest value in the end. All watches of a client share one connection.
    * @example
    * const subscription = handle.watch(({ data }) => console.log(data), { select: 'amount' })
    */

@@ -16,7 +16,7 @@ import { defined } from '#actors/util/defined.js'
 import type { IndirectEffect } from '#runtime/core/handle/built-in-type.js'
 import { BUILT_IN_TYPES } from '#runtime/features/requests.js'
 
-/** What `authorize` is asked for. */
+/** The permission that a request needs, as it is passed to `authorize`. */
 export interface Permission {
   /** A verb of the HTTP API, such as `get`, `send` or `terminate`; or `blob`, `metrics`, `openapi` or `caller`. */
   readonly verb: string

@@ -40,7 +40,7 @@ interface WatchDeps extends StreamDeps {
 
 interface Watched {
   readonly index: number
-  /** What `authorize` is asked for. */
+  /** The permission that a request needs, as it is passed to `authorize`. */
   readonly verb: 'changes' | 'select' | 'selectWith'
   readonly input: { readonly address: Address; readonly selector?: string; readonly argument?: unknown }
   grant?: Grant

@@ -131,7 +131,10 @@ function plainLogger(): HostLogger {
 export interface HostLogger {
   warn(fields: object, message: string): void
   error(fields: object, message: string): void
-  /** Makes the loggers of activities and workflows. Without it, their lines go to the methods of this logger. */
+  /**
+   * Creates the child loggers that activities and workflows get. If your logger has no `child`, they write to your
+   * logger directly.
+   */
   child?(fields: Record<string, unknown>): unknown
 }
 

@@ -27,8 +27,9 @@ export interface NatsServer extends AsyncDisposable {
 }
 
 /**
- * Starts a nats-server with JetStream on 127.0.0.1. It never outlives this process. Uses the binary named by
- * `PERDURE_NATS_SERVER` or an installed one, and otherwise downloads one into the user's cache.
+ * Starts a nats-server with JetStream on 127.0.0.1. The server never outlives this process. The function uses the
+ * binary that `PERDURE_NATS_SERVER` names, or an installed nats-server. If there is neither, it downloads a binary into
+ * the user's cache.
  * @throws PerdureError `Unavailable` if no binary can be found or downloaded
  * @example
  * await using nats = await startNatsServer()

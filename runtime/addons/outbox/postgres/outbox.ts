@@ -52,7 +52,10 @@ export interface PostgresOutboxOptions {
   readonly limits?: Pick<LimitOptions, 'payloadBytesMax' | 'blobBytesMax'>
 }
 
-/** A table of commands. Pass it to `createRuntime`, which delivers them. */
+/**
+ * An outbox, which is a PostgreSQL table of commands for actors. Pass it to `createRuntime` as `outbox`, and the
+ * runtime delivers the commands.
+ */
 export interface PostgresOutbox extends Outbox {
   /**
    * Returns an object whose `actor` method gives handles that write their commands to the outbox within this
@@ -82,8 +85,7 @@ export interface OutboxHandle<L extends AnyActorLogic> {
    */
   start(input: InputFrom<L>, options?: { id?: string }): Promise<{ id: string }>
   /**
-   * Writes a row that sends an event.
-   * A delay counts from the delivery.
+   * Writes a row that sends an event. `delayMs` counts from the time at which the runtime delivers the row.
    * @example
    * await outbox.in(transaction).actor(order, 'o-1').send({ type: 'APPROVE', by: 'ann' })
    */
