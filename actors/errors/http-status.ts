@@ -50,7 +50,7 @@ export const setupStatuses: Readonly<Record<SetupErrorCode, ErrorStatus>> = {
  * Returns the HTTP status with which a web server should respond to an error: 404 for `NotFound`, 409 for
  * `AlreadyExists`, and so on. Returns 500 for anything that is not a `PerdureError` or a `SetupError`.
  * @example
- * response.writeHead(httpStatusOf(error)).end()
+ * const respond = (error: unknown) => new Response(null, { status: httpStatusOf(error) })
  */
 export function httpStatusOf(error: unknown): ErrorStatus {
   // A newer copy of Perdure in the same process may have a code that these tables lack.

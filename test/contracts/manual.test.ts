@@ -55,7 +55,7 @@ const EXAMPLE_SCOPE = `${SCOPE}
 import assert from 'node:assert/strict'
 import { createUIMessageStreamResponse, tool } from 'ai'
 import { Decimal } from 'decimal.js'
-import { calls, defineClass, NonRetryableError, queryJournal, saga, sleep, step, undo } from 'perdure'
+import { calls, defineClass, httpStatusOf, NonRetryableError, queryJournal, saga, sleep, step, undo } from 'perdure'
 import { chatMessages, chatResponse, chatStream, defineAgent, eventTools, modelActivity, toolScope } from 'perdure/agents'
 import { createClient } from 'perdure/client'
 import { connectNats, connectWithFailover, streamSource } from 'perdure/nats'
