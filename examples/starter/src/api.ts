@@ -1,0 +1,49 @@
+/** The service's HTTP routes. */
+import Fastify, { type FastifyInstance } from 'fastify'
+import { httpStatusOf, PerdureError, type Runtime } from 'perdure'
+import { type OrderInput, order } from './order.js'
+
+type OrderRoute<Body = unknown> = { Params: { id: string }; Body: Body }
+
+export function createApi(runtime: Pick<Runtime, 'actor'>): FastifyInstance {
+  const api = Fastify({ logger: { level: 'error' } })
+
+  api.post<OrderRoute<OrderInput>>('/orders/:id', async request => {
+    const handle = runtime.actor(order, request.params.id)
+    await handle.start(request.body)
+    const snapshot = await handle.waitFor(({ value }) => value !== 'reserving')
+    return { state: snapshot.value }
+  })
+
+  api.get<OrderRoute>('/orders/:id', async (request, reply) => {
+    const snapshot = await runtime.actor(order, request.params.id).getSnapshot()
+    if (!snapshot) return reply.code(404).send({ code: 'NotFound' })
+    return { state: snapshot.value, ...snapshot.context }
+  })
+
+  api.post<OrderRoute<{ by: string }>>('/orders/:id/approve', async request => {
+    const handle = runtime.actor(order, request.params.id)
+    const { snapshot } = await handle.ask(
+      { ...request.body, type: 'APPROVE' },
+      { id: 'approval', until: 'done', timeoutMs: '10s' },
+    )
+    return { state: snapshot.value }
+  })
+
+  api.post<OrderRoute>('/orders/:id/cancel', async request => {
+    const handle = runtime.actor(order, request.params.id)
+    const { snapshot } = await handle.ask(
+      { type: 'CANCEL' },
+      { id: 'cancellation', until: 'done', timeoutMs: '10s' },
+    )
+    return { state: snapshot.value }
+  })
+
+  api.setErrorHandler((error, _request, reply) => {
+    if (!(error instanceof PerdureError)) throw error // Fastify answers the others.
+    const { code, message } = error
+    return reply.code(httpStatusOf(error)).send({ code, message })
+  })
+
+  return api
+}

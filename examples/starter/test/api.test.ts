@@ -1,0 +1,19 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { createTestRuntime } from 'perdure/testing'
+import { actors } from '../src/actors.js'
+import { createApi } from '../src/api.js'
+
+test('the API answers each refusal with its status', async () => {
+  await using runtime = await createTestRuntime({ actors })
+  const api = createApi(runtime)
+  const post = async (url: string, body: object) =>
+    (await api.inject({ method: 'POST', url, body })).statusCode
+
+  assert.equal(await post('/orders/o-1', { product: 'tea', cents: -1 }), 400)
+  assert.equal(await post('/orders/o-1/approve', { by: 'ann' }), 404)
+  assert.equal(await post('/orders/o-1', { product: 'tea', cents: 900 }), 200)
+  assert.equal(await post('/orders/o-1', { product: 'tea', cents: 100 }), 409)
+  assert.equal(await post('/orders/o-1/cancel', {}), 200)
+  assert.equal(await post('/orders/o-1/approve', { by: 'ann' }), 409)
+})
