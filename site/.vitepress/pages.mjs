@@ -1,10 +1,12 @@
-/** Collects the pages of the site: the manual's index, and every file of the repository that links lead to from there. */
-import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+/** Collects the pages of the site: its home page, and every file of the repository that links lead to from there. */
+import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, extname, join, posix } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
+const HOME = 'site/home.md'
 const INDEX = 'docs/README.md'
+const OWN_PLACES = { [HOME]: 'index.md', [INDEX]: 'manual.md' }
 const IMAGE = /\.(png|svg)$/
 /** Code, which stays as it is, or the path of a link without a scheme. */
 const CODE_OR_LINK = /(`+)[\s\S]*?\1|(?<=\]\()(?![a-z]+:)([^)#\s]+)/g
@@ -12,7 +14,7 @@ const LANGUAGES = ['ts', 'tsx', 'json', 'yaml', 'html']
 
 export function writePages(folder) {
   rmSync(folder, { recursive: true, force: true })
-  const paths = new Set([INDEX])
+  const paths = new Set([HOME, INDEX])
   for (const path of paths) {
     const relink = (match, _ticks, link) => {
       if (link === undefined) return match
@@ -29,6 +31,11 @@ export function writePages(folder) {
   }
 }
 
+/** Copies the index for language models, and the Markdown files to which its links lead. */
+export function copyLlmsText(folder) {
+  for (const path of ['llms.txt', 'docs']) cpSync(join(ROOT, path), join(folder, path), { recursive: true })
+}
+
 /** A group for each section of the index, with the pages of its table. */
 export function sidebar() {
   const [, ...sections] = markdownOf(INDEX).split(/^## /m)
@@ -43,6 +50,7 @@ export function sidebar() {
 }
 
 function placeOf(path) {
+  if (path in OWN_PLACES) return OWN_PLACES[path]
   const place = path.startsWith('docs/') ? posix.relative('docs', path) : `repository/${path}`
   return IMAGE.test(path) || path.endsWith('.md')
     ? place.replace(/README\.md$/, 'index.md')
