@@ -15,7 +15,15 @@ import { dirname, join, posix } from 'node:path'
 import { suite, test } from 'node:test'
 import { parseSync } from 'oxc-parser'
 import { readOwnPackage } from '#runtime/tools/cli/init/own-package.js'
-import { anchorsOf, blocksOf, linksOf, type Page, readPages, root } from '#test/support/manual.js'
+import {
+  anchorsOf,
+  blocksOf,
+  linksOf,
+  type Page,
+  quotesStarter,
+  readPages,
+  root,
+} from '#test/support/manual.js'
 import { ApiReference, type Example } from '#test/support/reference/api.js'
 
 const SCOPE = `
@@ -229,6 +237,7 @@ function modulesOf(page: Page): Module[] {
   return blocksOf(page)
     .filter(({ language }) => language === 'ts' || language === 'typescript')
     .filter(({ title }) => title !== 'example' && title !== 'signature') // generated from the declarations
+    .filter(block => !quotesStarter(page, block)) // test/examples/starter.test.ts compares these with their files
     .map(({ title, code, line }) => {
       const isFile = title.endsWith('.ts')
       const file = isFile ? title : `line-${line}.ts`

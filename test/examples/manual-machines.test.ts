@@ -45,12 +45,6 @@ function exploreStory(definition: PageMachine, calls: string[], events: string, 
 
 const MACHINES: { page: string; name: string; calls: string[]; stories: Record<string, string> }[] = [
   {
-    page: 'docs/start/machine.md',
-    name: 'order',
-    calls: ['charge'],
-    stories: { APPROVE: 'paid charge', 'CANCEL APPROVE': 'rejected' },
-  },
-  {
     page: 'docs/guides/machines.md',
     name: 'purchase',
     calls: ['charge', 'refund'],
