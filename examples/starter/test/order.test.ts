@@ -25,6 +25,7 @@ test('an order that nobody approves is canceled after a day', async () => {
 test('a charge is retried with the same key until the gateway is back', async () => {
   await using runtime = await createTestRuntime({
     actors,
+    logger: { warn() {}, error: console.error }, // Each retry would log a warning.
     activities: {
       async charge({ attempt }) {
         if (attempt < 3) throw new Error('the gateway is down')
