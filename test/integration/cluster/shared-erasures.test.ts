@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
+import { Gathering } from '#actors/ports/gathering.js'
 import { StreamErasure } from '#cluster/index.js'
-import { limitUnsharedErasures } from '#runtime/hosts/member/api/cluster-erasure.js'
+import { ClusterErasure, limitUnsharedErasures } from '#runtime/hosts/member/api/cluster-erasure.js'
 import { person } from '#test/support/note-taker.js'
 import { RepairFixture } from '#test/support/repair-fixture.js'
 import { filesExceptIndexesWith, filesWith } from '#test/support/stored-text.js'
@@ -37,9 +38,13 @@ test('forty erasures share a purge, but one that comes after its padding gets th
   const purges = t.mock.method(StreamErasure.prototype, 'purge')
   purges.mock.mockImplementationOnce(async function (this: StreamErasure, marks) {
     await note('secret-late')
+    const erasures = t.mock.method(ClusterErasure.prototype, 'eraseCopies').mock
+    const cleanings = t.mock.method(Gathering.prototype, 'join').mock
     late = erase('secret-late')
-    // An erasure without `wait` takes the same first steps.
-    await b.actor(person, 'nobody').erase()
+    // This purge goes on only once the late erasure has cleaned the members' copies, and so has asked for a purge.
+    await until(() => erasures.calls.find(({ arguments: [root] }) => root === 'person/secret-late'))
+    await Promise.all(cleanings.calls.map(({ result }) => result))
+    await turn()
     await purge.call(this, marks)
   })
   await Promise.all(keys.map(erase))

@@ -347,6 +347,15 @@ suite('operating', () => {
     await delivered()
     assert.deepEqual(await addresses(), ['list/bob'])
     assert.equal(await itemsOf(runtime, 'ann'), undefined)
+
+    // Each start applies the erasure again, which must leave the rows of a new actor under the same key.
+    await send('ann')
+    await delivered()
+    await runtime.stop()
+    await send('cy')
+    await start()
+    await delivered()
+    assert.deepEqual(await addresses(), ['list/bob', 'list/ann', 'list/cy'])
   })
 
   test('perdure run delivers the outbox that its module exports', async t => {

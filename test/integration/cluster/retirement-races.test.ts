@@ -1,0 +1,44 @@
+/** A retirement fails, and leaves no backup, if the streams change after it has closed them. */
+import assert from 'node:assert/strict'
+import { existsSync } from 'node:fs'
+import { type TestContext, test } from 'node:test'
+import { namesOf } from '#cluster/connection/names.js'
+import { StreamGates } from '#cluster/index.js'
+import { connectionFor } from '#test/support/cluster-log.js'
+import { untilSettled } from '#test/support/members.js'
+import { retireUntil } from '#test/support/moves.js'
+import { add, list, OWNER } from '#test/support/outbox-actors.js'
+import { RepairFixture } from '#test/support/repair-fixture.js'
+
+const names = namesOf()
+/** A backup's first request after it has noted the last command. It removes the marks of earlier cuts. */
+const AFTER_THE_CUT = /STREAM\.PURGE\.PERDURE_JOURNAL/
+
+async function runningCluster(t: TestContext) {
+  const fixture = await RepairFixture.open(t, [list])
+  const member = await fixture.start('a')
+  await untilSettled(member)
+  await member.actor(list, 'a').send(add(1), { start: OWNER })
+  const { url } = fixture.server
+  return { url, to: fixture.path('move'), connection: await connectionFor(t, url) }
+}
+
+test('a command that is stored after the cut fails the retirement', async t => {
+  const { url, to, connection } = await runningCluster(t)
+  // With replicas, a command can be on its way while its stream is closed. Here the closed stream's subject stands in.
+  const { stderr } = await retireUntil(AFTER_THE_CUT, url, to, async () => {
+    const [closedSubject] = (await connection.jsm.streams.info(names.commandsStream)).config.subjects
+    await connection.js.publish(closedSubject!.replace('*.*', 'list.a'), JSON.stringify(add(2)))
+  })
+  assert.match(stderr, /a command was stored late/)
+  assert.equal(existsSync(to), false)
+})
+
+test('a retirement fails if another process opens the streams after the cut', async t => {
+  const { url, to, connection } = await runningCluster(t)
+  const { stderr } = await retireUntil(AFTER_THE_CUT, url, to, () =>
+    new StreamGates(connection, names).open(),
+  )
+  assert.match(stderr, /another process has changed the streams/)
+  assert.equal(existsSync(to), false)
+})

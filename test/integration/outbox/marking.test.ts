@@ -1,0 +1,106 @@
+/** A row of the outbox is marked as delivered only once its command is durable in a runtime that goes on. */
+import assert from 'node:assert/strict'
+import { join } from 'node:path'
+import { after, before, type TestContext, test } from 'node:test'
+import { Wakeup } from '#actors/util/listeners.js'
+import { postgresOutbox } from '#runtime/addons/outbox/postgres/index.js'
+import { outboxStore } from '#runtime/addons/outbox/store.js'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { startRuntime } from '#test/support/members.js'
+import { add, itemsOf, list, OWNER } from '#test/support/outbox-actors.js'
+import { inTransaction, type PostgresServer, startPostgres } from '#test/support/postgres.js'
+import { untilEqual } from '#test/support/until.js'
+
+const directory = temporaryDirectory()
+let postgres: PostgresServer
+
+before(async () => {
+  postgres = await startPostgres()
+})
+after(() => postgres.stop().finally(directory.remove))
+
+async function setUp(t: TestContext, table: string) {
+  const outbox = await postgresOutbox(postgres.pool, { table, pollMs: 10 })
+  const options = {
+    actors: [list],
+    path: join(directory.path, table),
+    outbox,
+    logger: { warn() {}, error() {} },
+  }
+  return {
+    store: outbox[outboxStore],
+    async start() {
+      const runtime = (await startRuntime(options)) as EmbeddedRuntime
+      t.after(() => runtime.stop().catch(() => {}))
+      return runtime
+    },
+    writeRow: () =>
+      inTransaction(postgres.pool, client =>
+        outbox.in(client).actor(list, 'a').send(add(1), { start: OWNER }),
+      ),
+    pendingRows: async () => (await outbox.status()).pending,
+  }
+}
+
+test('a row whose shard ends before its commit is delivered by the next owner', async t => {
+  const { start, writeRow, pendingRows } = await setUp(t, 'ended_shard')
+  const first = await start()
+  const { host } = first.shard
+  const feed = host.feed.bind(host)
+  const feeds = t.mock.method(host, 'feed', (delivery: Parameters<typeof feed>[0]) => {
+    feed(delivery)
+    host.fail(new Error('the shard is lost'))
+  }).mock
+  await writeRow()
+  await untilEqual(() => feeds.callCount(), 1)
+  // A stop waits until the relay has marked what it takes for delivered.
+  await first.stop().catch(() => {})
+  assert.equal(await pendingRows(), 1)
+
+  const second = await start()
+  await untilEqual(pendingRows, 0)
+  assert.deepEqual(await itemsOf(second, 'a'), [1])
+})
+
+test('a row is not marked while its commit waits for space', async t => {
+  const { store, start, writeRow, pendingRows } = await setUp(t, 'full_log')
+  const runtime = await start()
+  const { host, journal } = runtime.shard
+  const marks = t.mock.method(store, 'markDelivered').mock
+  const append = journal.append.bind(journal)
+  const space = new Wakeup()
+  const appends = t.mock.method(journal, 'append').mock
+  appends.mockImplementationOnce((...commit) => space.wait().then(() => append(...commit)))
+  await writeRow()
+  await untilEqual(() => appends.callCount(), 1)
+  // A member does this while NATS is full. The sender of each waiting command then gets an error.
+  host.delayed('the log is full')
+  await pendingRows()
+  const marksWhileFull = marks.callCount()
+  space.notify()
+  assert.equal(marksWhileFull, 0)
+  await untilEqual(pendingRows, 0)
+  assert.deepEqual(await itemsOf(runtime, 'a'), [1])
+})
+
+test('a row that is fetched while a pause begins is left to the successor', async t => {
+  const { store, start, writeRow, pendingRows } = await setUp(t, 'late_pause')
+  const runtime = await start()
+  const fetch = store.fetch.bind(store)
+  let isPaused = false
+  t.mock.method(store, 'fetch', async (query: Parameters<typeof fetch>[0]) => {
+    const fetched = await fetch(query)
+    if (fetched.rows.length > 0) {
+      await runtime.pause()
+      isPaused = true
+    }
+    return fetched
+  })
+  await writeRow()
+  await untilEqual(() => isPaused, true)
+  // The stop waits for the relay's round, and this request lets the round reach the shard first.
+  await pendingRows()
+  await runtime.stop()
+  assert.equal(await pendingRows(), 1)
+})
