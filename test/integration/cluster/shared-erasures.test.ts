@@ -8,12 +8,14 @@ import { ClusterErasure, limitUnsharedErasures } from '#runtime/hosts/member/api
 import { person } from '#test/support/note-taker.js'
 import { RepairFixture } from '#test/support/repair-fixture.js'
 import { filesExceptIndexesWith, filesWith } from '#test/support/stored-text.js'
+import { inspectionLimits } from '#test/support/timeouts.js'
 import { until } from '#test/support/until.js'
 
 test('forty erasures share a purge, but one that comes after its padding gets the next', async t => {
   const fixture = await RepairFixture.open(t, [person])
-  const a = await fixture.start('a', { shards: 1 })
-  const b = await fixture.start('b', { shards: 1 })
+  // Each erasure is made once. For a user, a late reply of NATS is an error that says to repeat the erasure.
+  const a = await fixture.start('a', { shards: 1 }, inspectionLimits)
+  const b = await fixture.start('b', { shards: 1 }, inspectionLimits)
   await until(
     () =>
       [a, b].every(
