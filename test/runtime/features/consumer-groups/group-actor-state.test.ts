@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { applySync, leasesOf } from '#runtime/features/consumer-groups/group-actor.js'
-import { PENDING_MAX } from '#runtime/features/consumer-groups/group-offsets.js'
+import { acknowledgedOffsets, PENDING_MAX } from '#runtime/features/consumer-groups/group-offsets.js'
 import type { GroupState, Sync } from '#runtime/features/consumer-groups/group-state.js'
 
 const empty: GroupState = {
@@ -60,4 +60,22 @@ test('after a new log, the group reads the positions again that a shorter journa
     newLog: { shards: ['6.0:0', '7.0:1'], incarnation: 2 },
   })
   assert.deepEqual([shards, pending.map(({ offset }) => offset)], [['6.0:0', '4.0:1'], ['3.1:0']])
+})
+
+test("a result from before a restore does not acknowledge another consumer's lease with the same id", () => {
+  const restored = sync({ ...empty, restore: 'r-1' }, 'new', 0, range(0, 1))
+  const { pending } = sync(restored, 'old', 0, { results: [{ lease: 1, offset: '1.1', outcome: 'handled' }] })
+  assert.deepEqual(pending, restored.pending)
+})
+
+test('a consumer of a removed group changes nothing in a new group of that name', () => {
+  const recreated = { ...empty, generation: 2 }
+  assert.deepEqual(sync(recreated, 'old', 0, range(0, 3)), recreated)
+})
+
+test('retention is held back by pending events, and by actors that are behind', () => {
+  const hasRead = { ...empty, offset: '9.1' }
+  assert.deepEqual(acknowledgedOffsets({ ...hasRead, pending: [{ offset: '5.1', actor: 1 }] }), ['5.0'])
+  const behind = [{ actor: 1, offset: '3.0', last: '8.1' }]
+  assert.deepEqual(acknowledgedOffsets({ ...hasRead, behind }), ['3.0'])
 })
