@@ -324,9 +324,11 @@ Fixture.test(
     // The owner makes checkpoints itself only after a delay. At first the standby is configured to make none.
     const owner = await fixture.start(owning, { checkpointOverdueFactor: 3 })
     await fixture.start(standby, { checkpointEntriesMin: 1_000_000 })
+    // With a third checkpoint, the owner has also decided whether the first two let it purge the log.
     await until(async () => {
       await add(owner, 's-1', 5)
-      return (await fixture.checkpoints.kept(SHARD)).length === 2 || undefined
+      const [, older] = await fixture.checkpoints.kept(SHARD)
+      return older?.before || undefined
     })
     assert.deepEqual(await fixture.makers(), [owning, owning])
     assert.equal(await fixture.floors.get(SHARD), undefined)

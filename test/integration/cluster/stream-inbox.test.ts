@@ -407,6 +407,17 @@ suite('an inbox of commands from other shards', () => {
     }
   })
 
+  test('refuses to resume inside a message that was purged', async t => {
+    const fixture = await inboxFixture(t)
+    const read = fixture.read({ kind: 'sends' })
+    await read.start()
+    const commands = eventsFor(0, 2).map(one => ({ ...one, sender: 'customer/c-1' }))
+    await fixture.js.publish(SENT, encode(commands))
+    const [first] = await read.until(2)
+    await fixture.jsm.streams.purge(fixture.layout.names.journalStream)
+    await assert.rejects(fixture.read({ kind: 'sends' }).start(first!.place), { kind: 'purged' })
+  })
+
   test('delivers an unreadable message as a refused command that can be stored', async t => {
     const fixture = await inboxFixture(t)
     const read = fixture.read({ kind: 'sends' })

@@ -1,0 +1,37 @@
+/** A restore repeats only the erasures that its backup lacks. test/integration/cluster has whole restores. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { limits } from '#actors/limits/limits.js'
+import { thisProcess } from '#runtime/compose.js'
+import { SystemClock } from '#runtime/core/util/system-clock.js'
+import type { SavedCommand } from '#runtime/hosts/backup/backup-format.js'
+import { LaterErasures } from '#runtime/hosts/backup/later-erasures.js'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
+import { createRuntime } from '#runtime/index.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { add, list, OWNER } from '#test/support/outbox-actors.js'
+
+test('an unread command that starts a new actor under a key that was erased before the backup is kept', async t => {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  const runtime = (await createRuntime({ actors: [list], path })) as EmbeddedRuntime
+  await runtime.actor(list, 'ann').start(OWNER)
+  await runtime.actor(list, 'ann').erase()
+  const audit = runtime.shard.journal.audit({ since: 0, limit: 10 })
+  await runtime.stop()
+  const erasure = audit.find(({ operation }) => operation === 'erase')!
+
+  const deps = { holder: thisProcess(), clock: new SystemClock(), limits, signal: t.signal }
+  const erasures = new LaterErasures(new Map([[erasure.actor, erasure]]), deps)
+  await erasures.applyTo([path])
+  const unread: SavedCommand = {
+    command: {
+      kind: 'message',
+      commandId: 'new',
+      target: 'list/ann',
+      event: add(1),
+      start: { input: OWNER },
+    },
+  }
+  assert.deepEqual([...erasures.keptCommands([unread])], [unread])
+})
