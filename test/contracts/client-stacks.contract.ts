@@ -7,6 +7,7 @@ import type { FixtureMaker } from './client-fixtures.js'
 
 const meal = defineMachine({
   version: '1',
+  selectors: { state: ({ value }) => value },
   machine: createMachine({
     id: 'meal',
     initial: 'cooking',
@@ -48,14 +49,14 @@ export function clientStacksContract(name: string, open: FixtureMaker): void {
       call: () => missing!.call(SERVE),
       waitFor: () => served!.waitFor('cooking'),
       output: () => cooking!.output({ timeoutMs: 1 }),
-      select: () => missing!.select('none' as never),
+      select: () => missing!.select('state'),
       getPersistedSnapshot: () => missing!.getPersistedSnapshot(),
       changes: () => readAll(served!.changes({ afterSeq: 99 })),
       events: () => readAll(served!.events({ after: '99' })),
       cancel: () => missing!.cancel('a test'),
       terminate: () => missing!.terminate('a test'),
       retry: () => missing!.retry(),
-      settle: () => missing!.settle('charge', { outcome: 'failed', reason: 'a test' }),
+      settle: () => missing!.settle('charge', { as: 'failed', reason: 'a test' }),
       quarantine: () => missing!.quarantine('a test'),
       release: () => missing!.release(),
       pending: () => missing!.pending(),

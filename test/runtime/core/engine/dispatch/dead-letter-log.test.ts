@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { createMachine, sendTo } from 'xstate'
+import { createMachine, enqueueActions } from 'xstate'
 import { defineMachine, ref } from '#runtime/index.js'
 import { engineFixture } from '#test/support/engine-fixture.js'
 
@@ -12,9 +12,8 @@ const rider = defineMachine({
     id: 'rider',
     on: {
       TELL: {
-        actions: sendTo(
-          ({ event }) => ref(meal, event.key),
-          ({ event }) => ({ type: event.what }),
+        actions: enqueueActions(({ enqueue, event }) =>
+          enqueue.sendTo(ref(meal, event.key), { type: event.what }),
         ),
       },
     },
