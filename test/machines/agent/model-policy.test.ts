@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MockLanguageModelV4 } from 'ai/test'
-import { defineAgent } from '#machines/agent/index.js'
+import { defineAgent, modelActivity } from '#machines/agent/index.js'
+import { defineWorkflow } from '#runtime/index.js'
 import { assertRefolds, engineFixture } from '#test/support/engine-fixture.js'
 
 test("a model's timeouts name the setting of defineAgent that gives it more time", async () => {
@@ -19,4 +20,23 @@ test("a model's timeouts name the setting of defineAgent that gives it more time
     assert.doesNotMatch(text, /attemptMs/)
   }
   assertRefolds(rt)
+})
+
+test("a call whose total time has run out is not told to raise 'timeout.stepMs'", async () => {
+  const model = new MockLanguageModelV4({ doGenerate: () => new Promise(() => {}) })
+  const report = defineWorkflow({
+    type: 'report',
+    version: '1',
+    actors: { write: modelActivity({ model, timeout: { totalMs: 30_000 } }) },
+    *run({ write }) {
+      yield* write({ messages: [{ role: 'user', content: 'Write the yearly report' }] })
+    },
+  })
+  const logged: string[] = []
+  const note = (fields: object) => void logged.push(JSON.stringify(fields))
+  await using rt = await engineFixture([report], {}, { warn: note, error: note })
+  await rt.actor(report, 'r').start()
+  await rt.advance('40s')
+  assert.match(logged.join(), /no result within 30000 ms/)
+  assert.doesNotMatch(logged.join(), /stepMs/)
 })
