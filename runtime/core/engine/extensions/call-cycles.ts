@@ -71,8 +71,8 @@ export class CallCycles implements Extension {
   }
 
   /**
-   * A call outside any circle is checked once, since the call that closes a circle gets its own check. A circle with an
-   * actor that also waits for something else is checked every 15 minutes, since that wait may end without a reply.
+   * A call outside any circle is checked once, since the call that closes a circle gets its own check. A circle that is
+   * no deadlock yet is checked every 15 minutes, since its other waits and its timed calls may end without a reply.
    */
   async check(): Promise<void> {
     const { clock, logger, whyEach } = this.#options
@@ -85,8 +85,9 @@ export class CallCycles implements Extension {
       const views = await whyEach?.({ addresses: [...batch.keys()] }).catch(() => undefined)
       // If a shard cannot be reached, the callers stay for the next check.
       if (views === undefined) return
-      for (const { id, kind, sentence } of views) {
-        if (kind !== 'cycle' || this.#reported.get(id) === batch.get(id)) continue
+      for (const { id, kind, isInCircle, sentence } of views) {
+        const isDeadlocked = kind === 'cycle' && !isInCircle
+        if (!isDeadlocked || this.#reported.get(id) === batch.get(id)) continue
         this.#reported.keep(id, batch.get(id)!)
         logger.warn({ actor: id, why: sentence }, MESSAGE)
       }

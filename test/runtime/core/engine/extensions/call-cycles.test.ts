@@ -53,12 +53,34 @@ const branch = defineWorkflow({
   },
 })
 
+/** A payer takes the other payer's credit only after its own call has timed out. */
+const payerOf = (type: string, other: string, options: { timeoutMs?: '1h' }) =>
+  defineWorkflow({
+    type,
+    version: '1',
+    types: { events: {} as { type: 'CREDIT' } },
+    actors: { credit: calls<{ type: 'CREDIT' }, undefined>(other, options) },
+    *run({ credit, receive, reply }) {
+      yield* sleep('1s')
+      try {
+        yield* credit({ key: 'k', event: { type: 'CREDIT' } })
+      } catch {
+        reply(yield* receive('CREDIT'), undefined)
+      }
+    },
+  })
+const [patient, hasty] = [payerOf('patient', 'hasty', {}), payerOf('hasty', 'patient', { timeoutMs: '1h' })]
+
 async function openBank(t: TestContext) {
   const warned: string[] = []
   const warn = (fields: object, message: string) => {
     if (/each other.*timeoutMs/.test(message) && 'actor' in fields) warned.push(String(fields.actor))
   }
-  const rt = await engineFixture([account, clerk, office, courier, branch], {}, { warn, error() {} })
+  const rt = await engineFixture(
+    [account, clerk, office, courier, branch, patient, hasty],
+    {},
+    { warn, error() {} },
+  )
   t.after(() => rt.stop())
   return { rt, warned, pay: (from: string, to: string) => rt.actor(account, from).send({ type: 'PAY', to }) }
 }
@@ -118,4 +140,13 @@ test("a circle that a machine's timer will end is not reported", async t => {
   )
   await rt.advance('1h')
   assert.deepEqual([warned, (await rt.actor(branch, 'b').getSnapshot())?.status], [[], 'done'])
+})
+
+test("a circle that a call's timeout will end is not reported", async t => {
+  const { rt, warned } = await openBank(t)
+  for (const payer of [patient, hasty]) await rt.actor(payer, 'k').start()
+  for (let step = 0; step < 3; step++) await rt.advance('10m')
+  assert.equal((await rt.engine.api.why({ address: 'patient/k' }))?.kind, 'cycle')
+  await rt.advance('1h')
+  assert.deepEqual([warned, (await rt.actor(patient, 'k').getSnapshot())?.status], [[], 'done'])
 })
