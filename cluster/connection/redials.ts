@@ -3,7 +3,7 @@
  * order matters. Only the types of the NATS library are imported here, since `perdure/nats` must not load it.
  */
 import { lookup } from 'node:dns/promises'
-import { createConnection } from 'node:net'
+import { createConnection, type Socket } from 'node:net'
 import type { NatsConnection, Server } from '@nats-io/transport-node'
 
 /** The timeout of a probe, in terms of the last handshake, and its bounds. */
@@ -33,11 +33,17 @@ export class Redials {
   #dialedInRound: Server[] = []
   /** The addresses that servers have advertised, and whether each is known to be reachable from here. */
   readonly #advertised = new Map<string, 'unproven' | 'probing' | 'reachable'>()
+  readonly #probeSockets = new Set<Socket>()
 
   constructor(nc: NatsConnection, { handshakeFirst }: { readonly handshakeFirst: boolean }) {
     this.#nc = nc
     this.#handshakeFirst = handshakeFirst
     this.noteConnected()
+  }
+
+  /** A socket that is still connecting keeps the process alive, in spite of `unref`. So the probes end here. */
+  noteClosed(): void {
+    for (const socket of this.#probeSockets) socket.destroy()
   }
 
   noteConnected(): void {
@@ -141,7 +147,9 @@ export class Redials {
   #probe({ hostname, port, src }: Server, timeout: number): Promise<boolean> {
     return new Promise(resolve => {
       const socket = createConnection({ host: hostname, port, timeout }).unref()
+      this.#probeSockets.add(socket)
       const finish = (isAlive: boolean) => (): void => {
+        this.#probeSockets.delete(socket)
         socket.destroy()
         resolve(isAlive)
       }
