@@ -1,6 +1,8 @@
 /** `connectNats` of `perdure/nats`. It loads the NATS library only when it is called. */
 import type { NatsConnection } from '@nats-io/transport-node'
 import { limits } from '#actors/limits/limits.js'
+import { OptionNames } from '#actors/options/option-names.js'
+import { CONNECTION_NAMES, MEMBER_NAMES } from './connection-names.js'
 import type { ClusterOptions } from './connection-settings.js'
 import { DialFailures, logOutages } from './dial-failures.js'
 
@@ -11,6 +13,15 @@ export interface ConnectNatsOptions {
   /** Gets a warning with the cause if the connection stays down. Without a logger, nothing is logged. */
   readonly logger?: { warn(fields: object, message: string): void }
 }
+
+// A member may pass its whole option `cluster`.
+const CLUSTER_OPTIONS = new OptionNames<ClusterOptions>('connectNats', CONNECTION_NAMES, {
+  unlisted: Object.keys(MEMBER_NAMES),
+})
+const OWN_OPTIONS = new OptionNames<ConnectNatsOptions>('the second argument of connectNats', {
+  label: true,
+  logger: true,
+})
 
 /**
  * Opens a plain NATS connection of your own, from the same options as `cluster`. It logs in, checks certificates and
@@ -27,6 +38,8 @@ export async function connectNats(
   options: ConnectNatsOptions = {},
 ): Promise<NatsConnection> {
   const { label = 'application', logger } = options
+  CLUSTER_OPTIONS.assertForSetup(cluster, logger)
+  OWN_OPTIONS.assertForSetup(options, logger)
   const { openConnection } = await import('./open-connection.js')
   const nc = await openConnection(cluster, label, limits)
   if (logger !== undefined) logOutages(new DialFailures(nc, limits.leaseMs), label, logger)

@@ -17,7 +17,9 @@ export function describeCause(cause: unknown): string {
   if (cause === undefined) return 'the connection was closed'
   // The message of an error of OpenSSL has a thread's id and a source file, and `reason` has only the words.
   const { library, reason } = Object(cause)
-  return library !== undefined && typeof reason === 'string' ? reason : messageOf(cause)
+  if (library !== undefined && typeof reason === 'string') return reason
+  // Node.js advises --use-system-ca for an unknown authority, but that flag has no effect beside `tls.caFile`.
+  return messageOf(cause).replace(/; if the root CA is installed locally.*/, '')
 }
 
 /** Follows a connection until it is closed. */

@@ -112,6 +112,34 @@ test('with handshake_first, the probe tells a running server from a silent one',
   )
 })
 
+test('a wrong setting for TLS gets an error that names the setting', async t => {
+  const certificates = await certificatesFor(t)
+  const caFile = certificates.ca
+  const ordinary = await serverFor(t, { tls: certificates.server })
+  await assert.rejects(connectNats({ servers: ordinary.url, tls: {} }), {
+    code: 'ClusterRefused',
+    message: /not trusted here \([a-z -]+\)\. Set tls.caFile or NATS_CA/,
+  })
+  await assert.rejects(
+    connectNats({ servers: ordinary.url, tls: { caFile, handshakeFirst: true } }),
+    /turn off tls.handshakeFirst/,
+  )
+  const first = await serverFor(t, { config: tlsBlock(certificates, 'handshake_first: true') })
+  await assert.rejects(
+    connectCluster({ servers: first.url, tls: { caFile } }, 'test', { ...limits, clusterConnectMs: 200 }),
+    /turn on tls.handshakeFirst/,
+  )
+})
+
+test("connectNats refuses a misspelled option, and accepts a member's options without a warning", async t => {
+  const { url: servers } = await serverFor(t)
+  const connectWith = (options: object) =>
+    connectNats({ servers, ...options }, { logger: { warn: (_fields, message) => assert.fail(message) } })
+  await assert.rejects(connectWith({ ssl: {} }), { code: 'InvalidDefinition', message: /did you mean 'tls'/ })
+  await assert.rejects(connectWith({ tls: { ca: 'ca.pem' } }), /did you mean 'caFile'/)
+  await (await connectWith({ shards: 1, zone: 'a' })).close()
+})
+
 test('the order service reads the files for TLS only with an encrypted address', () => {
   const tlsWith = (NATS_URL: string, env: object = { NATS_CA: 'ca.pem' }) =>
     natsOptions(NATS_URL, readSettings({ NATS_URL, ...env })).tls
@@ -126,9 +154,9 @@ test("the manual's example of mutual TLS runs, and its member names a certificat
   const certificates = await certificatesFor(t)
   const directory = dirname(certificates.ca)
   const blocks = blocksOf(readPage('docs/operate/security.md'))
-  const example = (title: string) =>
-    blocks.find(block => block.title === title)!.code.replace(/\/etc\/(nats|orders)/g, directory)
-  const server = await serverFor(t, { config: example('tls.conf') })
+  const example = (word: string) =>
+    blocks.find(block => block.code.includes(word))!.code.replace(/\/etc\/(nats|orders)/g, directory)
+  const server = await serverFor(t, { config: example('cert_file') })
   const logged: string[] = []
   const log = (fields: object, message: string) => void logged.push(`${message} ${JSON.stringify(fields)}`)
   const createRuntime = (options: RuntimeOptions) =>
@@ -138,7 +166,7 @@ test("the manual's example of mutual TLS runs, and its member names a certificat
       cluster: { ...options.cluster!, shards: 1 },
       logger: { warn: log, error: log },
     })
-  const code = example('member.ts').replace('nats-1:4222', `localhost:${server.port}`)
+  const code = example('certFile').replace('nats-1:4222', `localhost:${server.port}`)
   const run = new Function('createRuntime', 'actors', code.replace('await ', 'return '))
   const member: Runtime = await run(createRuntime, [strict])
   try {

@@ -1,6 +1,6 @@
 /** The names of the options that say how to reach a cluster. Does not load the NATS client. */
 import { type Names, OptionNames } from '#actors/options/option-names.js'
-import type { ClusterOptions } from '#cluster/index.js'
+import type { ClusterOptions } from './connection-settings.js'
 
 /** How to reach the servers of a cluster. */
 export const CONNECTION_NAMES: Names<ClusterOptions> = {
@@ -20,3 +20,14 @@ export const CONNECTION_NAMES: Names<ClusterOptions> = {
     handshakeFirst: true,
   }),
 }
+
+/** The further options that a member has in `cluster`. */
+export const MEMBER_NAMES = {
+  shards: true,
+  replicas: true,
+  blobQuotaBytes: true,
+  member: true,
+  zone: true,
+  acceptLogLoss: true,
+  acceptShardLoss: true,
+} as const
