@@ -4,7 +4,7 @@ import { scoreCurves } from '../actors/fraud/curves.js'
 import { stricter } from '../actors/fraud/scoring.js'
 import { type Example, lastWeekOf, type Score } from './examples.js'
 import { count } from './report.js'
-import { applySettings } from './rules.js'
+import { applySettings, conditionsOf } from './rules.js'
 import type { Training } from './training.js'
 
 /** The bundled model breaks the budget if it adds more than this share of it, and the total exceeds it. */
@@ -46,12 +46,13 @@ export function adviseDeploy(training: Training, test: readonly Example[]): stri
       "This model needs the file's history, or it takes regular customers for new ones. Load it first, with the same " +
         'options for its columns: npm run import -- FILE --url URL',
     )
+  const conditions = conditionsOf(training)
   const settings = [
     `To deploy it, set FRAUD_MODEL=${out}`,
     !withBundled && 'FRAUD_BUNDLED=off',
     withBundled && options.amountScale !== undefined && `AMOUNT_SCALE=${options.amountScale}`,
     options.reviewFromAmount !== undefined && `REVIEW_FROM_AMOUNT=${options.reviewFromAmount}`,
-    options.reviewIf?.length && `REVIEW_IF=${options.reviewIf.map(formatCondition).join()}`,
+    conditions.length > 0 && `REVIEW_IF=${conditions.map(formatCondition).join()}`,
   ]
   const stopped = ` In the test, it rejects or reviews ${count(countStopped(withBundled))} of ${count(frauds.length)} frauds.`
   return [

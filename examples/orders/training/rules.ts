@@ -3,6 +3,8 @@ import { type Condition, conditionHolds } from '../actors/fraud/conditions.js'
 import type { Example, Score } from './examples.js'
 import type { Training } from './training.js'
 
+type Source = Pick<Training, 'options' | 'examples'>
+
 export interface Ruling {
   readonly decision: Score['decision']
   /** The order's amount reaches REVIEW_FROM_AMOUNT. */
@@ -11,15 +13,18 @@ export interface Ruling {
   readonly matches: readonly Condition[]
 }
 
-/** The precedence is that of `applyRules` in the service. Marks and REVIEW_AFTER_FRAUD are left out. */
-export function applySettings(
-  { options, examples }: Pick<Training, 'options' | 'examples'>,
-  example: Example,
-  modelDecision: Score['decision'],
-  conditions: readonly Condition[] = options.reviewIf ?? [],
-): Ruling {
-  const isLarge = example.amount >= (options.reviewFromAmount ?? Number.POSITIVE_INFINITY)
-  const inputs = conditions.length > 0 ? examples.inputsOf(example) : {}
+/** Returns the command's own REVIEW_IF, or else the one that the service's latest order has recorded. */
+export function conditionsOf({ options, examples }: Source): readonly Condition[] {
+  return options.reviewIf ?? examples.recordedConditions
+}
+
+/** The precedence is that of the service's verdicts. Marks and REVIEW_AFTER_FRAUD are left out. */
+export function applySettings(source: Source, example: Example, modelDecision: Score['decision']): Ruling {
+  if (example.recorded?.rule === 'underpaid') return { decision: 'reject', isLarge: false, matches: [] }
+
+  const isLarge = example.amount >= (source.options.reviewFromAmount ?? Number.POSITIVE_INFINITY)
+  const conditions = conditionsOf(source)
+  const inputs = conditions.length > 0 ? source.examples.inputsOf(example) : {}
   const matches = conditions.filter(condition => conditionHolds(condition, inputs))
   const needsPerson = isLarge || (matches.length > 0 && modelDecision !== 'reject')
   return { decision: needsPerson ? 'review' : modelDecision, isLarge, matches }

@@ -94,3 +94,36 @@ test('a bot is stopped after a few orders, and the training counts what the serv
     /No order has the input ip.customersDay.*--signals ip=COLUMN/,
   )
 })
+
+test("the training does not take the decision of a rule for the model's", async t => {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  await using service = await new OrderService({
+    ...{ SHADOW: 'on', GATEWAY: 'off', MAIL: 'off', CARRIER: 'off', PERDURE_PATH: join(path, 'data') },
+    REVIEW_FROM_AMOUNT: '100',
+  }).start()
+  const purchases = { large: {}, underpaid: { items: [{ sku: 'ring', price: 500 }] } }
+  for (const [orderId, purchase] of Object.entries(purchases)) {
+    await service.post({ orderId, amount: 100, ...purchase })
+    await until(
+      async () =>
+        JSON.stringify(await service.get(`/orders/${orderId}`)).match(/awaitingCarrier/) ?? undefined,
+    )
+  }
+  await service.stop('SIGTERM')
+
+  const { stdout } = spawnSync(process.execPath, [TRAIN, 'data', '--stopped', 'stopped.csv'], {
+    encoding: 'utf8',
+    cwd: path,
+    env: { REVIEW_FROM_AMOUNT: '100', REVIEW_IF: 'amount>=50' },
+  })
+  assert.match(stdout, /^ {2}amount>=50 +0 +0 +1 /m, 'the underpaid order is rejected, whatever its amount')
+  const rows = parse<Record<string, string>>(readFileSync(join(path, 'stopped.csv')), { columns: true })
+  assert.deepEqual(
+    rows.map(row => [row.order, row.decision, row.model_decision, row.rules]),
+    [
+      ['large', 'review', '', 'REVIEW_FROM_AMOUNT,amount>=50'],
+      ['underpaid', 'reject', '', 'underpaid'],
+    ],
+  )
+})

@@ -193,6 +193,7 @@ test('an interval is as wide as chance makes it, and the orders of one customer 
       ...{ orderId: '', at: 0, amount: 1, isRejected: false, bundled, recorded: undefined, values: [] },
       customer: String(Math.floor(n / size)),
       isFraud: n < 800,
+      isKnownFraud: n < 800,
     }))
     const scores = orders.map(() => bundled)
     const { figures, gain } = compare(
