@@ -2,8 +2,9 @@
  * Warns of a changed SIGNAL_KEY. Profiles are stored under keyed hashes, so with another key no order finds the counts
  * and blocks of its signals.
  *
- * Each period in which one key was used is a `feed` with the name `signal-key.<number>.<fingerprint of the key>`. Members
- * of earlier releases can store a feed, and members that start at the same time arrive at the same name.
+ * Each period in which one key was used is recorded as a `feed` actor, because members of earlier releases know that
+ * type too. Its name is `signal-key.<number of the period>.<fingerprint of the key>`, so members that start at the same
+ * time record the same period.
  */
 import type { Client } from 'perdure'
 import type { markAttributes } from '../actors/fraud/marks.js'
@@ -35,11 +36,7 @@ export async function warnOfChangedSignalKey(
     const periods = await readPeriods(client)
     const hasChanged = fingerprint !== (periods.at(-1)?.fingerprint ?? noKey)
     // The first key of a service replaces no other.
-    if (hasChanged && periods.length > 0)
-      warn(
-        `SIGNAL_KEY has ${signalKey === undefined ? 'been removed' : 'changed'} since the last start. New orders do not ` +
-          'find what was counted or blocked under the previous key. If that is a mistake, restore the previous key.',
-      )
+    if (hasChanged && periods.length > 0) warn(describeChange(periods, fingerprint))
     if (hasChanged)
       await client
         .actor(feed, `${feedName}.${periods.length}.${fingerprint}`)
@@ -54,6 +51,19 @@ export async function warnOfChangedSignalKey(
   } catch (error) {
     warn(`Could not check whether SIGNAL_KEY has changed: ${error}`)
   }
+}
+
+function describeChange(periods: readonly KeyPeriod[], fingerprint: string): string {
+  // An operator who has followed the advice below must not be told to change the key once more.
+  if (fingerprint !== noKey && periods.some(period => period.fingerprint === fingerprint))
+    return (
+      'SIGNAL_KEY is back at an earlier value, so what was counted or blocked under that value applies again. ' +
+      'The signals of the orders that came in between do not count.'
+    )
+  return (
+    `SIGNAL_KEY has ${fingerprint === noKey ? 'been removed' : 'changed'} since the last start. New orders do not ` +
+    'find what was counted or blocked under the previous key. If that is a mistake, restore the previous key.'
+  )
 }
 
 /** Returns the recorded periods, oldest first. */

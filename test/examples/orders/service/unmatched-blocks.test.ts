@@ -107,7 +107,7 @@ test('a start warns of a changed SIGNAL_KEY, and again while blocks of another k
   assert.match(await start(second), /^SIGNAL_KEY has changed.*\n.*there are 2\)/)
   await block(second, 'stolen', 1)
   assert.match(await start(second), /^Blocks of signals.*there are 2\)/)
-  assert.match(await start(first), /^SIGNAL_KEY has changed.*\n.*there are 1\)/)
+  assert.match(await start(first), /^SIGNAL_KEY is back at an earlier value.*\n.*there are 1\)/)
   await runtime.advance('1d')
   assert.equal(await start(first), '')
   assert.match(await start(undefined), /^SIGNAL_KEY has been removed.*\n.*there are 2\)/)
