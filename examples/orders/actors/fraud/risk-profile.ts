@@ -38,7 +38,7 @@ export interface RiskProfile extends Marked {
 
 export interface CustomerHistory extends Pick<RiskProfile, 'purchases' | 'chargebacks'> {
   readonly firstAt?: number
-  /** How many of the customer's orders the file marks as fraud. Absent if none, and in the imports of 1.3 and earlier. */
+  /** How many of the customer's orders the file marks as fraud. Absent if none, and in imports before 1.4. */
   readonly frauds?: number
 }
 
