@@ -1,6 +1,10 @@
 /**
- * Turns one answer into the chunks of a UI message stream, by comparing what is known with what was sent. Where a repeated
- * model call gives another response than the one before, `reset-step` takes back what was sent of that step.
+ * Turns one answer into the chunks of a UI message stream, by comparing what is known with what was already sent. In
+ * this file, "the page" is the chat in the user's browser.
+ *
+ * A step's text first arrives live, and is sent as it comes. When the step is recorded, only the rest is sent. If a
+ * repeated model call gives another response than the attempt before, `reset-step` takes back what was sent of that
+ * step.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { getToolName, isDataUIPart, isToolUIPart, type UIMessage, type UIMessageChunk } from 'ai'
@@ -11,7 +15,7 @@ import type { OpenCall } from './state.js'
 /** How much of a tool call was sent. */
 const [NOTHING, STREAMED, INPUT, REQUESTED, DECIDED, RESULT] = [0, 1, 2, 3, 4, 5]
 
-/** Of tools, for a reader that is slow. The oldest are dropped. */
+/** The maximum number of progress events of tools that are kept for a slow reader. The oldest are dropped. */
 const PROGRESS_MAX = 1_000
 
 export class AnswerChunks {
@@ -27,11 +31,11 @@ export class AnswerChunks {
   /** For each block in `compared`, what came after the text that was sent. */
   #unsent: string[] = []
   readonly #stages = new Map<string, number>()
-  /** The inputs that the page has posted. Its edit may have lost against another decision. */
+  /** The tool inputs that the page has posted. The page's edit of an input may have lost against another decision. */
   readonly #postedInputs = new Map<string, unknown>()
   /** The approval ids that were sent, by call. A reset changes them. */
   readonly #approvalIds = new Map<string, string>()
-  /** Calls that the page must not run: it has, or another page has. */
+  /** The calls that the page must not run, because this page or another one has already been asked to. */
   readonly #handedOver = new Set<string>()
   /** The data parts as they were sent, by type and id. */
   readonly #data = new Map<string, unknown>()
@@ -43,14 +47,17 @@ export class AnswerChunks {
     this.#id = id
   }
 
-  /** For a page that has the beginning of the answer. @param steps how many are recorded */
+  /**
+   * Notes what a page already has of the answer, so that the stream continues from there.
+   * @param steps how many steps of the answer are recorded
+   */
   continueFrom(message: UIMessage, steps: number): void {
     const pieces = piecesOf([message])
     const isStreaming = pieces
       .at(-1)
       ?.parts.some(part => 'state' in part && part.state?.endsWith('streaming'))
     this.steps = Math.min(steps, pieces.length - (isStreaming ? 1 : 0))
-    // It continues nothing, so the page's unfinished step is taken back.
+    // No text continues this empty block, so the page's unfinished step will be taken back.
     if (this.steps < pieces.length) this.#sent = [{ type: 'file', text: '' }]
     for (const [index, { parts }] of pieces.slice(0, this.steps).entries())
       for (const part of parts) {
@@ -91,7 +98,7 @@ export class AnswerChunks {
     if (this.#progress.push(event) > PROGRESS_MAX) this.#progress.shift()
   }
 
-  /** What came live and was not sent yet. */
+  /** Returns the chunks for what has arrived live and was not sent yet. */
   live(): UIMessageChunk[] {
     const progress = this.#takeProgress()
     if (this.#live?.step !== `${this.#id}/${this.steps}`) return progress
@@ -113,7 +120,10 @@ export class AnswerChunks {
     return chunks
   }
 
-  /** The next recorded step. @param calls those that have no result yet */
+  /**
+   * Returns the chunks that send or complete the next recorded step.
+   * @param calls the tool calls that have no result yet
+   */
   step(stored: readonly Part[], calls: readonly OpenCall[] = []): UIMessageChunk[] {
     const parts = stored.filter(part => part.type !== 'step-start' && !isDataUIPart(part))
     const indexes = matchBlocks(this.#sent ?? [], parts)
@@ -146,7 +156,7 @@ export class AnswerChunks {
     return isToolUIPart(part) ? this.#stages.get(part.toolCallId) !== RESULT : isDataUIPart(part)
   }
 
-  /** Approvals, results and data parts of a step that was sent. */
+  /** Returns the chunks for new approvals, results and data parts of a step that was already sent. */
   update(parts: readonly Part[], calls: readonly OpenCall[] = []): UIMessageChunk[] {
     const progress = this.#takeProgress()
     const changes = parts.flatMap(part =>
@@ -178,7 +188,10 @@ export class AnswerChunks {
     return [part]
   }
 
-  /** The page runs a tool when it gets `tool-input-available`. Where it must not, it gets the input as a delta. */
+  /**
+   * Returns the chunks that bring the page up to date on one tool call. The page runs a tool when it gets
+   * `tool-input-available`, so where it must not run the tool, it gets the input as a delta instead.
+   */
   #tool(part: StoredToolPart, calls: readonly OpenCall[]): UIMessageChunk[] {
     const { toolCallId, approval, state } = part
     const stage = this.#stages.get(toolCallId) ?? NOTHING
@@ -238,7 +251,10 @@ export class AnswerChunks {
     return [{ type: isReset ? 'reset-step' : 'start-step' }]
   }
 
-  /** @param unsent if known; slicing the text for each delta would copy it each time */
+  /**
+   * Returns the chunks that begin a block or add its new text.
+   * @param unsent the new text, if it is known; slicing the whole text for each delta would copy it each time
+   */
   #extend(index: number, block: Block, unsent?: string): UIMessageChunk[] {
     const { type, text, chunk } = block
     const id = this.#blockId(index)

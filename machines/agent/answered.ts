@@ -1,4 +1,4 @@
-/** The event `answered` of an agent with `emitAnswers`. */
+/** Makes the event `answered`, which an agent with `emitAnswers` emits at the end of each answer. */
 
 import { FORMAT_OF, mayUse } from '#actors/model/formats.js'
 import type { Effect, LogLine, StepContext } from '#actors/model/logic.js'
@@ -11,8 +11,8 @@ import type { Answered } from './types.js'
 const CHANGE = 'emitAnswers'
 
 /**
- * The setting may change while agents run, so an entry records it, and a replay follows the entry. A sub-agent emits nothing, since its
- * tokens count for its caller.
+ * Returns whether this step emits `answered`. The setting may change while agents run, so a true answer is recorded in
+ * the entry, and a replay follows the entry. A sub-agent emits nothing, since its tokens count for its caller.
  */
 export function emitsAnswers({ emitAnswers }: Rules, context: StepContext): boolean {
   const { self, formats } = context
@@ -21,7 +21,7 @@ export function emitsAnswers({ emitAnswers }: Rules, context: StepContext): bool
   return mayUse(context, FORMAT_OF.answerEvents) && (formats?.adoptsChange(CHANGE) ?? true)
 }
 
-/** For an answer that was not emitted. */
+/** Returns a warning if an answer should have been emitted, but the cluster's format does not allow that yet. */
 export function unemittedWarnings({ emitAnswers }: Rules, context: StepContext): LogLine[] {
   if (emitAnswers !== true || mayUse(context, FORMAT_OF.answerEvents)) return []
   const message = `an answer was not emitted: emitAnswers needs format ${FORMAT_OF.answerEvents}. Upgrade all members of the cluster`

@@ -9,7 +9,10 @@ import type { OpenCall } from './state.js'
 import { errorText } from './step-parts.js'
 import { inputAsJson, parsedInput } from './tool-input.js'
 
-/** Returns the stored input with the defaults that the schema has gained. @throws Error for the model if the input no longer fits */
+/**
+ * Returns the stored input with the defaults that the schema has gained.
+ * @throws Error with a message for the model if the input no longer fits the schema
+ */
 export async function approvedInput(
   settings: Settings,
   { toolName, unchecked }: OpenCall,
@@ -24,7 +27,7 @@ export async function approvedInput(
     return completed(input, schemaInput === undefined ? parsed : inputAsJson(parsed), given, 'input')
   } catch (cause) {
     const reason = errorText(cause)
-    // A model that is told that it has not run would ask for the effect again.
+    // If the model were told that the call has not run, it would ask for the same effect again.
     const outcome = mayHaveRun
       ? 'may have taken effect in an interrupted attempt, so check that before you repeat it. It is not run now'
       : 'has not run'
@@ -34,6 +37,7 @@ export async function approvedInput(
   }
 }
 
+/** Adds the new fields of `parsed` to the approved input. Throws if the schema would now drop or convert a value. */
 function completed(approved: unknown, parsed: unknown, given: unknown, path: string): unknown {
   if (approved === undefined) return parsed
   const below = (value: unknown, key: string | number): unknown =>

@@ -30,7 +30,10 @@ export async function checkEdit(given: Settings, call: ActivityCall): Promise<Ch
   }
 }
 
-/** JSON would turn `NaN` and an invalid date into null, and a Map or Set into `{}`, which a schema may accept. */
+/**
+ * A JSON replacer that refuses values which JSON would distort. JSON turns `NaN` and an invalid date into null, and a
+ * Map or Set into `{}`, and a schema might accept those.
+ */
 function losslessOnly(this: Record<string, unknown>, key: string, value: unknown): unknown {
   const given = this[key]
   if ((typeof given === 'number' || given instanceof Date) && !Number.isFinite(Number(given)))
@@ -41,8 +44,9 @@ function losslessOnly(this: Record<string, unknown>, key: string, value: unknown
 }
 
 /**
- * Every value must reach the tool as it was given; the schema may only add fields. An approver sees a parsed input, so a schema that
- * turns euros into cents would convert the edited cents again. Both values are JSON.
+ * Returns a problem unless every edited value reaches the tool as it was given. The schema may only add fields. The
+ * reason is that an approver sees a parsed input, so a schema that turns euros into cents would convert the edited
+ * cents again. Both arguments are JSON values.
  */
 function conversionProblem(given: unknown, parsed: unknown, path = 'input'): string | undefined {
   if (given === parsed) return undefined
@@ -57,7 +61,7 @@ function conversionProblem(given: unknown, parsed: unknown, path = 'input'): str
   return `the tool's schema would ${change}: give an input that it keeps, or deny the call with the right input as the reason`
 }
 
-/** What `toolApproval` denies, no person can approve. */
+/** Returns a problem if the setting `toolApproval` denies the edited input. No person can approve such an input. */
 async function denialOf(
   settings: Settings,
   call: ToolInput,

@@ -100,7 +100,10 @@ export function eventTools<Event extends { type: string }>(
   return Object.fromEntries(tools)
 }
 
-/** @param key of the agent */
+/**
+ * Leaves out the event tools whose events their actor cannot take now.
+ * @param key the key of the agent
+ */
 export async function offeredTools(tools: ToolSet, key: string): Promise<ToolSet> {
   const all = Object.entries(tools)
   const offered = await Promise.all(

@@ -72,7 +72,10 @@ export async function generateStep(
   return generated(settings, earlier, step, result)
 }
 
-/** A step that offers no tool cannot call one, and with `toolChoice: 'required'` the SDK would refuse every answer. */
+/**
+ * Returns a `prepareStep` that resets `toolChoice` to 'auto' in a step that offers no tool. With 'required', the SDK
+ * would refuse every answer in such a step.
+ */
 function allowingAnswerWithoutTools(settings: Settings): PrepareStepFunction<ToolSet> {
   // The caller's function adds the agent's scope to the options.
   const prepareStep = settings.prepareStep as PrepareStepFunction<ToolSet> | undefined
@@ -87,6 +90,7 @@ function allowingAnswerWithoutTools(settings: Settings): PrepareStepFunction<Too
 
 const INTERRUPTED = "the model's stream ended before the response was complete"
 
+/** Decides whether a step is the last of its answer. Throws if the response was interrupted or has failed. */
 async function generated(
   settings: Settings,
   earlier: readonly SdkStep[],

@@ -9,7 +9,7 @@ import type { AgentInput, WaitingCall } from './types.js'
 
 /** The type of the part that holds a prompt of model messages. */
 export const PROMPT_PART = 'data-prompt'
-/** From a stream that has asked a page to run these tool calls. */
+/** The event by which a stream tells the agent that it has asked a browser to run some tool calls. */
 export const DELIVERED = 'agent.delivered'
 
 type Limits = Pick<Settings, 'messageBytesMax' | 'fileBytesMax'>
@@ -49,7 +49,7 @@ export function eventProblem(event: ActorEvent, limits: Limits): string | undefi
   }
 }
 
-/** For an event that `eventProblem` has accepted. */
+/** Checks the fields that events have gained since format 4. The event must have passed `eventProblem`. */
 export function newFieldsProblem(event: ActorEvent, limits: Limits): string | undefined {
   if (event.type === 'TOOL_OUTPUT') return typeProblem('errorText', event.errorText ?? '', 'string')
   if (event.type !== 'MESSAGE') return undefined
@@ -86,7 +86,7 @@ export function editsInput(event: unknown, waiting: readonly WaitingCall[] = [])
   return waiting.some(call => call.toolCallId === toolCallId && !isCopyOf(call.input, input))
 }
 
-/** An approver may have got the input as JSON. */
+/** Whether an approver has given a call's own input again. The approver may have got that input as JSON. */
 function isCopyOf(input: unknown, given: unknown): boolean {
   try {
     return isDeepStrictEqual(given, input) || isDeepStrictEqual(given, asJson(input))
@@ -174,7 +174,10 @@ export function promptParts({ prompt }: AgentInput): Part[] {
   return [typeof prompt === 'string' ? { type: 'text', text: prompt } : { type: PROMPT_PART, data: prompt }]
 }
 
-/** Text and files only. Empty for an assistant message, which `useChat` posts back after it has changed a tool part. */
+/**
+ * Returns the text and the files of a user's message. Returns nothing for an assistant's message, which `useChat` posts
+ * back after it has changed a tool part.
+ */
 export function userParts(message: string | UIMessage): Part[] {
   if (typeof message !== 'string' && message.role === 'assistant') return []
   const parts = typeof message === 'string' ? promptParts({ prompt: message }) : message.parts

@@ -41,7 +41,7 @@ export interface LoopRules extends ToolRules {
   readonly historyTokens?: number
 }
 
-/** With it the messages fit into an activity's input (`limits.payloadBytesMax`). */
+/** The default of `historyTokens`. With it, the messages fit into an activity's input (`limits.payloadBytesMax`). */
 const HISTORY_TOKENS = 100_000
 const STEPS_MAX = 20
 /** Consecutive responses that may fail the `output` schema. */
@@ -60,7 +60,7 @@ class AgentError extends Error {
   }
 }
 
-/** Their steps would run the tool with the model's input. */
+/** Refuses an approval that edits a call's input, because these agents would run the tool with the model's input. */
 export function refusalOf(event: ActorEvent, context: unknown, self: Address): InvalidEventError | undefined {
   if (!editsInput(event, Object(context).waiting)) return undefined
   return new InvalidEventError(
@@ -182,7 +182,7 @@ export interface ToolRules {
 
 const TOOL_EVENTS = ['TOOL_APPROVAL', 'TOOL_OUTPUT'] as const
 
-/** In the order of the calls. */
+/** Runs the tool calls of a response. Returns the results of refused calls first, and then the others in order. */
 function* runTools(
   steps: AgentSteps,
   { calls, refused }: ModelResponse,
@@ -233,7 +233,7 @@ function* resolveWaiting(
       continue
     }
     const call = waiting.get(event.toolCallId)
-    // Of a call that is answered already, or of none.
+    // The event is for an unknown call, for a call that is already answered, or of the wrong kind.
     if (call === undefined || call.needsApproval !== (event.type === 'TOOL_APPROVAL')) continue
     waiting.delete(call.toolCallId)
     if (event.type === 'TOOL_OUTPUT') results.push(resultOf(call, modelOutput(event.output)))

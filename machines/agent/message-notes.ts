@@ -38,12 +38,15 @@ export function readNotes(stored: readonly ModelMessage[]): {
     if (note.areItemsForgotten) forgottenBefore = messages.length
     messages.push({ ...message, ...(Object.keys(providerOptions).length > 0 && { providerOptions }) })
   }
-  // Only once, since every response has that note if the provider stores nothing.
+  // The item ids are removed in one pass, since every response has that note if the provider stores nothing.
   const forgotten = withoutItemIds(messages.slice(0, forgottenBefore))
   return { messages: [...forgotten, ...messages.slice(forgottenBefore)], providerIds }
 }
 
-/** @param messages those before the response that has the note */
+/**
+ * Leaves out of the messages what a note says was refused.
+ * @param messages the messages before the response that has the note
+ */
 export function applyNote(messages: ModelMessage[], { areItemsForgotten, refused }: Note): ModelMessage[] {
   let sent = messages
   if (refused !== undefined) {

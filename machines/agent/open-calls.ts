@@ -1,4 +1,7 @@
-/** The tool calls of an answer's last step: approves, starts and completes them. Part of a `Transition`, and as pure. */
+/**
+ * Approves, starts and completes the tool calls of an answer's last step. This is a part of a `Transition`, so it only
+ * changes the state and adds effects.
+ */
 
 import { toErrorValue } from '#actors/codec/codec.js'
 import type { ErrorValue } from '#actors/errors/errors.js'
@@ -23,7 +26,7 @@ import type { Settings } from './settings.js'
 import { type AgentData, answerOf, type CheckedEdit, type OpenCall, type ToolResult } from './state.js'
 import type { AgentOutput, ToolResponse, WaitingCall } from './types.js'
 
-/** The name of a tool's source is this and the tool's name. */
+/** The prefix of the name of a tool's source. The tool's name follows it. */
 export const TOOL_SOURCE = 'tool:'
 
 /** Errors and reasons are cut, so that they always fit into the step. */
@@ -143,7 +146,10 @@ export class OpenCalls {
     this.#change(toolCallId, { edit: reason ? { reason: cut(reason) } : {}, editError: undefined })
   }
 
-  /** If the input is refused, the call waits for another decision. */
+  /**
+   * Ends the check of an input that an approver has edited. If the input is refused, the call waits for another
+   * decision.
+   */
   #endEdit({ toolCallId, edit }: OpenCall, checked: CheckedEdit): void {
     this.#change(toolCallId, { edit: undefined })
     if ('problem' in checked) return this.#change(toolCallId, { editError: cut(checked.problem) })
@@ -171,7 +177,7 @@ export class OpenCalls {
     else this.complete(toolCallId, output)
   }
 
-  /** Returns whether one of them was not delivered before. */
+  /** Marks these calls as sent to a browser. Returns whether one of them was not marked before. */
   setDelivered(toolCallIds: readonly unknown[]): boolean {
     const due = this.open.filter(call => call.isDelivered === false && toolCallIds.includes(call.toolCallId))
     for (const { toolCallId } of due) this.#change(toolCallId, { isDelivered: true })
@@ -209,7 +215,10 @@ export class OpenCalls {
     else this.fail(toolCallId, problem)
   }
 
-  /** @throws Error if the sub-agent has not finished */
+  /**
+   * Returns what the calling model gets of a sub-agent's output.
+   * @throws Error if the sub-agent has not finished
+   */
   protected resultOf({ text, output, finishReason = 'stop', toolCalls }: AgentOutput<unknown>): unknown {
     const invalid = toolCalls?.find(call => call.invalid)
     if (invalid !== undefined) throw new Error(`the answer of the sub-agent is invalid: ${invalid.error}`)
@@ -220,7 +229,7 @@ export class OpenCalls {
     throw new Error(`the sub-agent did not finish: ${why}${text && `. Its last text was: ${text}`}`)
   }
 
-  /** The error of an activity or an actor. */
+  /** Fails a call with the error of its activity or its actor. */
   failWith(toolCallId: string, { name, message, details }: ErrorValue): void {
     const call = this.#find(toolCallId)
     if (call?.edit !== undefined) return this.#endEdit(call, { problem: message })
@@ -273,7 +282,10 @@ export class OpenCalls {
     this.#setParts(withUpdate(this.#parts, update))
   }
 
-  /** A part replaces one of the last step that has its type and id. None is added if the step would be too large. */
+  /**
+   * Adds a tool's data parts to the last step. A part replaces an earlier part of that step with the same type and id.
+   * No part is added if the step would become too large.
+   */
   #addData(added: readonly DataPart[]): void {
     if (added.length === 0) return
     const parts = [...this.#parts]

@@ -13,12 +13,15 @@ import { type AgentData, actorOf } from './state.js'
 import { DEFAULT_STOP } from './stop-conditions.js'
 import type { AgentScope } from './types.js'
 
-/** Answers that wait for a person leave the cache when others push them out. */
+/** The maximum number of cached answers. An answer that waits for a person stays until newer ones push it out. */
 const CACHED_MAX = 1_000
 
 export interface PreparedCall {
   readonly settings: Settings
-  /** The messages that it has put in place of the history. Only until the first step is recorded. */
+  /**
+   * The messages that `prepareCall` has put in place of the history. They are kept only until the first step is
+   * recorded.
+   */
   readonly messages?: ModelMessage[]
 }
 
@@ -38,7 +41,10 @@ export function scopeOf({ actor, services, log }: ActivityCall, { metadata }: Hi
   return { actor, services, log, metadata }
 }
 
-/** Converts the history, with the tools of this answer. To be called before the activity's first `await`. */
+/**
+ * Returns the settings of the present answer, and converts the history with that answer's tools. Call this before the
+ * activity's first `await`.
+ */
 export async function prepareCall(
   given: Settings,
   call: ActivityCall,
@@ -94,7 +100,11 @@ function inheritedOptions(call: ActivityCall, actor = actorOf(call)): unknown {
   return calling?.options === undefined ? inheritedOptions(call, caller.agent) : calling.options
 }
 
-/** @throws InvalidArgumentError if the schema refuses them, except in a sub-agent whose schema also takes none */
+/**
+ * Parses the call options with `callOptionsSchema`. A sub-agent whose schema refuses its caller's options runs without
+ * them, provided that the schema accepts undefined.
+ * @throws InvalidArgumentError if the options are refused in any other case
+ */
 async function parsedOptions(
   given: Settings,
   { log }: ActivityCall,

@@ -15,7 +15,11 @@ export async function isStopped({ stopWhen = DEFAULT_STOP }: Settings, steps: Sd
   return (await Promise.all([stopWhen].flat().map(isMet => isMet({ steps })))).some(Boolean)
 }
 
-/** Whether a condition is met with these parts of the step after `earlier`, but neither with an empty step nor with as many other calls. */
+/**
+ * Returns whether a condition of `stopWhen` is met because of these parts of a step. The condition must be met with the
+ * parts, but neither with an empty step nor with the same number of other calls.
+ * @param earlier the steps before that step
+ */
 export async function isStoppedBy(
   { stopWhen = [] }: Settings,
   earlier: readonly SdkStep[],
@@ -33,7 +37,8 @@ export async function isStoppedBy(
     try {
       return await condition({ steps: [...earlier, last] })
     } catch {
-      // It reads what this step lacks. If it also fails on the whole step, `isStopped` reports that.
+      // The condition reads something that this step lacks. If it also fails on the whole step, `isStopped` reports
+      // that.
       return false
     }
   }
@@ -55,8 +60,11 @@ const NO_ANSWER_TOOL =
   'if it is to wait, give it an outputSchema'
 
 /**
- * Closes the calls of answer tools: nothing runs them, they declare no output, `stopWhen` names them, and the model cannot end with a text.
- * If any of that is missing, a program may be about to send the output. They get a result, since providers refuse a history with a call that has none.
+ * Closes the calls of answer tools. An answer tool is one that the model calls to give its final answer: nothing runs
+ * it, it declares no output, `stopWhen` names it, and `toolChoice` is 'required'. If any of that is missing, a program
+ * may be about to send the tool's output, so the call stays open.
+ *
+ * A closed call gets null as its result, since providers refuse a history with a call that has none.
  */
 export async function withAnswers(
   settings: Settings,
@@ -89,7 +97,7 @@ function hasNoOutput({ tools = {}, actors = {} }: Settings, name: string): boole
   return tool !== undefined && !tool.execute && !tool.outputSchema && !Object.hasOwn(actors, name)
 }
 
-/** Undefined if the step, which has these parts, has called no answer tool. */
+/** Returns a step's calls of answer tools, or undefined if it has none. */
 export function answersIn({ toolCalls }: SdkStep, parts: readonly Part[]): ModelResult['toolCalls'] {
   const ids = recordOf(parts)?.answerCalls
   if (ids === undefined) return undefined

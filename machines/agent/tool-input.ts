@@ -1,6 +1,6 @@
 /**
- * The input of a tool call, as its schema has parsed it. What cannot be stored, such as a `URL` or an instance of a class, is kept as
- * JSON, and parsed again for the tool.
+ * Stores and restores the input of a tool call, as its schema has parsed it. An input that cannot be stored, such as a
+ * `URL` or an instance of a class, is kept as JSON, and is parsed again for the tool.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { asSchema, type ToolSet, type TypedToolCall, toUIMessageChunk } from 'ai'
@@ -14,21 +14,24 @@ export function storedInput(input: unknown, schemaInput: unknown): StoredInput {
   return isStorable(input) ? { input } : { input: inputAsJson(input), schemaInput }
 }
 
-/** A bigint becomes its digits. */
+/** Returns the JSON form of an input, in which a bigint becomes a string of its digits. */
 export function inputAsJson(input: unknown): unknown {
   return JSON.parse(
     JSON.stringify(input, (_, value) => (typeof value === 'bigint' ? `${value}` : value)) ?? 'null',
   )
 }
 
-/** For a call that the SDK has parsed. */
+/** Returns the stored form of the input of a call that the SDK has parsed. */
 export function storedInputOf(toolCall: TypedToolCall<ToolSet>): StoredInput {
   const { input } = toolCall
   const given = schemaInputOf(toolCall)
   return 'schemaInput' in given ? storedInput(input, given.schemaInput) : { input }
 }
 
-/** What the schema was given, if it has changed that. The SDK shows it only in the chunk that asks for an approval. */
+/**
+ * Returns what the tool's schema was given, if the schema has changed it. The SDK shows that value only in the chunk
+ * that asks for an approval.
+ */
 export function schemaInputOf(toolCall: TypedToolCall<ToolSet>): Pick<StoredInput, 'schemaInput'> {
   const chunk = toUIMessageChunk({ type: 'tool-approval-request', approvalId: '', toolCall })
   return chunk && 'inputSchemaInput' in chunk ? { schemaInput: chunk.inputSchemaInput } : {}
