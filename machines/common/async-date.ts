@@ -8,7 +8,10 @@ const taskTime = new AsyncLocalStorage<number>()
 const pending = new Map<Promise<unknown>, object>()
 let restoreDate = () => {}
 
-/** If `task` returns a promise, its continuations see `at` until that settles. Other code keeps the time it had. */
+/**
+ * Runs `task`. If it returns a promise, `Date` gives the time `at` in its continuations until that promise settles.
+ * Other code keeps the time that it had.
+ */
 export function withDateAt<Result>(at: number, owner: object, task: () => Result): Result {
   const result = taskTime.run(at, task)
   if (result instanceof Promise) {
@@ -20,7 +23,7 @@ export function withDateAt<Result>(at: number, owner: object, task: () => Result
   return result
 }
 
-/** A task that never settles would otherwise leave `Date` replaced for good. */
+/** Ends the fixed time of all tasks of an owner. A task that never settles would otherwise leave `Date` replaced. */
 export function endDatesOf(owner: object): void {
   for (const [result, of] of pending) if (of === owner) endTask(result)
 }

@@ -1,7 +1,10 @@
 /** Finds who has called a function, and the text of that place in its file. */
 import { readFileSync } from 'node:fs'
 
-/** The calls that have led to `callee`, innermost first. Empty if `Error` is frozen: an error would reach the code of a workflow. */
+/**
+ * Returns the calls that have led to `callee`, innermost first. If `Error` is frozen, this returns none instead of
+ * throwing, because the error would reach the code of a workflow.
+ */
 export function callSites(callee: (...parameters: never[]) => unknown, limit: number): NodeJS.CallSite[] {
   if (Object.isFrozen(Error)) return []
   const { prepareStackTrace, stackTraceLimit } = Error
@@ -31,7 +34,7 @@ export function lineStartsIn(text: string): readonly number[] {
   return [0, ...Array.from(breaks, found => found.index + found[0].length)]
 }
 
-/** Beyond the end if the file has no such line. */
+/** Returns the offset of a call in its file, or infinity if the file has no such line. */
 export function offsetInFile(site: NodeJS.CallSite, lineStarts: readonly number[]): number {
   const lineStart = lineStarts[Number(site.getLineNumber()) - 1] ?? Number.POSITIVE_INFINITY
   return lineStart + Number(site.getColumnNumber()) - 1

@@ -13,24 +13,31 @@ import { callSites, fileText, lineStartsIn, offsetInFile } from './call-sites.js
 
 /** Larger than keys and ids; the smallest pool of nanoid. */
 const POOL_BYTES_MIN = 128
-/** So many of a workflow's newest buffers are exchanged, and of its largest. Others are taken to be its own: pools are few and large. */
+/**
+ * At the end of a step, this many of a workflow's newest buffers get real bytes, and as many of its largest. Any others
+ * are taken to be the workflow's own, because pools are few and large.
+ */
 const BUFFERS_MAX = 16
 
-/** Read before it is wrapped. */
+/** The real `randomFillSync`, read before platform-sources.ts wraps it. */
 const fillReally = randomFillSync
 
-/** For a window whose result is dropped, so that what a library keeps of its values differs in each process. */
+/**
+ * Returns a truly random seed, for a window whose result is dropped. If a library keeps values from that window, they
+ * then differ in each process.
+ */
 export function unrepeatableSeed(): number {
   return fillReally(new Uint32Array(1))[0]!
 }
 
+/** A buffer whose contents are exchanged: the workflow sees `inStep`, and all other code sees `outside`. */
 interface Exchanged {
   readonly bytes: Uint8Array
   readonly inStep: Uint8Array
   readonly outside: Uint8Array
 }
 
-/** By the body of a workflow. */
+/** The exchanged buffers of each workflow's body. */
 let exchanged: WeakMap<object, readonly Exchanged[]> | undefined
 
 /** A way in which a step may have filled a pool. */
@@ -68,7 +75,10 @@ function note(kind: PoolKind): void {
   kind.count++
 }
 
-/** Counts a step's calls of `Math.random`. Where the values go cannot be seen, so many of them only cause a warning. @param source one for each step */
+/**
+ * Counts a step's calls of `Math.random`. Where the values go cannot be seen, so many calls only cause a warning.
+ * @param source the step's generator of random bits, by which a new step is recognized
+ */
 export function noteFraction(source: object): void {
   fractions = source === fractionSource ? fractions + 1 : 1
   fractionSource = source
@@ -109,7 +119,10 @@ export class FilledBuffers {
     return filled
   }
 
-  /** At the end of the step. @param body of the workflow that has run, if any */
+  /**
+   * Fills the buffers with real random bytes at the end of a step, except for the parts that `result` refers to.
+   * @param body the body of the workflow that has run, if any
+   */
   refill(result: unknown, body: object | undefined): void {
     const held = viewsIn(result).map(view => [view, view.slice()] as const)
     const pools = body === undefined ? this.#all : likelyPools(this.#all)
@@ -128,7 +141,7 @@ export class FilledBuffers {
   }
 }
 
-/** In the order in which they were filled. */
+/** Returns the newest and the largest buffers, in the order in which they were filled. */
 function likelyPools(all: readonly Uint8Array[]): readonly Uint8Array[] {
   const largest = new Set(all.toSorted((a, b) => a.length - b.length).slice(-BUFFERS_MAX))
   return all.filter((bytes, index) => index >= all.length - BUFFERS_MAX || largest.has(bytes))
@@ -155,7 +168,10 @@ export function fillsStringPool(view: unknown, callee: (view: never) => unknown)
   return true
 }
 
-/** @param sites the call of `getRandomValues`, and the call of the function that makes it */
+/**
+ * Returns whether the source around a call is that of nanoid's pool.
+ * @param sites the call of `getRandomValues`, and the call of the function that makes it
+ */
 function isPoolFill(sites: readonly NodeJS.CallSite[]): boolean {
   const [call, outer] = sites
   if (call === undefined) return false

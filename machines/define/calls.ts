@@ -1,4 +1,7 @@
-/** Steps, or invocations of a machine, that send an event to another actor. `calls` waits for the reply of a workflow, and `sends` for nothing. */
+/**
+ * `calls` and `sends`: logic by which a workflow or a machine sends an event to another actor. `calls` waits for the
+ * reply of a workflow, and `sends` does not wait.
+ */
 
 import {
   type AnyActorLogic,

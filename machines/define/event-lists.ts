@@ -1,4 +1,4 @@
-/** Checks the options `defer` and `internalEvents`. A misspelled type would leave the real events without them. */
+/** Checks the options `defer` and `internalEvents`. A misspelled event type would leave the real events unaffected. */
 
 import type { EventLists } from '#actors/model/logic.js'
 import { nearMiss } from '#actors/util/similar-names.js'
@@ -8,7 +8,11 @@ import { Problems } from './problems.js'
 
 export const EVENT_LISTS = ['defer', 'internalEvents'] as const
 
-/** @param handled the event types of the machine's transitions @throws SetupError `InvalidDefinition` */
+/**
+ * Returns checked copies of the lists that are not empty.
+ * @param handled the event types of the machine's transitions
+ * @throws SetupError `InvalidDefinition`
+ */
 export function checkedEventLists(type: string, options: EventLists, handled: readonly string[]): EventLists {
   const problems = new Problems(`definition '${type}'`)
   const lists: Record<string, readonly string[]> = {}

@@ -9,13 +9,13 @@ import { partOf } from './outline.js'
 
 export interface OutlinedCode {
   readonly kind: Behavior['kind']
-  /** Has the states, invocations and constant delays, but no function. */
+  /** A machine with the outline's states, invocations and constant delays, but without any function. */
   readonly machine: AnyStateMachine | undefined
   readonly context: Outline | undefined
   readonly storeEvents: readonly string[]
   /** What a state does when it is entered, and the types of the events that it then sends with a delay. */
   entryOf(path: readonly string[]): { readonly hasActions: boolean; readonly delayed: readonly string[] }
-  /** Has only the fields that `kindOf` compares, and cannot be run. */
+  /** Returns a source that has only the fields which `kindOf` compares, and cannot be run. */
   source(src: string): Source | undefined
 }
 

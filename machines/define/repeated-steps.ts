@@ -15,7 +15,10 @@ import type { WorkflowActorLogic } from '../workflow/workflow-logic.js'
 /** How far a run is followed beyond its present wait. */
 const STEPS_AHEAD_MAX = 20
 
-/** @param restarted the state after the upgrade */
+/**
+ * Returns the finished steps that the new run will repeat, and those that it may repeat.
+ * @param restarted the state after the upgrade
+ */
 export function repeatedSteps(
   logic: WorkflowActorLogic,
   old: OldActor,
@@ -47,7 +50,7 @@ export function repeatedSteps(
   return { repeats, mayRepeat: hasFailed ? [...mayRepeat, ...open] : mayRepeat }
 }
 
-/** Whether it waits only for events and timers, and for one that the old run waits for. */
+/** Whether the new run has caught up: it waits only for events and timers, and for one that the old run waits for. */
 function waitsAsBefore(now: WorkflowData, before: WorkflowData): boolean {
   const names = now.waits.map(nameOf)
   if (names.some(name => name !== 'receive' && name !== 'sleep')) return false
@@ -55,7 +58,7 @@ function waitsAsBefore(now: WorkflowData, before: WorkflowData): boolean {
   return before.waits.some(id => nameOf(id) === 'sleep')
 }
 
-/** Those of the names that the new run calls after its present wait, and the old one does not. */
+/** Returns those of `names` that the new run calls after its present wait, and that the old run does not call there. */
 function movedAhead(
   names: readonly string[],
   logic: WorkflowActorLogic,
@@ -113,7 +116,10 @@ function guesses(
   ]
 }
 
-/** Ends all pending calls that have an outcome, or else one other wait. Undefined if there is none, or if the code cannot take it. */
+/**
+ * Steps the new run with the old outcomes of all its pending calls, or else with one event or timer. Returns undefined
+ * if no old outcome fits, or if the code cannot take it.
+ */
 function afterRound(
   logic: WorkflowActorLogic,
   state: WorkflowState,
@@ -131,7 +137,7 @@ function afterRound(
 }
 
 class UnusedOutcomes {
-  /** Newest first: by the name of their step, and received events by `receive TYPE`. */
+  /** The outcomes by the name of their step, newest first. Received events are under the key `receive TYPE`. */
   readonly #byName = new Map<string, Outcome[]>()
 
   constructor(outcomes: readonly Outcome[]) {
@@ -153,7 +159,7 @@ class UnusedOutcomes {
       : { type: 'done', id, output: outcome.output }
   }
 
-  /** One stimulus, or none. */
+  /** Takes an old event that the run waits for, or else an old time-out. The list has one stimulus or none. */
   eventOrTimer({ receives, waits }: WorkflowData): readonly Stimulus[] {
     for (const type of receives) {
       const outcome = this.#byName.get(`receive ${type}`)?.pop()

@@ -27,6 +27,10 @@ export function workflowMigration(logic: WorkflowActorLogic, isAtContinueAsNew: 
   }
 }
 
+/**
+ * Converts the values in a workflow's state to the new version's schemas: the events in its mailbox and, if the new
+ * version replays the run, its input and received events.
+ */
 function convert(old: OldActor, conversion: Conversion, isReplayed: boolean): Uint8Array {
   if (old.behavior.kind !== 'workflow') return old.record.state
   const { recorded, data } = readWorkflowState(old.record.state)
@@ -46,6 +50,7 @@ function convertSteps(recorded: RecordedSteps, conversion: Conversion): Recorded
   return recorded.flatMap(converted)
 }
 
+/** Throws unless the new version replays the run with the same steps, inputs and time-outs. */
 function assertReplays(logic: WorkflowActorLogic, old: OldActor, bytes: Uint8Array): void {
   const { address, invocations, children } = old.record
   try {
@@ -69,11 +74,16 @@ function assertReplays(logic: WorkflowActorLogic, old: OldActor, bytes: Uint8Arr
   assertNotRunning(address, [...invocations, ...children].filter(isChanged))
 }
 
-/** What a replay says before and after the difference is about code that was changed within its version. */
+/**
+ * Matches the advice before and after the difference in a replay's error. That advice is for an edit within a version.
+ */
 const AROUND_DIFFERENCE =
   /^the code of this workflow changed while it was running: |\. Guard the change .*$/gs
 
-/** Undefined if all rows have the hashes of their inputs. */
+/**
+ * For a run with rows that have no input hashes, takes the inputs from a replay with the old code. Returns undefined if
+ * all rows have hashes.
+ */
 function inferredInputs({ behavior, record }: OldActor): InferredInputs | undefined {
   const state = readWorkflowState(record.state)
   const rows = state.recorded.read()

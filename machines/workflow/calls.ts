@@ -28,14 +28,17 @@ export interface StoredCall {
   readonly bytes?: number
 }
 
-/** Finished calls that are kept, and the total size of their replies. The state after a step also has all of that step. */
+/**
+ * How many finished calls are kept, and the maximum total size of their replies. The calls that the latest step has
+ * finished are kept in addition.
+ */
 const FINISHED_MAX = 64
 const REPLY_BYTES_MAX = 256 * 1024
 
 export class Calls {
   /** Finished calls are in the order in which they finished. */
   readonly list = new LongList<string, StoredCall>(bytesOf)
-  /** Their ids, in the same order. */
+  /** The ids of the finished calls, oldest first. */
   readonly #finished: string[] = []
   #newBytes = 0
 
@@ -100,7 +103,10 @@ export class Calls {
   }
 }
 
-/** As deeply nested as in a state, so that it throws if that could not be encoded. */
+/**
+ * Returns the encoded size of a call. The call is nested as deeply as in a state, so this throws if the state could not
+ * be encoded.
+ */
 function bytesOf(call: StoredCall): number {
   return encodedLength([[call]])
 }

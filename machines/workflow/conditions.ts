@@ -13,7 +13,7 @@ import { WorkflowMistake } from './steps.js'
 /** An event that stays in the mailbox is copied once. */
 const copies = new WeakMap<ActorEvent, ActorEvent>()
 
-/** Runs a function that calls `accepts`. */
+/** Runs `ask`, which may call `accepts`, with random values and the workflow's tools disabled. */
 export function askingConditions<Result>(recorder: Recorder, ask: () => Result): Result {
   const { at, rules, admitEffect } = recorder
   const window = {

@@ -1,9 +1,15 @@
-/** A replay sets no timer, cancels none, and delivers no event. So a pending `receive` can differ from what its edited code asks for. */
+/**
+ * Handles a pending `receive` whose timeout was added or removed by an edit of the code. A replay sets no timer,
+ * cancels none, and delivers no event. So the timers of a waiting run can differ from what its edited code asks for.
+ */
 import { editionOf, FORMAT_OF, mayUse } from '#actors/model/formats.js'
 import type { StepContext } from '#actors/model/logic.js'
 import type { Body } from './body.js'
 
-/** The timer of a removed timeout must not end its `receive`: the code no longer checks the result, and would go on as if the event had come. */
+/**
+ * Returns true, and logs a warning, if a timer fires for a `receive` that no longer has a timeout. That timer must not
+ * end the `receive`: the edited code no longer checks the result, and would go on as if the event had come.
+ */
 export function dropsTimer({ waits, recorder }: Body, id: string, context: StepContext): boolean {
   const wait = waits.pending.get(id)
   if (wait?.types === undefined || wait.timer !== undefined) return false
@@ -13,7 +19,10 @@ export function dropsTimer({ waits, recorder }: Body, id: string, context: StepC
   return true
 }
 
-/** A sentence for each difference. @param timerIds of the timers that are set */
+/**
+ * Returns a warning for each pending `receive` that has gained or lost a timeout.
+ * @param timerIds the ids of the timers that are set for the run
+ */
 export function editedTimeouts({ waits }: Body, timerIds: ReadonlySet<string>): string[] {
   const notes = waits.pending.all.flatMap(({ id, types, timer }) => {
     if (types === undefined) return []

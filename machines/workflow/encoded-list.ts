@@ -11,7 +11,7 @@ import type { LongData } from './workflow-data.js'
 
 class EncodedList {
   readonly #count: number
-  /** Undefined for a group that is not plain. */
+  /** The encoded items, in groups. A group is undefined if it is not plain data, which the fast writer needs. */
   readonly #groups: readonly (Buffer | undefined)[]
 
   constructor(count: number, groups: readonly (Buffer | undefined)[]) {

@@ -1,12 +1,16 @@
 /**
- * Keeps callers from waiting for a task of `begin` that has failed. While no code has seen its error, nothing has taken over from
- * it, so a caller makes the code that began it fail now. If the run goes on, the task's calls without a reply are rejected. If the run
- * ends, they fail with it, and a retry can resume them.
+ * Keeps callers from waiting forever for a task of `begin` that has failed.
  *
- * Other calls are left alone, even while the workflow is idle: the rest of its code may serve them later. That includes the calls
- * for a task that has failed before its first `receive`, since their types are not known.
+ * Suppose a task serves the calls of type `ADD`, and throws. Its error would normally surface only when the task is
+ * awaited or its owner ends, and until then nobody would answer `ADD`. So as soon as a caller waits, the code that
+ * began the task fails with that error. If the run goes on, the task's unanswered calls are rejected. If the run ends,
+ * those calls fail with it, and a retry can resume them.
  *
- * Deterministic: that is decided when all branches wait, and recorded as an outcome, since a replay does not know the mailbox.
+ * Other calls are left alone, even while the workflow is idle, because the rest of its code may serve them later. That
+ * includes the calls for a task that has failed before its first `receive`, since their types are not known.
+ *
+ * The decision is made when all branches wait. It is recorded as an outcome, because a replay does not know what the
+ * mailbox held at that time.
  */
 import { toErrorValue } from '#actors/codec/codec.js'
 import type { ActorEvent } from '#actors/model/command.js'
@@ -22,9 +26,9 @@ interface FailedTask {
 
 export class FailedTasks {
   readonly #waits: Waits
-  /** Those that may yet leave a caller waiting, by the order in which they failed. */
+  /** The failed tasks that may yet leave a caller waiting. Each has a number, in the order in which they failed. */
   readonly #open = new Map<number, FailedTask>()
-  /** Those whose errors may be unseen, in the same order. */
+  /** The failed tasks whose errors may still be unseen, in the same order. */
   readonly #failures = new Map<BackgroundTask, TaskFailure>()
   #count = 0
 
@@ -48,7 +52,7 @@ export class FailedTasks {
     for (const type of task.types) task.owner.task?.types.add(type)
   }
 
-  /** Whether a call of that type is one for a failed task. */
+  /** Whether a failed task, whose error is still unseen, used to receive events of this type. */
   received(type: string): boolean {
     return [...this.#open.values()].some(({ task }) => mayFailOwner(task) && task.types.has(type))
   }
@@ -64,27 +68,33 @@ export class FailedTasks {
     return undefined
   }
 
-  /** Returns the task if the code that began it has to fail. Otherwise rejects its calls. */
+  /**
+   * Returns the failed task with this number if the code that began it has to fail. Otherwise rejects the task's
+   * unanswered calls.
+   */
   handle(number: number): BackgroundTask | undefined {
     const failed = this.#open.get(number)
     // Changed code may replay without that failure.
     if (failed === undefined) return undefined
     const { task, error } = failed
     const calls = this.#callsOf(task)
-    // Code that has passed its own call to the task goes on serving others.
+    // If the owner has received the only call itself and handed it to the task, the owner goes on serving others.
     const isOwnersCall = calls.length === 1 && calls[0] === task.begunFor
     if (mayFailOwner(task) && !isOwnersCall) return task
     for (const event of calls) this.#waits.reject(event, toErrorValue(error))
     return undefined
   }
 
-  /** Those that it has received, and the one that it was begun for if nothing else is left to reply. */
+  /**
+   * Returns the unanswered calls that a task has received. The call for which the task was begun is included if no
+   * other code is left to answer it.
+   */
   #callsOf({ calls, begunFor, isUnseen, owner }: BackgroundTask): readonly ActorEvent[] {
     const isLeft = isUnseen && this.#waits.isUnanswered(begunFor) && this.#hasMovedOn(owner, begunFor)
     return (isLeft ? [...calls, begunFor] : calls).filter(event => this.#waits.isUnanswered(event))
   }
 
-  /** Whether the code waits for the next call of that type, and no task that it began for this one runs. */
+  /** Whether the owner waits for the next call of this type, and no task that it began for this call still runs. */
   #hasMovedOn({ tasks = new Set() }: Branch, call: ActorEvent): boolean {
     if (this.#waits.pending.receiversOf(call.type) === undefined) return false
     return ![...tasks].some(({ begunFor, result }) => begunFor === call && result === undefined)

@@ -26,8 +26,9 @@ const FUNCTIONS_MAX = 1_000
 const sources = new BoundedMap<string, GeneratorSource>(FUNCTIONS_MAX)
 
 /**
- * @param site a `yield*` in the generator's function. Undefined if Node's inspector is not available.
- * @throws WorkflowMistake if Bun's file cannot be read
+ * Returns the parsed source of a generator's function, or undefined if Node's inspector is not available.
+ * @param site a `yield*` in the generator's function
+ * @throws WorkflowMistake if, under Bun, the source file cannot be read
  */
 export function sourceOfGenerator(generator: object, site: NodeJS.CallSite): GeneratorSource | undefined {
   if (!('getScriptHash' in (site as object))) return sourceInFile(site)

@@ -1,4 +1,7 @@
-/** Gives the code of a workflow or a machine a guard in place of a result that was not stored. It may ignore the guard, but not use it. */
+/**
+ * An activity can succeed with a result that cannot be stored. The code of its workflow or machine then gets a guard in
+ * place of the result: an object that throws when it is used. Code that ignores the result goes on as usual.
+ */
 import { freezeDeep } from '#actors/codec/codec.js'
 import type { Source } from '#actors/model/logic.js'
 import { mapUnstored, type UnstoredResult } from '#actors/model/unstored-result.js'
@@ -33,13 +36,17 @@ export class ResultGuards {
     // Frozen before it has traps, so that freezing an event does not look into it.
     const guard = freezeDeep(new Proxy({}, traps))
     traps.get = traps.set = traps.has = traps.ownKeys = refuse(true)
-    // Storing or copying a value begins with its prototype. A machine tries to copy the event for each custom action, which is no use.
+    // Storing or copying a value begins by reading its prototype. A machine tries to copy the event for each custom
+    // action, so in a machine this read does not count as a use of the result.
     traps.getPrototypeOf = refuse(this.#isWorkflow)
     return guard
   }
 }
 
-/** Only the results of activities have markers. Any other value of that form is a user's data. */
+/**
+ * Replaces the markers of unstored results in the output of `source`. Only activities produce such markers, so a value
+ * of the same form from any other source is the user's data.
+ */
 export function mapResults(
   output: unknown,
   source: Source | undefined,

@@ -1,4 +1,7 @@
-/** The steps that are plain imports: `step`, an activity that is written where it is called, and `sleep`. */
+/**
+ * Implements the two steps that a workflow imports instead of taking them from its tools: `step`, which is an activity
+ * written where it is called, and `sleep`.
+ */
 import { inspect, types } from 'node:util'
 import type { ActivityPolicy } from '#actors/model/logic.js'
 import type { Duration } from '#actors/options/duration.js'

@@ -20,12 +20,13 @@ const FITTED = "a run has passed a change before it had 'patched', so that patch
 /** The code asks for other steps or inputs than those recorded. */
 export class Mismatch extends WorkflowMistake {}
 
-/** Is asked for each patch that the run has not recorded. */
+/** Decides whether a patch that the run has not recorded counts as true in a replay. */
 export type IsLate = (change: string) => boolean
 
 /**
- * Replays with more and more late patches, until the body is exactly as recorded. If none is, the first replay that has not thrown counts.
- * @throws the error of the first replay
+ * Replays a run with more and more late patches, until the body is exactly as recorded. If no choice of patches gives
+ * an exact body, this returns the body of the first replay that did not throw.
+ * @throws the error of the first replay, if all replays throw
  */
 export function withLatePatches(replay: (isLate: IsLate) => Body, isExact: (body: Body) => boolean): Body {
   const choices: (readonly string[])[] = [[]]
@@ -57,7 +58,10 @@ export function withLatePatches(replay: (isLate: IsLate) => Body, isExact: (body
   return inexact
 }
 
-/** Adds the body's late patches to the present entry. In a replay they wait for the entry that has recorded them, so that it gives the same rows. */
+/**
+ * Adds the body's late patches to the present entry. When a history is replayed, each patch is added only in the entry
+ * that originally recorded it, so that the replay gives the same rows.
+ */
 export function recordLatePatches(recorder: Recorder, context: StepContext): void {
   const patches = recorder.latePatches
   recorder.log({ level: 'warn', fields: { patches }, message: FITTED, isOnce: true })

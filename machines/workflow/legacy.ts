@@ -1,12 +1,15 @@
 /**
- * The rules of released formats, as differences from today's. A body is made of these classes only if one of its entries, recorded
- * or present, runs by such rules. They may change from one entry to the next.
+ * Runs workflows by the rules of earlier releases, so that their recorded steps replay to the same results. Each class
+ * here overrides only what differs from today's rules. A body uses these classes only if one of its entries, recorded
+ * or present, runs by older rules. The rules may change from one entry to the next.
  *
- * - Rules 5: inputs have no hashes, and a step that is yielded a second time ends at once with `undefined`. A stop drops the result
- *   of a `shield`, the callers of a failed task wait, and a restart that is called off skips the `finally` blocks of
- *   `run`. `continueAsNew` may interrupt a clean-up, drops its error, and restarts a run that has returned.
- * - Rules 1, besides: the events of stopped branches and the errors of their `finally` blocks are lost, and a stop reaches only
- *   the innermost generator that has a step in such a block.
+ * A set of rules is named by the format that introduced it. Today's are the rules 6.
+ * - Under the rules 5, inputs have no hashes, and a step that is yielded a second time ends at once with `undefined`. A
+ *   stop drops the result of a `shield`, the callers of a failed task keep waiting, and a restart that is called off
+ *   skips the `finally` blocks of `run`. `continueAsNew` may interrupt a clean-up and drop its error, and it restarts a
+ *   run that has returned.
+ * - The rules 1 have these differences too. In addition, the events of stopped branches and the errors of their
+ *   `finally` blocks are lost, and a stop reaches only the innermost generator that has a step in such a block.
  */
 import type { ErrorValue } from '#actors/errors/errors.js'
 import { errorOf } from '#actors/errors/wire-error.js'
@@ -32,7 +35,10 @@ export function rulesFor(context: StepContext): Rules {
   return mayUse(context, FORMAT_OF.workflowRules) ? FORMAT_OF.workflowRules : FIRST_FORMAT
 }
 
-/** @param oldest of the rules that the body will run by */
+/**
+ * Makes a body that can follow the given rules.
+ * @param oldest the oldest rules that the body will run by
+ */
 export function newBody(definition: BodyDefinition, start: BodyStart, oldest: Rules): Body {
   return oldest === RULES ? new Body(definition, start) : new LegacyBody(definition, start)
 }
@@ -55,7 +61,9 @@ class LegacyBody extends Body {
     return isFromRules6(this.recorder) && super.handleFailedTask()
   }
 
-  /** Under the rules 1, a `receive` takes one of the further outcomes when it begins. */
+  /**
+   * Under the rules 1, only a row's first outcome is passed in. Each `receive` looks up its own outcome when it begins.
+   */
   override replay(row: Recorded, inputs: RecordedInputs): string | undefined {
     if (row.rules !== FIRST_FORMAT) return super.replay(row, inputs)
     this.waits.replayed = row.outcomes
@@ -121,7 +129,10 @@ class LegacyWaits extends Waits {
     else super.cancelTimer(timer)
   }
 
-  /** A replay compares all the same: changed code may yield a call in an earlier entry than the one that has its hash. */
+  /**
+   * The older rules record no hashes, but a replay still compares inputs: edited code may yield a call in an earlier
+   * entry than the one that has its hash.
+   */
   protected override noteInput(name: string, use: number, input: unknown): void {
     if (isFromRules6(this.recorder) || this.recorder.isReplay) super.noteInput(name, use, input)
   }
@@ -131,7 +142,7 @@ class LegacyWaits extends Waits {
       super.compareEvent(wait, event)
   }
 
-  /** Without a copy, what the code changes in the error's `details` is recorded. */
+  /** The older rules do not copy the error, so what the code changes in the error's `details` is recorded. */
   protected override failureOf(error: ErrorValue): Completion {
     return isFromRules6(this.recorder) ? super.failureOf(error) : { ok: false, error: errorOf(error) }
   }

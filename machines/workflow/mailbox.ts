@@ -27,9 +27,9 @@ export type IndexedId = readonly [index: number, id: string]
 export interface MailboxData {
   /** Events that are not received yet, oldest first. */
   readonly events: readonly ActorEvent[]
-  /** Those among them that are claimed, with the ids of their `receive` steps. Digests depend on this name. */
+  /** The events that are claimed, each with the id of its `receive`. Digests depend on this field's name. */
   readonly held?: readonly IndexedId[] | undefined
-  /** Those among them that are calls, with the ids of these. */
+  /** The events that are calls, each with the id of its call. */
   readonly callIds?: readonly IndexedId[] | undefined
   readonly calls?: readonly StoredCall[] | undefined
 }
@@ -56,7 +56,7 @@ export interface SharedMailbox {
 const EMPTY: MailboxData = { events: [] }
 const EMPTY_SHARED: SharedMailbox = { items: VersionedMap.empty(), calls: VersionedMap.empty(), bytes: 0 }
 
-/** Many workflows never get an event, so the lists are made with the first. */
+/** Many workflows never get an event, so the lists are created only when the first event arrives. */
 export class Mailbox {
   #calls: Calls | undefined
   #items: LongList<number, Item> | undefined
@@ -147,10 +147,12 @@ export class Mailbox {
     }
   }
 
+  /** Frees claimed events, so that another `receive` can take them. */
   release(claims: readonly Claim[]): void {
     const left = claims.filter(({ id }) => !this.#free(id))
     if (left.length === 0) return
-    // These have left the mailbox: under older rules (legacy.ts), or under code that has changed since.
+    // These events are no longer in the mailbox, because of older rules (legacy.ts) or an edit of the code. They are
+    // put back at its front.
     const items = [...(this.#items?.values() ?? [])]
     this.#items = undefined
     for (const { event } of left) this.#push(event, undefined, undefined)
@@ -212,7 +214,7 @@ function idsOf(items: readonly Item[], field: 'claimedBy' | 'call'): readonly In
   return ids
 }
 
-/** Of an index and the list around it. */
+/** An upper bound on the bytes that an `IndexedId` needs besides its id. */
 const INDEX_BYTES = 6
 
 function bytesOf({ event, claimedBy, call }: Item): number {

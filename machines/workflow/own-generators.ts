@@ -37,7 +37,10 @@ export const runningCopy = sharedByCopies<{ path: string | undefined; mistake: E
 /** The watched generators that run now, outermost first. */
 const running: Generator[] = []
 
-/** Returns the watcher before, which must be restored in a `finally`. Does nothing more if the prototype is frozen. */
+/**
+ * Makes `by` the watcher, or ends the watching if `by` is undefined. Returns the previous watcher, which the caller
+ * must restore in a `finally`. If the prototype of generators is frozen, no generator is watched.
+ */
 export function watchGenerators(by: GeneratorWatcher | undefined): GeneratorWatcher | undefined {
   const before = watcher
   watcher = by
@@ -53,8 +56,9 @@ function iterator(this: Generator): Generator {
   return original.call(this)
 }
 
+/** Takes the place of `next` in a watched generator, and tells the watcher what the generator has done. */
 function watchedNext(this: Generator, value: unknown): IteratorResult<unknown> {
-  // A loop keeps the function that it has begun with.
+  // A loop reads `next` only once, so it may still call this function after the generator was unwatched.
   const by = this.next === watchedNext ? watcher : undefined
   const before = by?.stepsBegun
   running.push(this)
@@ -70,7 +74,10 @@ function watchedNext(this: Generator, value: unknown): IteratorResult<unknown> {
   }
 }
 
-/** The watched generators that run now, each with its place. @param sites the whole stack, outermost first */
+/**
+ * Returns the watched generators that are running now, each with the position at which it runs.
+ * @param sites the whole stack, outermost first
+ */
 export function runningGenerators(sites: readonly NodeJS.CallSite[]) {
   const inCode = sites.filter(site => Boolean(site.getLineNumber()) && !site.isNative())
   const places = inCode.filter((_, index) => inCode[index - 1]?.getFunctionName() === watchedNext.name)

@@ -14,7 +14,9 @@ export const CHILD = 1
 const TIMERS = 2
 const STARTS = 3
 
-/** The other timers are left for those that are due before all that are set. */
+/**
+ * The share of an actor's timers that may be set freely. The rest is kept for timers that are due before all others.
+ */
 const TIMERS_SHARE = 0.9
 
 export interface QueuedTimer {
@@ -29,7 +31,7 @@ interface QueuedCall<Call> {
 }
 
 interface Queues<Call, Timer> {
-  /** Also has items that were removed; `queued` has the others. */
+  /** The queued calls of each kind. Like `timers`, these heaps may still hold removed items, which `queued` lacks. */
   readonly calls: readonly [TinyQueue<QueuedCall<Call>>, TinyQueue<QueuedCall<Call>>]
   readonly timers: TinyQueue<Timer>
   readonly queued: Set<Call | Timer>

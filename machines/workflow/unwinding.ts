@@ -59,7 +59,10 @@ export interface Frame {
   readonly site: NodeJS.CallSite | undefined
 }
 
-/** How often a generator may leave its `finally` blocks and continue before it is abandoned. */
+/**
+ * How often a stopped generator may escape before it is given up. To escape is to leave a `finally` block and continue
+ * with ordinary code.
+ */
 const ESCAPES_MAX = 100
 
 export class Unwinding {
@@ -81,7 +84,10 @@ export class Unwinding {
   #failure: Completion | undefined
   #replaced: ((failure: Completion) => void) | undefined
 
-  /** Stops the innermost generator, usually that of a step. @param failure of a clean-up within that step */
+  /**
+   * Begins the stop by ending the innermost generator, which is usually that of a step.
+   * @param failure the error of a clean-up within that step, if any
+   */
   constructor(outermost: Step<unknown>, failure: Completion | undefined) {
     this.#failure = failure
     const { frames, stopped } = stackOf(outermost)
@@ -115,7 +121,10 @@ export class Unwinding {
     return this.#continueFrom(resume(this.#running, how))
   }
 
-  /** @param progress of `#running` */
+  /**
+   * Carries the stop outwards through the frames, until a `finally` block yields a step or all generators have ended.
+   * @param progress what `#running` has just done
+   */
   #continueFrom(progress: Progress): Progress {
     if ('request' in progress) return progress
     let result = progress
@@ -171,7 +180,10 @@ export class Unwinding {
     this.#failure = failure
   }
 
-  /** What the last frame has ended with. A value that no `finally` block has returned shows that it escaped. */
+  /**
+   * Checks what the last frame has ended with. If it has returned a value although none of its `finally` blocks has a
+   * `return`, the generator has escaped its stop.
+   */
   #resultOf(result: Completion): Completion {
     if (!result.ok) this.#fail(result)
     if (!result.ok || result.value === STOPPED) return result
@@ -227,6 +239,9 @@ interface Stack {
   readonly stopped?: Progress
 }
 
+/**
+ * The stacks that `framesOf` has stopped by looking into them. `stackOf` hands each out once more, for the unwinding.
+ */
 const stoppedStacks = new WeakMap<object, Stack>()
 
 function stackOf(outermost: Step<unknown>): Stack {
@@ -255,6 +270,7 @@ function isNative(generator: Step<unknown>): boolean {
   return generator[Symbol.toStringTag as never] === 'Generator'
 }
 
+/** Returns where a generator waits after one of its `finally` blocks has yielded. */
 export function suspended(generator: Step<unknown>): Frame {
   const found = frameOf(generator)
   if ('delegate' in found) return found

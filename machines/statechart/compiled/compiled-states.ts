@@ -39,6 +39,7 @@ interface Invocation extends SpawnChild {
 }
 
 export function compileStates(machine: AnyStateMachine, nodes: readonly AnyStateNode[]): CompiledStates {
+  // If a default entry anywhere uses a history state, every transition is taken to depend on history.
   const always = nodes.some(entersByHistory)
   let count = 0
   const transition = ({ source, target, reenter, actions, guard }: ResolvedTransition): Transition => {

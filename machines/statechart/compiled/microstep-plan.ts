@@ -87,7 +87,9 @@ function nextOf(
   return same && recorded === undefined ? undefined : configurationOf(nodes)
 }
 
-/** Returns the new values of the history states. */
+/**
+ * Removes the exited states from `active`, and adds their actions to `ops`. Returns the new values of history states.
+ */
 function exitStates(
   { states }: Planner,
   edges: readonly TransitionEdge[],
@@ -115,7 +117,10 @@ function recordedBy(history: AnyStateNode, parent: AnyStateNode): (node: AnyStat
   return node => node.parent === parent
 }
 
-/** Returns whether this completes the machine. `root`: entered by default although it is active already. */
+/**
+ * Adds the entered states to `active`, and their actions to `ops`. Returns whether this completes the machine.
+ * @param root a state that is entered by default although it is active already
+ */
 function enterStates(
   { states, root: top }: Planner,
   edges: readonly TransitionEdge[],

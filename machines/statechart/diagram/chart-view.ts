@@ -89,7 +89,10 @@ export function textOf(value: Outline | undefined): string | undefined {
   return typeof value === 'string' && value.startsWith('"') ? JSON.parse(value) : undefined
 }
 
-/** An outline holds an array as an object with its indexes, so an empty one is taken for an empty item. */
+/**
+ * Returns the items of a value that may be a list or a single item. An outline holds an array as an object with its
+ * indexes, so an empty array is taken for one empty item.
+ */
 export function itemsOf(value: Outline | undefined): Outline[] {
   if (value === undefined) return []
   const isList = typeof value === 'object' && Object.hasOwn(value, '0')

@@ -1,6 +1,7 @@
 /**
- * Runs a custom action after the commit. It gets copies of its arguments, so it cannot change the state, and a change of the context is reported. The references in them keep
- * the action's sender, so that they can also send from a listener that the action has registered.
+ * Runs a custom action after the commit. The action gets copies of its arguments, so it cannot change the state. If it
+ * changes its copy of the context, that is reported. References in the arguments keep the action's sender, so that a
+ * listener which the action has registered can send through them too.
  */
 
 import { types } from 'node:util'
@@ -76,6 +77,7 @@ class ActionArguments {
     })
   }
 
+  /** Reports an error if the action has changed one of its copies of the context. */
   reportWrites(): void {
     if (this.#watched.every(([copy, bytes]) => Buffer.compare(bytesOf(copy), bytes) === 0)) return
     this.#watched = []
@@ -92,6 +94,7 @@ class ActionArguments {
     this.#before = undefined
   }
 
+  /** Returns the action's own copy of a value, with references that send through the action's sender. */
   #own<Value>(value: Value): Value {
     if (value instanceof Reference) return this.#bind(value) as Value
     return replaceReferences(ownCopy(value), part =>
@@ -116,7 +119,10 @@ class ActionArguments {
     })
   }
 
-  /** Later the actor may have another state. */
+  /**
+   * Implements `self.getSnapshot()`. It works only until the action returns, since the actor may then have another
+   * state.
+   */
   #snapshot(): unknown {
     if (this.#isOver) throw new Error('self.getSnapshot() has no answer once the action has returned')
     const before = this.#before

@@ -41,8 +41,9 @@ export class SpawnEpochs {
 }
 
 /**
- * Undefined when the engine assigns the epochs, and references contain only an address. That is enough as long as user code got
- * no reference to the new children, and activities receive no events.
+ * Returns the epochs of a step's new children. Returns undefined if the engine is to assign the epochs, and references
+ * contain only an address. That is enough if the step starts only tasks, which receive no events, and user code got no
+ * reference to them.
  */
 export function spawnEpochs(
   recorded: readonly Recorded[],

@@ -11,7 +11,11 @@ export interface Invoke extends StateWork {
   readonly hasOwnId: boolean
 }
 
-/** Inline logic is named by its index in the state, which another invoke may take. So its id, or else the number of invokes, must stay too. */
+/**
+ * Lists the invokes of these states, each with a name by which it is recognized after an edit. XState names inline
+ * logic by its index in the state, which another invoke may take. So the name of such an invoke also contains its id,
+ * or else the number of invokes in its state.
+ */
 export function invokesOf(nodes: readonly AnyStateNode[]): Invoke[] {
   return nodes.flatMap(node =>
     node.invoke.map(({ id, src }, index) => {
@@ -36,7 +40,10 @@ export function markOf(kind: WorkMark['kind'], { id, state, name }: StateWork): 
   return { kind, id, state, name, status: 'unbegun' }
 }
 
-/** An `invoke` that has ended is among the children of a snapshot. */
+/**
+ * Finds the work that does not begin when an actor is started from a snapshot: the invokes of its active states, and
+ * their unguarded `always` transitions. An invoke that is among the snapshot's children has ended, and does not count.
+ */
 export function missedAtImport({
   status,
   _nodes,

@@ -1,6 +1,6 @@
 /**
- * The internals of XState that this folder uses. XState's own types keep them private, so each is tested in
- * test/machines/xstate-facts.
+ * The internals of XState that this folder uses. XState's own types keep them private, so they are tested in
+ * test/machines/statechart/interpreter-facts.test.ts. xstate-internals.ts checks that an untested release has them.
  */
 import type { AnyMachineSnapshot, AnyStateMachine, AnyStateNode } from 'xstate'
 import type { Reference } from '#actors/model/address.js'

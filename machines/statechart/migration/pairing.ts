@@ -58,7 +58,10 @@ export function delaysOf(
   )
 }
 
-/** What a delay does comes first, since it may get the duration that another one had. */
+/**
+ * The ways to recognize a delay after an edit, in the order in which they are tried. What a delay does comes first,
+ * because an edit may give one delay the duration that another had.
+ */
 const SAME_DELAY: readonly ((delay: Delay) => string)[] = [
   ({ state, targets, actions }) => `${state} ${targets} ${actions}`,
   ({ name }) => name,
@@ -71,7 +74,10 @@ interface DelayPairs extends Pairs<Delay> {
   readonly ambiguous: ReadonlySet<Delay>
 }
 
-/** Delays that look alike are paired by their order if their number is the same, and else by their duration. */
+/**
+ * Pairs the delays of an old machine with those of a new one. Within a group of delays that look alike, they are paired
+ * by their duration. If the group has kept its size but a duration has changed, they are paired by their order.
+ */
 export function matchDelays(olds: readonly Delay[], news: readonly Delay[]): DelayPairs {
   const successors = new Map<Delay, Delay>()
   const ambiguous = new Set<Delay>()

@@ -19,7 +19,10 @@ import { delaysOf, type Pairs } from './pairing.js'
 /** XState takes only eventless transitions for this event, and no wildcard. */
 export const INIT = { type: 'xstate.init' }
 
-/** The marks of one kind of work after an edit. @param isAmbiguous whether the added work may be the true successor of the old one */
+/**
+ * Returns the marks of one kind of work after an edit.
+ * @param isAmbiguous whether the added work may be the true successor of the old work
+ */
 export function editedMarks<Work extends StateWork>(
   kind: WorkMark['kind'],
   record: Pick<PlainRecord, 'marks' | 'timers' | 'invocations' | 'children'>,
@@ -75,7 +78,10 @@ function isIn(value: unknown, [key, ...deeper]: readonly string[]): boolean {
   return Object.hasOwn(Object(value), key) && isIn(Object(value)[key], deeper)
 }
 
-/** A sentence for each cause. @param areKept whether the cluster's format has marks */
+/**
+ * Returns a sentence for each piece of marked work, which says why it has not begun and how to begin it.
+ * @param areKept whether the cluster's format can store marks
+ */
 export function markNotes(marks: readonly WorkMark[] = [], areKept = true): string[] {
   const notes = marks.flatMap(({ kind, state, status }) => {
     const work = `an '${kind}' of ${stateName(state)}`
