@@ -36,7 +36,7 @@ defineWorkflow({ type: 'forgetful', actors: { mail: activity(async () => {}) }, 
 } })`
 
 /** Most of the time goes into the types of machines and agents, so only the soak checks the examples with those. */
-const EXAMPLES = isSoak ? 'examples' : 'examples/workflows'
+const EXAMPLES = isSoak ? ['apps', 'examples'] : ['examples/workflows']
 /** Other files are not checked. */
 const MAY_YIELD = /\byield\b|function\s*\*|\*\w+\(|\b(defineWorkflow|Steps?|step|saga|undo)[(<]/
 
@@ -56,13 +56,15 @@ test('the lint rule finds each forgotten yield*, and none in the examples', t =>
   saveFiles('docs/guides/payments.md', join(cwd, 'payments'))
   // Without their own settings the examples are one program, whose types are loaded once.
   const filter = (path: string) => !/(tsconfig\.json|package\.json|node_modules)$/.test(path)
-  cpSync(join(root, EXAMPLES), join(cwd, EXAMPLES), { recursive: true, filter })
+  for (const folder of EXAMPLES) cpSync(join(root, folder), join(cwd, folder), { recursive: true, filter })
   writeFileSync(join(cwd, 'examples/forgetful.ts'), FORGETFUL)
   const checkout = readFileSync(join(cwd, 'checkout.ts'), 'utf8')
   writeFileSync(join(cwd, 'edited.ts'), checkout.replace("yield* step('reserve'", "step('reserve'"))
 
-  const examples = readdirSync(join(cwd, 'examples'), { recursive: true, encoding: 'utf8' })
-    .map(path => join('examples', path))
+  const examples = (isSoak ? EXAMPLES : ['examples'])
+    .flatMap(folder =>
+      readdirSync(join(cwd, folder), { recursive: true, encoding: 'utf8' }).map(path => join(folder, path)),
+    )
     .filter(path => path.endsWith('.ts') && MAY_YIELD.test(readFileSync(join(cwd, path), 'utf8')))
 
   const eslint = ['node_modules/eslint/bin/eslint.js', '--format', 'json', '*.ts', 'payments', ...examples]

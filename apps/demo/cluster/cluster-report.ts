@@ -1,3 +1,4 @@
+/** Formats the result of the demo on a cluster, as text and as JSON. */
 import { byState, count, ordersTable } from '../report.js'
 import { type ClusterDemoResult, isClusterFaultless } from './cluster-demo.js'
 import type { Owners } from './takeovers.js'

@@ -1,3 +1,4 @@
+/** The error for a file of orders that cannot be read. It names the place, and what was expected there. */
 import { PerdureError } from 'perdure'
 
 /** Input that does not contain valid orders. */

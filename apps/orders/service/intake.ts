@@ -1,3 +1,4 @@
+/** Parses and checks a message of the shop, and returns the event for its order or its after-sale actor. */
 import { BadMessage } from './intake/bad-message.js'
 import { type ClaimMessage, readClaim } from './intake/claim.js'
 import { fieldsOf } from './intake/decode.js'

@@ -1,3 +1,5 @@
+/** Shows how far a long stage of the training or the import has come. */
+
 export type Progress = typeof progress
 
 /**
