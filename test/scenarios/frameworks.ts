@@ -215,7 +215,7 @@ suite('next', () => {
     const orders = join(folder, 'orders.ts')
     writeFileSync(
       orders,
-      readFileSync(orders, 'utf8').replace(/^const charge = .*/m, () => SLOW_CHARGE),
+      readFileSync(orders, 'utf8').replace(/^const charge = .*?^\)$/ms, () => SLOW_CHARGE),
     )
     for (const [name, code] of Object.entries(PAGES)) writeFileSync(join(folder, name), code)
     await run(process.execPath, [NEXT, 'build'], { cwd: folder, env })
