@@ -3,7 +3,7 @@ import { owedByPlatform } from './after-sale/case-causes.js'
 import type { AfterSale, GatewayNotice } from './after-sale/context.js'
 import { caseIdOf, hasPurchase } from './after-sale/gateway-notices.js'
 import { amountHeld } from './after-sale/money.js'
-import { type Case, caseKinds } from './cases.js'
+import { type Case, caseKinds } from './common/cases.js'
 
 export interface CaseDetails
   extends Partial<Pick<GatewayNotice, 'reference' | 'amount' | 'currency' | 'dueAt'>> {

@@ -2,14 +2,15 @@
 import { defineMachine, defineStore } from 'perdure'
 import { afterSaleMachine } from './after-sale/after-sale.js'
 import { type AfterSale, firstRefund, openCases } from './after-sale/context.js'
-import { caseAttributes } from './cases.js'
+import { caseAttributes } from './common/cases.js'
+import { fields } from './common/fields.js'
 import { earlierOrders, riskProfileV1 } from './earlier/versions.js'
 import { markAttributes, markSchemas } from './fraud/marks.js'
 import { answerOrder, riskProfileStore, riskProfileType, riskQuestion } from './fraud/risk-profile.js'
 import type { OrderContext } from './order/context.js'
 import { orderOptions } from './order/options.js'
 import { orderMachine } from './order/order.js'
-import { fields, orderSchemas } from './order/schemas.js'
+import { orderSchemas } from './order/schemas.js'
 
 export const currentOrder = {
   ...orderOptions,

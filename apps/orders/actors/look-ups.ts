@@ -1,12 +1,12 @@
 /** Lets the order and its after-sale actor read each other's state. Unlike an ask, a read creates no actor. */
 import type { Client } from 'perdure'
-import type { LookUps } from './after-sale/activities.js'
 import { isChargedBack } from './after-sale/context.js'
 import { allocateExternalRefunds, countedParts } from './after-sale/money.js'
+import type { LookUps, OrderFollowUp } from './common/messages.js'
+import { sumAmounts } from './common/money.js'
 import { afterSale, order } from './definitions.js'
 import { feed, releasesFeed } from './feed.js'
-import { type OrderFollowUp, planFollowUp, readEnd } from './order/follow-up.js'
-import { sumAmounts } from './order/money.js'
+import { planFollowUp, readEnd } from './order/follow-up.js'
 import { saleOf } from './order/sale.js'
 
 /** The service `lookUps`. It takes a function, since a runtime's services are made before the runtime. */

@@ -4,10 +4,11 @@ import { type Client, type DurableSnapshot, PerdureError } from 'perdure'
 import type { afterSaleMachine } from '../actors/after-sale/after-sale.js'
 import { hasOpenWork } from '../actors/after-sale/context.js'
 import { rereadMs } from '../actors/after-sale/setup.js'
+import type { Sale } from '../actors/common/messages.js'
+import { dayMs } from '../actors/common/time.js'
 import { erasedOrdersFeed } from '../actors/fraud/history-import.js'
-import { windows } from '../actors/fraud/risk-features.js'
 import { latePurchases, readEnd } from '../actors/order/follow-up.js'
-import { type Sale, saleOf } from '../actors/order/sale.js'
+import { saleOf } from '../actors/order/sale.js'
 import { callApi } from './api.js'
 import { afterSale, feed, order, riskProfile } from './definitions.js'
 import { sendFollowUp } from './follow-up.js'
@@ -170,7 +171,7 @@ function isBusy(afterSaleSnapshot: DurableSnapshot<typeof afterSaleMachine> | un
 /** An after-sale actor never ends, since a chargeback may come at any time. So no `retainMs` deletes it. */
 export async function eraseOrphans(client: Client, retainDays: number): Promise<void> {
   const orphans: string[] = []
-  const retainMs = retainDays * windows.dayMs
+  const retainMs = retainDays * dayMs
   // Rereading a history keeps an after-sale actor from being idle, but does not keep its order.
   for await (const { key } of client.list(afterSale, { olderThanMs: retainMs, idleMs: retainMs - rereadMs }))
     if ((await client.actor(order, key).getSnapshot()) === undefined) orphans.push(key)
@@ -184,7 +185,7 @@ export async function eraseOrphans(client: Client, retainDays: number): Promise<
 
 /** Runs until the process ends. */
 export async function eraseOrphansDaily(client: Client, retainDays: number): Promise<never> {
-  for (let waitMs = 60_000; ; waitMs = windows.dayMs) {
+  for (let waitMs = 60_000; ; waitMs = dayMs) {
     await sleep(waitMs, undefined, { ref: false })
     await eraseOrphans(client, retainDays).catch(error =>
       console.warn(`The refunds of deleted orders stay for another day: ${error}`),

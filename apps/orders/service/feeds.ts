@@ -3,8 +3,9 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Client, Consumer, ConsumerOptions, EventDelivery } from 'perdure'
+import type { TrialMode } from '../actors/common/purchase.js'
 import { releasesFeed } from '../actors/feed.js'
-import type { OrderEntry, OrderEntryType, TrialMode } from '../actors/order/events.js'
+import type { OrderEntry, OrderEntryType } from '../actors/order/events.js'
 import { afterSale, feed, order } from './definitions.js'
 import { sendFollowUp } from './follow-up.js'
 import { keepTrying } from './keep-trying.js'

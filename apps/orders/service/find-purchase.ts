@@ -1,6 +1,6 @@
 /** Looks up the purchase that an order was recorded with. */
 import type { Client } from 'perdure'
-import type { Purchase } from '../actors/order/facts.js'
+import type { Purchase } from '../actors/common/purchase.js'
 import { latePurchases, readEnd } from '../actors/order/follow-up.js'
 import { afterSale, order } from './definitions.js'
 

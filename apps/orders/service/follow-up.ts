@@ -1,7 +1,7 @@
 /** Passes the work that an ended order leaves to its after-sale actor. */
 import type { Client } from 'perdure'
+import type { OrderFollowUp } from '../actors/common/messages.js'
 import { readFollowUp } from '../actors/look-ups.js'
-import type { OrderFollowUp } from '../actors/order/follow-up.js'
 import { afterSale } from './definitions.js'
 
 /** Sends the chosen parts of the follow-up and its `platformRefund`, unless all are empty. A repeat does no harm. */

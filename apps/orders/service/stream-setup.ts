@@ -1,9 +1,8 @@
 /** Adds streams for the service's subjects that have none. A stream that exists stays as it is. */
 import { type NatsConnection, nanos } from '@nats-io/transport-node'
+import { dayMs } from '../actors/common/time.js'
 import type { Settings } from './settings.js'
 import { request, streamsOf } from './stream-requests.js'
-
-const dayMs = 86_400_000
 
 export interface FoundStreams {
   /** The name of the stream that has the shop's messages. */

@@ -4,7 +4,8 @@
  */
 import type { Runtime } from 'perdure'
 import { connectNats, type StreamSource, streamSource } from 'perdure/nats'
-import type { OrderEntryType, TrialMode } from '../actors/order/events.js'
+import type { TrialMode } from '../actors/common/purchase.js'
+import type { OrderEntryType } from '../actors/order/events.js'
 import { type ClusterPlan, planCluster } from './cluster-setup.js'
 import { afterSale, order } from './definitions.js'
 import type { EntryHandler } from './feeds.js'

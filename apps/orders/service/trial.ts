@@ -1,6 +1,7 @@
 /** GATEWAY=off and SHADOW=on, with which the service runs beside the shop's platform. */
 import type { Client, EventDelivery } from 'perdure'
-import type { OrderEntry, TrialMode } from '../actors/order/events.js'
+import type { TrialMode } from '../actors/common/purchase.js'
+import type { OrderEntry } from '../actors/order/events.js'
 import { trialModeOf } from '../actors/order/trial.js'
 import { order } from './definitions.js'
 import { findPurchase } from './find-purchase.js'

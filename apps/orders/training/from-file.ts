@@ -1,5 +1,6 @@
 /** Reads past orders from a file, and computes their features as the service would have: in the order of time. */
-import { windows } from '../actors/fraud/risk-features.js'
+
+import { dayMs } from '../actors/common/time.js'
 import { afterPurchase, afterReport, emptyProfile, type RiskProfile } from '../actors/fraud/risk-profile.js'
 import {
   afterUse,
@@ -63,7 +64,7 @@ export async function* ordersOfFile(
 function warnOfEarlyReports(reports: readonly FiledOrder[], warn: (text: string) => void): void {
   const early = reports.filter(
     ({ event: { at, intake }, reportedAt }) =>
-      reportedAt! - at < windows.dayMs && (!intake?.isGuest || intake.signals),
+      reportedAt! - at < dayMs && (!intake?.isGuest || intake.signals),
   )
   const effect =
     'the model sees labels within hours of their orders, so its figures are far too good if chargebacks take longer.'

@@ -1,5 +1,6 @@
 /** What the shop's settings REVIEW_FROM_AMOUNT and REVIEW_IF would have made of a model's decision on a past order. */
-import { type Condition, conditionHolds } from '../actors/fraud/conditions.js'
+import type { Condition } from '../actors/common/purchase.js'
+import { conditionHolds } from '../actors/fraud/conditions.js'
 import type { Example, Score } from './examples.js'
 import type { Training } from './training.js'
 

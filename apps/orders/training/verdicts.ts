@@ -2,7 +2,8 @@
  * How the present model and the conditions of REVIEW_IF have done on all orders. Unlike the comparison, this needs no
  * training and no labels.
  */
-import { type Condition, formatCondition } from '../actors/fraud/conditions.js'
+import type { Condition } from '../actors/common/purchase.js'
+import { formatCondition } from '../actors/fraud/conditions.js'
 import { scoreCurves, shopPrefix } from '../actors/fraud/curves.js'
 import { stricter } from '../actors/fraud/scoring.js'
 import { daysOf, type Example, type Score } from './examples.js'

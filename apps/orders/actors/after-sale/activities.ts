@@ -1,8 +1,7 @@
 /** The calls that refunds, chargebacks and releases need. */
 import { type ActivityArguments, activity, each } from 'perdure'
-import { alwaysRetry, type ChargeRequest } from '../order/activities.js'
-import type { Amount } from '../order/events.js'
-import type { OrderFollowUp } from '../order/follow-up.js'
+import { alwaysRetry, quickRetries } from '../common/retries.js'
+import type { ChargeRequest } from '../order/activities.js'
 
 /** Unlike `refund`, it may come several times for one charge, so it has a key of its own: `<chargeKey>:refund:<id>`. */
 export interface PartRefundRequest {
@@ -24,38 +23,14 @@ export interface PartRefunded {
 /** Gives back a payment that was never charged. It has the key and the fields that its charge would have. */
 export type ReleaseRequest = ChargeRequest
 
-export interface RefundStatus {
-  readonly isChargedBack: boolean
-  /** What the after-sale actor's refunds take from each charge. `otherRefunds` is their sum. */
-  readonly taken: readonly Amount[]
-  readonly otherRefunds: number
-}
-
-/**
- * Usually a boolean that says whether a chargeback stands. It is the full status if a refund has failed, was refused or
- * was external, since the order's own summary may then be out of date.
- */
-export type RefundLookup = boolean | RefundStatus
-
-/** Reads other actors. An ask would create the actor that it is sent to. */
-export interface LookUps {
-  hasOrder(orderId: string): Promise<boolean>
-  findClaims(orderId: string): Promise<RefundLookup>
-  findEnding(orderId: string): Promise<OrderFollowUp>
-}
-
 declare module 'perdure' {
   interface Services {
     /** Every error is retried. */
     refundPart?(request: PartRefundRequest, signal?: AbortSignal): Promise<PartRefunded>
     /** Every error is retried. `released` is false if the gateway holds nothing. */
     release?(request: ReleaseRequest, signal?: AbortSignal): Promise<{ readonly released: boolean }>
-    /** A program that takes refunds or chargebacks needs these: see `lookUpsIn` in ../look-ups.ts. */
-    lookUps?: LookUps
   }
 }
-
-const quickRetries = { retry: { initialMs: 100, maxMs: '10s' } } as const
 
 /** Until 1.2, the recorded result for an order that exists was `true`. */
 export type OrderSearch = 'found' | boolean
@@ -63,12 +38,6 @@ export type OrderSearch = 'found' | boolean
 export const findOrder = activity(
   ({ input, services }: ActivityArguments<string>) =>
     alwaysRetry<OrderSearch>(async () => (await services.lookUps!.hasOrder(input)) && 'found'),
-  quickRetries,
-)
-
-export const findChargeback = activity(
-  ({ input, services }: ActivityArguments<string>) =>
-    alwaysRetry(async () => services.lookUps?.findClaims(input) ?? false),
   quickRetries,
 )
 

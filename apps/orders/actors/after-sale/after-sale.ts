@@ -10,9 +10,10 @@
  * second gets only what the first has left.
  */
 import { assign, type DoneActorEvent, enqueueActions } from 'xstate'
+import { afterSaleType } from '../common/messages.js'
 import type { OrderSearch } from './activities.js'
 import { addIncident } from './case-causes.js'
-import { afterSaleType, firstRefund, openReleases, type Release } from './context.js'
+import { firstRefund, openReleases, type Release } from './context.js'
 import { onMessages } from './messages.js'
 import { applyGatewayAnswers, buildReservationRequest, partKeyOf } from './money.js'
 import { afterSaleSetup, createEntry, rereadMs } from './setup.js'

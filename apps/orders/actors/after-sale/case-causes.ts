@@ -1,9 +1,8 @@
 /** The causes of the after-sale actor's cases. */
-import type { CaseKind } from '../cases.js'
-import { windows } from '../fraud/risk-features.js'
-import { roundToCents } from '../order/facts.js'
-import { sumAmounts } from '../order/money.js'
-import type { Sale } from '../order/sale.js'
+import type { CaseKind } from '../common/cases.js'
+import type { Sale } from '../common/messages.js'
+import { roundToCents, sumAmounts } from '../common/money.js'
+import { dayMs } from '../common/time.js'
 import {
   type AfterSale,
   isChargedBack,
@@ -25,7 +24,7 @@ export function findCaseCauses(context: AfterSale, now: number): string[] {
   const wasGivenUp = ({ id }: Refund) =>
     cases.some(one => one.id === `unmatched:refund:${id}` && one.closed?.by)
   const unpaid = refunds.filter(refund => refund.problem !== undefined && !wasGivenUp(refund))
-  const late = unmatchedClaims(context).filter(({ at }) => now - at >= windows.dayMs)
+  const late = unmatchedClaims(context).filter(({ at }) => now - at >= dayMs)
   const doubtful = refunds.filter(one => one.status === 'paid' && reviewReasonOf(one, context) !== undefined)
   const causes = new Set([
     ...late.map(({ id }) => id),

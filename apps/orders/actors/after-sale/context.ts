@@ -1,12 +1,8 @@
 /** The events and the context of the after-sale actor, and what follows from that context. */
-import type { Case } from '../cases.js'
-import type { CloseCase, OrderEntry, ReservationRequest } from '../order/events.js'
-import { roundToCents } from '../order/facts.js'
-import type { Hold, OrderFollowUp } from '../order/follow-up.js'
-import type { Charge } from '../order/money.js'
-import type { Sale } from '../order/sale.js'
-
-export const afterSaleType = 'after-sale'
+import type { Case } from '../common/cases.js'
+import type { Hold, OrderFollowUp, ReservationRequest, Sale } from '../common/messages.js'
+import { type Charge, roundToCents } from '../common/money.js'
+import type { CloseCase, OrderEntry } from '../order/events.js'
 
 /** A refund or a chargeback. The shop chooses `id`, and a second message with the same one is a repeat. */
 type Claim = {

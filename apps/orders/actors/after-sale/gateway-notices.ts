@@ -1,5 +1,6 @@
 /** Notices of the gateway that change no balance, such as fraud warnings, and when they need the staff. */
-import { windows } from '../fraud/risk-features.js'
+
+import { dayMs } from '../common/time.js'
 import { type AfterSale, alertCauses, type GatewayNotice, isReturned, type StoredNotice } from './context.js'
 
 const casePrefix = 'gatewayNotice:'
@@ -43,7 +44,7 @@ export const earlyPayments = (context: AfterSale): StoredNotice[] =>
 
 /** The cases of notices are stored as incidents, since a member of 1.1 would close a case whose cause it cannot see. */
 export function incidentsWithNotices(context: AfterSale, now: number): string[] {
-  const waiting = earlyPayments(context).filter(({ at }) => now - at < windows.dayMs)
+  const waiting = earlyPayments(context).filter(({ at }) => now - at < dayMs)
   const due = openNotices(context).filter(one => !waiting.includes(one))
   return [...(context.incidents ?? []).filter(id => !id.startsWith(casePrefix)), ...due.map(caseIdOf)]
 }

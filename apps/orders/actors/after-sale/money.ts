@@ -1,16 +1,15 @@
 /** What is left of an order's charges, and what each refund and chargeback takes from them. */
 import { isDeepStrictEqual } from 'node:util'
-import type { RefundSummary, ReservationRequest } from '../order/events.js'
-import { roundToCents } from '../order/facts.js'
+import type { RefundSummary, ReservationRequest, Sale } from '../common/messages.js'
 import {
   allocateNewestFirst,
   type Charge,
-  paidAmountOf,
+  roundToCents,
   subtractAmounts,
   sumAmounts,
-} from '../order/money.js'
-import type { Sale } from '../order/sale.js'
-import { messageOf } from '../order/setup.js'
+} from '../common/money.js'
+import { messageOf } from '../common/retries.js'
+import { paidAmountOf } from '../order/money.js'
 import type { PartRefunded } from './activities.js'
 import {
   type AfterSale,

@@ -1,14 +1,13 @@
 /** The setup of the after-sale machine: types, activities, guards, delays and actions. */
 import { asks, ref } from 'perdure'
 import { and, assign, enqueueActions, or, setup, stateIn } from 'xstate'
-import type { CaseKind } from '../cases.js'
-import { windows } from '../fraud/risk-features.js'
+import type { CaseKind } from '../common/cases.js'
+import type { OrderFollowUp, ReservationRequest, Sale } from '../common/messages.js'
+import { roundToCents } from '../common/money.js'
+import { dayMs } from '../common/time.js'
 import { type FraudReport, riskProfileType } from '../fraud/risk-profile.js'
 import { profileKeysOf, signalProfileType } from '../fraud/signal-features.js'
-import type { Counted, ReservationRequest } from '../order/events.js'
-import { roundToCents } from '../order/facts.js'
-import type { OrderFollowUp } from '../order/follow-up.js'
-import type { Sale } from '../order/sale.js'
+import type { Counted } from '../order/events.js'
 import { findEnding, findOrder, refundParts, releaseAll } from './activities.js'
 import { addIncident, findCaseCauses } from './case-causes.js'
 import {
@@ -37,8 +36,6 @@ import {
   removeFailedParts,
   summarizeRefunds,
 } from './money.js'
-
-const { dayMs } = windows
 
 /** `retainMs` counts from an order's last entry. Each ask adds one, so asking this often prevents its deletion. */
 const keepOrderMs = 7 * dayMs

@@ -5,11 +5,11 @@
  * activity, whose answer is recorded: a replay does not ask again, and a new model needs no new version of the order.
  */
 import { type ActivityArguments, activity } from 'perdure'
+import { alwaysRetry } from '../common/retries.js'
 import { model2 } from '../fraud/models.js'
 import { type FraudVerdict, scoreFraud } from '../fraud/scoring.js'
 import type { FraudCase } from '../fraud/signals.js'
 import { isUnderpaid, underpaid } from '../fraud/verdict.js'
-import { alwaysRetry } from '../order/activities.js'
 import { createAgent, type Thought } from './agent.js'
 
 /** If a deploy removes the shop's model, the bundled one scores the orders that were waiting for it. */

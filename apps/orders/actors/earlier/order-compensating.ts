@@ -8,8 +8,8 @@
  *                          └─SETTLED_BY_HAND→ cancelled
  */
 import { assign } from 'xstate'
+import { roundToCents } from '../common/money.js'
 import type { OrderContext } from '../order/context.js'
-import { roundToCents } from '../order/facts.js'
 import { type Compensation, planCompensations } from '../order/money.js'
 import { orderSetup, publish, recordFailure, update } from './order-setup.js'
 

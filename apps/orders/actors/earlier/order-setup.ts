@@ -4,22 +4,14 @@
  */
 import { asks } from 'perdure'
 import { assign, type ErrorActorEvent, type EventObject, emit, setup } from 'xstate'
+import { roundToCents, sumAmounts } from '../common/money.js'
 import type { RiskFeatures } from '../fraud/risk-features.js'
 import { type RiskProfileEvent, riskProfileType, riskQuestion } from '../fraud/risk-profile.js'
 import { orderActivities } from '../order/activities.js'
 import type { OrderContext, OrderOutcome, OrderOutput } from '../order/context.js'
 import type { OrderEntry, OrderEntryType, OrderEvent } from '../order/events.js'
-import {
-  factOf,
-  isEarly,
-  isKnown,
-  isNew,
-  purchaseOf,
-  roundToCents,
-  shipmentOf,
-  withHandover,
-} from '../order/facts.js'
-import { type Compensation, sumAmounts } from '../order/money.js'
+import { factOf, isEarly, isKnown, isNew, purchaseOf, shipmentOf, withHandover } from '../order/facts.js'
+import type { Compensation } from '../order/money.js'
 import { until } from '../order/until.js'
 import { fraudAgent } from './fraud-agent.js'
 

@@ -2,13 +2,10 @@
  * The conditions of the setting REVIEW_IF, with which a shop says which orders a person should see. Each purchase
  * records the conditions under which it came, so a change of the setting changes no replay.
  */
+
+import type { Condition } from '../common/purchase.js'
 import type { Inputs } from './curves.js'
 import type { Reason } from './scoring.js'
-
-/** Compares one of the inputs that a model gets, such as `shop:risk` or `ip.customersDay`, with a value. */
-export type Condition =
-  | { readonly input: string; readonly operator: '='; readonly value: number | string }
-  | { readonly input: string; readonly operator: '>=' | '<='; readonly value: number }
 
 /** Returns the condition as REVIEW_IF spells it, for example `shop:radar>=65`. */
 export function formatCondition({ input, operator, value }: Condition): string {

@@ -3,7 +3,7 @@
  * The service and the training both compute it with these functions.
  */
 import { hash } from 'node:crypto'
-import type { Purchase } from '../order/facts.js'
+import type { Purchase } from '../common/purchase.js'
 import { addCounts, counted, type FadingCount, faded, noCount, rounded } from './fading-count.js'
 import { type RiskFeatures, type SignalFeatures, windows } from './risk-features.js'
 

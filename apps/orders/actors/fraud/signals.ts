@@ -2,7 +2,7 @@
  * Signals of fraud in a purchase and its customer's features. Each is a pure number, near 0 for ordinary orders. Models
  * weight them (models.ts).
  */
-import type { Purchase } from '../order/facts.js'
+import type { Purchase } from '../common/purchase.js'
 import { type RiskFeatures, windows } from './risk-features.js'
 
 export interface FraudCase {

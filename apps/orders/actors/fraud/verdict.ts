@@ -4,8 +4,8 @@
  * version of the order.
  */
 import { type ActivityArguments, activity } from 'perdure'
-import { alwaysRetry } from '../order/activities.js'
-import type { Purchase } from '../order/facts.js'
+import type { Purchase } from '../common/purchase.js'
+import { alwaysRetry } from '../common/retries.js'
 import { type ProfileAnswers, stripMarks } from './marks.js'
 import { scoreBundled } from './models.js'
 import { applyRules } from './rules.js'

@@ -17,7 +17,8 @@ import {
   type RetryOptions,
   type Services,
 } from 'perdure'
-import type { TrialMode } from './events.js'
+import type { TrialMode } from '../common/purchase.js'
+import { alwaysRetry, quickRetries } from '../common/retries.js'
 import { skippedId } from './trial.js'
 
 /** The charge of one payment instrument of an order. Without `currency`, `amount` is in the shop's. */
@@ -168,14 +169,8 @@ async function addOtherRefunds<Answer>(
   return typeof lookup === 'object' ? { ...answer, otherRefunds: lookup.otherRefunds } : answer
 }
 
-/** Makes every error retryable. A call that its provider refuses then stays open, and is listed in Problems. */
-export async function alwaysRetry<Result>(call: () => Promise<Result>): Promise<Result> {
-  try {
-    return await call()
-  } catch (error) {
-    // The original error is not attached as `cause`, since a non-retryable cause would end the retries.
-    const { retryAfterMs } = Object(error)
-    const again = new Error(error instanceof Error ? error.message : String(error))
-    throw Object.assign(again, retryAfterMs !== undefined && { retryAfterMs })
-  }
-}
+export const findChargeback = activity(
+  ({ input, services }: ActivityArguments<string>) =>
+    alwaysRetry(async () => services.lookUps?.findClaims(input) ?? false),
+  quickRetries,
+)

@@ -8,9 +8,10 @@
  *                          └─SETTLED_BY_HAND→ cancelled
  */
 import { and, assign, type DoneActorEvent, enqueueActions } from 'xstate'
-import type { RefundLookup, RefundStatus } from '../after-sale/activities.js'
+import type { RefundLookup, RefundStatus } from '../common/messages.js'
+import { roundToCents, subtractAmounts } from '../common/money.js'
 import type { OrderContext } from './context.js'
-import { factOf, roundToCents } from './facts.js'
+import { factOf } from './facts.js'
 import { onFact, recordFact } from './messages.js'
 import {
   afterSaleRefundParts,
@@ -18,7 +19,6 @@ import {
   deliveredShipments,
   paidAmountOf,
   planCompensations,
-  subtractAmounts,
 } from './money.js'
 import { noticeOf } from './paying.js'
 import { chargebackReason } from './sale.js'

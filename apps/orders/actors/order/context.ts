@@ -1,9 +1,12 @@
 /** The context of the order machine, and its output. */
+
+import type { RefundSummary } from '../common/messages.js'
+import { type Amount, type Charge, sumAmounts } from '../common/money.js'
+import type { Purchase } from '../common/purchase.js'
 import type { ProfileAnswers } from '../fraud/marks.js'
 import type { FraudVerdict } from '../fraud/scoring.js'
-import type { Amount, RefundSummary } from './events.js'
-import type { Facts, Purchase } from './facts.js'
-import { type Booking, type Charge, type Compensation, sumAmounts } from './money.js'
+import type { Facts } from './facts.js'
+import type { Booking, Compensation } from './money.js'
 
 export interface OrderContext {
   readonly orderId: string

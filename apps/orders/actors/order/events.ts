@@ -2,7 +2,9 @@
  * The events that an order accepts, and the entries that it publishes. Events have the names and fields of the shop's
  * records. `at` is the time of the event in milliseconds since 1970; events from people may omit it.
  */
-import type { Condition } from '../fraud/conditions.js'
+
+import type { ReservationRequest } from '../common/messages.js'
+import type { Intake, TrialMode } from '../common/purchase.js'
 
 export interface OrderItem {
   readonly sku: string
@@ -20,44 +22,6 @@ export interface OrderPayment {
   readonly value: number
   /** The gateway's id of the payment. */
   readonly reference?: string
-}
-
-/** How an order runs beside the shop's platform (trial.ts). */
-export interface TrialMode {
-  /** The platform moves its money, so no gateway is called. */
-  readonly isPaidElsewhere?: boolean
-  /** Its verdict is only recorded. It calls no mail or carrier, opens no case, and tells the shop nothing. */
-  readonly isShadow?: boolean
-}
-
-/** What the service's intake, and never its caller, adds to a purchase. */
-export interface Intake extends TrialMode {
-  /** `provider`: the shop's own fraud model. None means the bundled model 2. */
-  readonly scorer?: 'provider'
-  /** A hash of what was bought and how it is paid, which tells a repeat from a second purchase. */
-  readonly digest?: string
-  /** No PAYMENT_APPROVED will follow. */
-  readonly isPaymentApproved?: boolean
-  /** The buyer has no account, so `customer` tells nothing about earlier orders. */
-  readonly isGuest?: boolean
-  /** The amount is one on which a person must decide. */
-  readonly isLarge?: boolean
-  /** A person must decide if the customer has an unreversed chargeback for fraud. */
-  readonly reviewsAfterFraud?: boolean
-  /** A person must decide if one of these holds. They are the setting REVIEW_IF at the time of the purchase. */
-  readonly reviewIf?: readonly Condition[]
-  /** The time for a review, if the shop has set one. */
-  readonly reviewMs?: number
-  /** For the bundled fraud model: how many units of the currency are worth about a euro. */
-  readonly amountScale?: number
-  /** With Stripe: the metadata key that names the order in its PaymentIntents. 1.2 recorded none. */
-  readonly stripeMark?: string
-  /** A coupon for the whole order was spread over several shipments, so their values are estimates. */
-  readonly hasSpreadCoupon?: boolean
-  /** The keyed hashes of the purchase's signals, by name. */
-  readonly signals?: Readonly<Record<string, string>>
-  /** The shop's own numbers and categories for its fraud model, by name. */
-  readonly riskInputs?: Readonly<Record<string, number | string>>
 }
 
 /**
@@ -121,37 +85,13 @@ export interface PurchaseCheck {
   readonly digest: string
 }
 
-/** The staff closes a case (cases.ts) that needs no other decision. `case` is its id. */
+/** The staff closes a case (../common/cases.ts) that needs no other decision. `case` is its id. */
 export interface CloseCase {
   readonly type: 'CLOSE_CASE'
   readonly at?: never
   readonly case: string
   readonly by: string
   readonly note: string
-}
-
-/** An amount that belongs to the charge with this key. */
-export interface Amount {
-  readonly key: string
-  readonly amount: number
-}
-
-/** What an open order must know before its cancellation refunds anything. */
-export interface RefundSummary {
-  /** The sum of the refunds that were accepted or reported, and have not failed. */
-  readonly refunded: number
-  /** What they take from each charge. Absent if they take the latest charge first. */
-  readonly parts?: readonly Amount[]
-  readonly isChargedBack: boolean
-}
-
-/**
- * From the order's after-sale actor. `wanted` is the amount of a further refund, which the order reserves if it can.
- */
-export interface ReservationRequest extends RefundSummary {
-  readonly type: 'AFTER_SALE'
-  readonly at?: never
-  readonly wanted: number
 }
 
 export type OrderEvent =

@@ -2,40 +2,13 @@
  * The facts of an order: the events received from the shop, with their times. A fact is about the whole order or about one
  * shipment.
  */
-import { type Intake, type OrderEvent, type OrderFact, usualOrder } from './events.js'
+
+import { roundToCents } from '../common/money.js'
+import type { Purchase } from '../common/purchase.js'
+import { type OrderEvent, type OrderFact, usualOrder } from './events.js'
 
 /** Times by fact: `DELIVERED`, or `DELIVERED/<seller>` for one shipment. */
 export type Facts = Readonly<Record<string, number>>
-
-/** A payment instrument, in the order in which they are charged. */
-export interface Instrument {
-  readonly type: string
-  readonly amount: number
-  readonly reference?: string
-}
-
-/** The shipment of one seller. `value`: prices and freight. */
-export interface Shipment {
-  readonly seller: string
-  readonly value: number
-}
-
-/** The data of a purchase that later stages need. The complete purchase is published as RAW. */
-export interface Purchase {
-  readonly customer: string
-  readonly at: number
-  /** The sum of the payments. */
-  readonly amount: number
-  /** The sum of prices and freight; undefined where the shop listed no items. */
-  readonly listed: number | undefined
-  readonly instruments: readonly Instrument[]
-  /** At least one. */
-  readonly shipments: readonly Shipment[]
-  /** The promised delivery date; undefined when there is none. */
-  readonly promisedAt: number | undefined
-  readonly currency?: string
-  readonly intake?: Intake
-}
 
 /** Seller id for items without a seller. */
 const shopItself = 'shop'
@@ -118,9 +91,4 @@ export function isEarly(facts: Facts, event: OrderEvent): boolean {
       ? facts[fact] !== undefined || Object.keys(facts).some(name => name.startsWith(`${fact}/`))
       : isKnown(facts, fact, seller)
   return usualOrder.some((fact, index) => index < place && !known(fact))
-}
-
-/** Rounds a sum of decimals to cents, which removes the errors of binary fractions. */
-export function roundToCents(amount: number): number {
-  return Math.round(amount * 100) / 100
 }

@@ -3,27 +3,14 @@
  * messages without acting on them, so they are read from its history.
  */
 import type { HistoryEntry } from 'perdure'
+import type { OrderFollowUp } from '../common/messages.js'
+import { roundToCents } from '../common/money.js'
+import type { Purchase } from '../common/purchase.js'
 import type { OrderContext } from './context.js'
 import type { OrderEvent } from './events.js'
-import { factOf, type Purchase, purchaseOf, roundToCents } from './facts.js'
-import { deliveredShipments, type Payment, paymentAt } from './money.js'
+import { factOf, purchaseOf } from './facts.js'
+import { deliveredShipments, paymentAt } from './money.js'
 import { handedOverShipments, type OrderSnapshot, saleOf } from './sale.js'
-
-/** A payment that was never charged. */
-export interface Hold extends Payment {
-  readonly currency?: string
-}
-
-export interface OrderFollowUp {
-  /** What the gateway is to release. */
-  readonly holds: readonly Hold[]
-  /** The sellers whose shipments were refunded, and that a carrier has reported only after the end. */
-  readonly lateShipments: readonly string[]
-  /** What the customer is to get back from the shop's platform, including earlier refunds. */
-  readonly platformRefund?: number
-  /** Whether a further message could add to these. */
-  readonly mayChange: boolean
-}
 
 /** A message that the order has not acted on. */
 interface LateMessage {

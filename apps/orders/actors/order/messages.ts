@@ -1,9 +1,11 @@
 /** The transitions that record the shop's messages as facts. They leave no state. */
-import { closableCases } from '../cases.js'
+
+import { allocateNewestFirst, roundToCents, subtractAmounts, sumAmounts } from '../common/money.js'
+import { closableCases } from './cases.js'
 import type { OrderContext } from './context.js'
 import type { OrderEntryType, OrderEvent } from './events.js'
-import { factOf, isEarly, isNew, purchaseOf, roundToCents, shipmentOf, withHandover } from './facts.js'
-import { afterSaleRefundParts, allocateNewestFirst, subtractAmounts, sumAmounts } from './money.js'
+import { factOf, isEarly, isNew, purchaseOf, shipmentOf, withHandover } from './facts.js'
+import { afterSaleRefundParts } from './money.js'
 import { handedOverShipments, isFullyCharged } from './sale.js'
 import { advanceTime, operator, orderSetup, publish, update } from './setup.js'
 

@@ -2,25 +2,17 @@
  * Computes the compensations when an order is cancelled, and the refund of each charge. Delivered shipments stay paid, and
  * shipments that the carrier has are not cancelled.
  */
-import type { Amount, RefundSummary } from './events.js'
-import { type Facts, isKnown, type Purchase, roundToCents, type Shipment } from './facts.js'
+
+import type { RefundSummary } from '../common/messages.js'
+import { type Amount, allocateNewestFirst, type Charge, type Payment, roundToCents } from '../common/money.js'
+import type { Purchase, Shipment } from '../common/purchase.js'
+import { type Facts, isKnown } from './facts.js'
 
 /** Undoes the request with this key. */
 export type Compensation =
   | { readonly by: 'refund'; readonly key: string; readonly amount: number }
   | { readonly by: 'retract'; readonly key: string }
   | { readonly by: 'cancelBooking'; readonly key: string; readonly seller: string }
-
-/** A payment, with the key of its charge. */
-export interface Payment extends Amount {
-  readonly instrument: string
-  readonly reference?: string
-}
-
-/** A charge that was made. */
-export interface Charge extends Payment {
-  readonly receiptId: string
-}
 
 export function paymentAt(orderId: string, { instruments }: Purchase, index: number): Payment {
   const { type: instrument, amount, reference } = instruments[index]!
@@ -66,35 +58,6 @@ export function planCompensations(
     kept = Math.max(0, kept - compensation.amount)
     return back === 0 ? [] : [{ ...compensation, amount: back }]
   })
-}
-
-/** The sum, rounded to cents. */
-export function sumAmounts(charges: readonly Amount[]): number {
-  return roundToCents(charges.reduce((sum, charge) => sum + charge.amount, 0))
-}
-
-/** The parts in which `amount` is taken from the charges, latest charge first. */
-export function allocateNewestFirst<Part extends Amount>(charges: readonly Part[], amount: number): Part[] {
-  let open = amount
-  return charges.toReversed().flatMap(charge => {
-    const part = Math.min(open, charge.amount)
-    open = roundToCents(open - part)
-    return part > 0 ? { ...charge, amount: part } : []
-  })
-}
-
-/** Subtracts from each charge the parts that have its key. No result is below 0. */
-export function subtractAmounts<Left extends Amount>(
-  charges: readonly Left[],
-  parts: readonly Amount[],
-): Left[] {
-  return charges.map(charge => ({
-    ...charge,
-    amount: Math.max(
-      0,
-      roundToCents(charge.amount - sumAmounts(parts.filter(({ key }) => key === charge.key))),
-    ),
-  }))
 }
 
 /** What the refunds of the after-sale actor take from each charge. */

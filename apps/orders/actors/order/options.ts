@@ -1,6 +1,7 @@
 /** What all versions of the order share. An order is created by the first event that is sent to it. */
 import type { Duration } from 'perdure'
-import { caseAttributes, casesOfOrder, type TaggedOrder } from '../cases.js'
+import { caseAttributes } from '../common/cases.js'
+import { casesOfOrder, type TaggedOrder } from './cases.js'
 import { saleOf } from './sale.js'
 import { orderSchemas } from './schemas.js'
 

@@ -18,12 +18,12 @@
  * Every decision and every result is published as an entry (events.ts). Refunds and chargebacks have an actor of
  * their own (../after-sale/after-sale.ts).
  */
+
+import { roundToCents, sumAmounts } from '../common/money.js'
 import { compensating } from './compensating.js'
 import { type OrderOutcome, outputOf } from './context.js'
-import { roundToCents } from './facts.js'
 import { decider, judging } from './judging.js'
 import { onMessages, recordFact } from './messages.js'
-import { sumAmounts } from './money.js'
 import { paying } from './paying.js'
 import { orderSetup, publish, state, update, type WithContext } from './setup.js'
 import { shipping } from './shipping.js'

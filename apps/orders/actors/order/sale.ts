@@ -1,46 +1,21 @@
 /** What an order of any version tells its after-sale actor: the selector `sale`. */
 import type { StateValue } from 'xstate'
-import type { OrderContext } from './context.js'
-import type { RefundSummary } from './events.js'
-import { isKnown, type Purchase, roundToCents, type Shipment } from './facts.js'
+import type { Sale } from '../common/messages.js'
 import {
-  afterSaleRefundParts,
   allocateNewestFirst,
   type Charge,
-  paymentAt,
+  roundToCents,
   subtractAmounts,
   sumAmounts,
-} from './money.js'
+} from '../common/money.js'
+import type { Shipment } from '../common/purchase.js'
+import type { OrderContext } from './context.js'
+import { isKnown } from './facts.js'
+import { afterSaleRefundParts, paymentAt } from './money.js'
 import { shadowFlagOf, skippedId } from './trial.js'
 
 /** The `reason` of an order that a chargeback has stopped. */
 export const chargebackReason = 'charged back'
-
-export interface Sale {
-  readonly purchase: Purchase | undefined
-  /** The charges, without what the order's cancellation has refunded, will refund, or has left to the staff. */
-  readonly kept: readonly Charge[]
-  /** No further charge will follow. */
-  readonly isCharged: boolean
-  /** It is being cancelled or has ended, so it will plan no further refund. */
-  readonly isClosed: boolean
-  readonly hasEnded: boolean
-  /** The last summary that the order got while it was open, plus its reservation. Version 3 stores none. */
-  readonly noted: RefundSummary | undefined
-  /** What the cancellation has refunded, and what it has withheld because of a chargeback. */
-  readonly refunded: number
-  readonly withheld: number
-  /** What its cancellation has not refunded, because the gateway had less. */
-  readonly unpaid?: number
-  /** It was cancelled by a chargeback alone. */
-  readonly isStopped: boolean
-  /** Its cancellation has refunded goods that a carrier has, or has delivered. */
-  readonly isShippedUnpaid: boolean
-  /** It was refunded in full before any handover, and no cancellation has stopped its goods. */
-  readonly isRefundedUnshipped?: boolean
-  readonly isRefundUnclear?: boolean
-  readonly isShadow?: boolean
-}
 
 export interface OrderSnapshot {
   readonly context: OrderContext

@@ -7,8 +7,9 @@
  *                               └──────────────all handed over───────────────↗
  */
 import { assign, type DoneActorEvent } from 'xstate'
+import { messageOf } from '../common/retries.js'
 import type { OrderContext } from './context.js'
-import { addCompensations, messageOf, publish, setReason, state, stepFailed, waiting } from './setup.js'
+import { addCompensations, publish, setReason, state, stepFailed, waiting } from './setup.js'
 import { shadowFlagOf } from './trial.js'
 
 const requestsOf = ({ orderId, purchase }: OrderContext) =>

@@ -1,6 +1,7 @@
 /** Orders that run beside the shop's platform. Each keeps the mode of its purchase, whatever the settings become. */
+
+import type { TrialMode } from '../common/purchase.js'
 import type { OrderContext } from './context.js'
-import type { TrialMode } from './events.js'
 import type { Compensation } from './money.js'
 
 /** Undefined for an ordinary order, so that its requests and entries get no further field. */

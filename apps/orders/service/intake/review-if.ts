@@ -1,6 +1,7 @@
 /** Reads the setting REVIEW_IF, for the service and for the training. */
 import { z } from 'zod'
-import { type Condition, formatCondition } from '../../actors/fraud/conditions.js'
+import type { Condition } from '../../actors/common/purchase.js'
+import { formatCondition } from '../../actors/fraud/conditions.js'
 import { shopPrefix } from '../../actors/fraud/curves.js'
 import { purchasesMax, type SignalFeatures } from '../../actors/fraud/risk-features.js'
 import { customersMax } from '../../actors/fraud/signal-features.js'

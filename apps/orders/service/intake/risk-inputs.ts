@@ -1,5 +1,5 @@
 /** What a shop knows about a purchase, such as the account's age or its gateway's risk score. It is stored unhashed. */
-import type { Intake } from '../../actors/order/events.js'
+import type { Intake } from '../../actors/common/purchase.js'
 import { givenFields } from './fields.js'
 import { signalName } from './signals.js'
 

@@ -1,6 +1,6 @@
 /** The schemas of the shop's messages. */
 import { z } from 'zod'
-import { roundToCents } from '../../actors/order/facts.js'
+import { roundToCents } from '../../actors/common/money.js'
 import { key, line, money, name, numeric, signedMoney, time } from './fields.js'
 
 /**

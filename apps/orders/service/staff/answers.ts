@@ -1,5 +1,5 @@
 /** The answers that the staff can give to each kind of case. */
-import type { CaseKind } from '../../actors/cases.js'
+import type { CaseKind } from '../../actors/common/cases.js'
 import type { OrderEvent } from '../../actors/order/events.js'
 
 export const noteLengthMax = 2_000

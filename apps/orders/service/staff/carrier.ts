@@ -1,6 +1,7 @@
 /** Shows what the carriers have reported of an order's shipments. */
 import type { Delivery } from '../../actors/case-details.js'
-import { type Facts, isKnown, ofShipments, type Purchase } from '../../actors/order/facts.js'
+import type { Purchase } from '../../actors/common/purchase.js'
+import { type Facts, isKnown, ofShipments } from '../../actors/order/facts.js'
 import type { FullFile } from './history.js'
 import { amountText, type Html, table, timeText } from './layout.js'
 

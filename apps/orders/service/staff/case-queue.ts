@@ -1,6 +1,6 @@
 /** Lists and counts the open cases. On a busy shard each query waits for its turn, so they are few and concurrent. */
 import type { Client } from 'perdure'
-import { type CaseKind, type caseAttributes, caseKinds } from '../../actors/cases.js'
+import { type CaseKind, type caseAttributes, caseKinds } from '../../actors/common/cases.js'
 import { afterSale, order } from '../definitions.js'
 import { bySince } from './open-cases.js'
 

@@ -2,7 +2,7 @@
 import { html } from 'hono/html'
 import type { Client, HistoryEntry } from 'perdure'
 import { describeCase } from '../../actors/case-details.js'
-import type { CaseKind } from '../../actors/cases.js'
+import type { CaseKind } from '../../actors/common/cases.js'
 import type { ProfileAnswers, SignalAnswer } from '../../actors/fraud/marks.js'
 import type { OrderEvent, OrderItem } from '../../actors/order/events.js'
 import { type Facts, factOf } from '../../actors/order/facts.js'

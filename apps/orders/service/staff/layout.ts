@@ -1,7 +1,7 @@
 /** What the staff's pages share. They have no scripts, and `html` escapes every value. */
 import { hash } from 'node:crypto'
 import { html, raw } from 'hono/html'
-import type { CaseKind } from '../../actors/cases.js'
+import type { CaseKind } from '../../actors/common/cases.js'
 import { style } from './style.js'
 
 export type Html = ReturnType<typeof html>

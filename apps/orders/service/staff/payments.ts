@@ -1,8 +1,8 @@
 /** The table of an order's payments, refunds and chargebacks. */
 import { html } from 'hono/html'
 import { type AfterSale, failedCancellationAmount, isLost } from '../../actors/after-sale/context.js'
-import { roundToCents } from '../../actors/order/facts.js'
-import { type Payment, paymentAt, sumAmounts } from '../../actors/order/money.js'
+import { type Payment, roundToCents, sumAmounts } from '../../actors/common/money.js'
+import { paymentAt } from '../../actors/order/money.js'
 import { amountText, type Html, table } from './layout.js'
 import type { Links } from './links.js'
 import type { OrderFile } from './open-cases.js'

@@ -2,7 +2,7 @@
  * Converts between the service's amounts and Stripe's, by https://docs.stripe.com/currencies. The decimals of `Intl`
  * would be wrong for HUF, ISK and others.
  */
-import { roundToCents } from '../../actors/order/facts.js'
+import { roundToCents } from '../../actors/common/money.js'
 
 const zeroDecimal = /^(bif|clp|djf|gnf|jpy|kmf|krw|mga|pyg|rwf|vnd|vuv|xaf|xof|xpf)$/i
 const threeDecimal = /^(bhd|jod|kwd|omr|tnd)$/i

@@ -1,7 +1,7 @@
 /** Reads the intents whose events the service is waiting for. Such an event may be lost, or lack the order's mark. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type Stripe from 'stripe'
-import { windows } from '../../actors/fraud/risk-features.js'
+import { dayMs } from '../../actors/common/time.js'
 import { handedOverShipments } from '../../actors/order/sale.js'
 import { rethrowWithoutSecrets } from './client.js'
 import { type EventTargets, handleIntent } from './events.js'
@@ -9,7 +9,7 @@ import { isPaymentIntent } from './payments.js'
 
 /** Abandoned checkouts may wait forever, so older orders are read only at the start, and then once in so many days. */
 const recentDays = 30
-const recentMs = recentDays * windows.dayMs
+const recentMs = recentDays * dayMs
 
 /** Runs until the process ends. */
 export async function checkPaymentsDaily(targets: EventTargets): Promise<never> {
@@ -19,7 +19,7 @@ export async function checkPaymentsDaily(targets: EventTargets): Promise<never> 
       error => console.warn(`The daily check of payments is repeated in a minute: ${error}`),
     )
     if (isDone) day++
-    await sleep(isDone ? windows.dayMs : 60_000, undefined, { ref: false })
+    await sleep(isDone ? dayMs : 60_000, undefined, { ref: false })
   }
 }
 

@@ -1,6 +1,6 @@
 /** An intent's mark is the entry of its metadata that names its order. Each service on an account has its own key. */
 import type Stripe from 'stripe'
-import type { Purchase } from '../../actors/order/facts.js'
+import type { Purchase } from '../../actors/common/purchase.js'
 import { key as orderKey } from '../intake/fields.js'
 import type { Orders } from './orders.js'
 import { defaultMark, isPaidWith } from './payments.js'

@@ -7,8 +7,8 @@ import {
   type Release,
 } from '../../actors/after-sale/context.js'
 import { isAlert, isNewNotice } from '../../actors/after-sale/gateway-notices.js'
+import type { Purchase } from '../../actors/common/purchase.js'
 import type { OrderContext } from '../../actors/order/context.js'
-import type { Purchase } from '../../actors/order/facts.js'
 import { afterSale, order } from '../definitions.js'
 import { deliver } from '../delivery.js'
 import { findPurchase } from '../find-purchase.js'

@@ -1,5 +1,5 @@
 /** Which payments are Stripe's, and what a purchase needs so that they can be charged. It does not load the SDK. */
-import type { Purchase } from '../../actors/order/facts.js'
+import type { Purchase } from '../../actors/common/purchase.js'
 import { BadMessage } from '../intake/bad-message.js'
 import type { Gateway } from '../providers/gateway.js'
 import { hasFractions } from './amounts.js'

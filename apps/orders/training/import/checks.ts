@@ -1,6 +1,7 @@
 /** Compares a file with what the service has, before an import sends anything. */
+
+import { dayMs } from '../../actors/common/time.js'
 import type { ImportedFile, Period } from '../../actors/fraud/history-import.js'
-import { windows } from '../../actors/fraud/risk-features.js'
 import { purchaseOf } from '../../actors/order/facts.js'
 import type { HistoryStatus } from '../../service/history.js'
 import { fingerprintKey } from '../../service/intake/signals.js'
@@ -25,7 +26,7 @@ export function summarizeFile(orders: readonly FiledOrder[]): ImportedFile {
   if (!first || !last) throw new Error('the file has no purchase')
   if (last.event.at > Date.now()) {
     const problem = `the order '${last.orderId}' is dated ${formatTime(last.event.at)}, which is in the future`
-    if (last.event.at > Date.now() + windows.dayMs) throw new Error(problem)
+    if (last.event.at > Date.now() + dayMs) throw new Error(problem)
     console.warn(printable(`WARNING: ${problem}. Times are read as UTC unless they name a time zone.`))
   }
   const hasChargebacks = orders.some(({ reportedAt }) => reportedAt !== undefined)
@@ -56,7 +57,7 @@ export function matchOrders(
     const other = inService.get(orderId)
     if (!other) return false
     // A new shop system may use old numbers again, so something besides the id must agree.
-    const isSameDay = Math.abs(other.at - event.at) < windows.dayMs
+    const isSameDay = Math.abs(other.at - event.at) < dayMs
     return isSameDay || other.customer === event.customer || other.amount === purchaseOf(event).amount
   })
   const renamed = matched.filter(
@@ -86,12 +87,12 @@ export function findLookalikes(
   const byCustomer = new Map(Array.from(unmatched.values(), ({ customer }) => [customer, [] as FiledOrder[]]))
   const since = [...unmatched.values()].reduce((min, { at }) => Math.min(min, at), Number.POSITIVE_INFINITY)
   for (const order of counted)
-    if (order.event.at > since - windows.dayMs) byCustomer.get(order.event.customer)?.push(order)
+    if (order.event.at > since - dayMs) byCustomer.get(order.event.customer)?.push(order)
   const lookalikes = new Map<string, string>()
   for (const [id, { customer, amount, at }] of unmatched) {
     const found = byCustomer
       .get(customer)!
-      .find(({ event }) => Math.abs(event.at - at) < windows.dayMs && purchaseOf(event).amount === amount)
+      .find(({ event }) => Math.abs(event.at - at) < dayMs && purchaseOf(event).amount === amount)
     if (found) lookalikes.set(id, found.orderId)
   }
   return lookalikes

@@ -2,9 +2,6 @@
  * A case is whatever waits for the staff. An open order has the cases that hold it up, and its after-sale actor has the
  * others. Both have the same attributes, by which the cases are listed.
  */
-import type { OrderContext } from './order/context.js'
-import { ofShipments } from './order/facts.js'
-import { sumAmounts } from './order/money.js'
 
 /** What has happened in each kind, and what the staff should do. CLOSE_CASE closes all but the first two. */
 export const caseKinds = {
@@ -37,7 +34,7 @@ export const caseKinds = {
     'The order has ended, and its payment could not be released. Cancel or refund it at the gateway.',
   platformRefund:
     'The order was rejected or canceled, but the shop’s platform has its payment. Stop the parcel, and refund the order there. This case closes when the shop reports that refund. If the parcel has left and you keep the money, close it with a note.',
-  // case-details.ts has a text for each cause.
+  // ../case-details.ts has a text for each cause.
   gatewayNotice: 'The gateway has reported something about a payment. Look at it there.',
 } as const
 
@@ -49,40 +46,6 @@ export interface Case {
   readonly kind: CaseKind
   /** In milliseconds since 1970. */
   readonly since: number
-}
-
-export interface TaggedOrder {
-  readonly context: OrderContext
-  readonly status: string
-  matches(state: 'open'): boolean
-  hasTag(tag: 'review' | 'unresolved'): boolean
-}
-
-/** The open cases of an order of any version. */
-export function casesOfOrder(snapshot: TaggedOrder): Case[] {
-  const { context, status } = snapshot
-  if (status !== 'active') return []
-  if (snapshot.hasTag('unresolved')) return [{ id: 'unresolved', kind: 'unresolved', since: context.at }]
-  const cases = snapshot.matches('open') ? closableCases(context) : []
-  if (snapshot.hasTag('review')) cases.push({ id: 'review', kind: 'review', since: context.review!.askedAt })
-  return cases
-}
-
-/** The cases of an open order that CLOSE_CASE can close. */
-export function closableCases(context: OrderContext): Case[] {
-  const { facts, purchase, charges, bookings, partCancel, afterSale, closedCases } = context
-  if (purchase?.intake?.isShadow) return []
-  const cases: Case[] = []
-  if (
-    facts.ESTIMATED_DELIVERY_DEADLINE !== undefined &&
-    bookings.length > 0 &&
-    !ofShipments(context, 'every', 'HANDED_TO_CARRIER') &&
-    sumAmounts(charges) > (afterSale?.refunded ?? 0)
-  )
-    cases.push({ id: 'notShipped', kind: 'notShipped', since: facts.ESTIMATED_DELIVERY_DEADLINE })
-  if (partCancel && purchase && facts.CANCEL === undefined)
-    cases.push({ id: `partCancel:${partCancel.shipment}`, kind: 'partCancel', since: partCancel.at })
-  return closedCases ? cases.filter(({ id }) => !closedCases.includes(id)) : cases
 }
 
 /** The attributes of an actor with these open cases. `case` and `caseSince` are those of the oldest. */

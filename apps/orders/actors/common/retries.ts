@@ -1,0 +1,18 @@
+/** How the activities of all actors treat their errors. */
+
+/** Makes every error retryable. A call that its provider refuses then stays open, and is listed in Problems. */
+export async function alwaysRetry<Result>(call: () => Promise<Result>): Promise<Result> {
+  try {
+    return await call()
+  } catch (error) {
+    // The original error is not attached as `cause`, since a non-retryable cause would end the retries.
+    const { retryAfterMs } = Object(error)
+    const again = new Error(error instanceof Error ? error.message : String(error))
+    throw Object.assign(again, retryAfterMs !== undefined && { retryAfterMs })
+  }
+}
+
+/** For calls that only read another actor. */
+export const quickRetries = { retry: { initialMs: 100, maxMs: '10s' } } as const
+
+export const messageOf = (error: unknown): string => String(Object(error).message ?? error)

@@ -1,0 +1,40 @@
+/** The cases that an open order has for the staff. ../common/cases.ts describes each kind. */
+
+import type { Case } from '../common/cases.js'
+import { sumAmounts } from '../common/money.js'
+import type { OrderContext } from './context.js'
+import { ofShipments } from './facts.js'
+
+export interface TaggedOrder {
+  readonly context: OrderContext
+  readonly status: string
+  matches(state: 'open'): boolean
+  hasTag(tag: 'review' | 'unresolved'): boolean
+}
+
+/** The open cases of an order of any version. */
+export function casesOfOrder(snapshot: TaggedOrder): Case[] {
+  const { context, status } = snapshot
+  if (status !== 'active') return []
+  if (snapshot.hasTag('unresolved')) return [{ id: 'unresolved', kind: 'unresolved', since: context.at }]
+  const cases = snapshot.matches('open') ? closableCases(context) : []
+  if (snapshot.hasTag('review')) cases.push({ id: 'review', kind: 'review', since: context.review!.askedAt })
+  return cases
+}
+
+/** The cases of an open order that CLOSE_CASE can close. */
+export function closableCases(context: OrderContext): Case[] {
+  const { facts, purchase, charges, bookings, partCancel, afterSale, closedCases } = context
+  if (purchase?.intake?.isShadow) return []
+  const cases: Case[] = []
+  if (
+    facts.ESTIMATED_DELIVERY_DEADLINE !== undefined &&
+    bookings.length > 0 &&
+    !ofShipments(context, 'every', 'HANDED_TO_CARRIER') &&
+    sumAmounts(charges) > (afterSale?.refunded ?? 0)
+  )
+    cases.push({ id: 'notShipped', kind: 'notShipped', since: facts.ESTIMATED_DELIVERY_DEADLINE })
+  if (partCancel && purchase && facts.CANCEL === undefined)
+    cases.push({ id: `partCancel:${partCancel.shipment}`, kind: 'partCancel', since: partCancel.at })
+  return closedCases ? cases.filter(({ id }) => !closedCases.includes(id)) : cases
+}
