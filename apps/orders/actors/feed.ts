@@ -8,7 +8,7 @@ export interface Feed {
 
 export const releasesFeed = 'releases'
 
-/** By the name of the consumer group that does the work (service/feeds.ts). */
+/** By the name of the consumer group that does the work (service/feeds/feeds.ts). */
 export const feed = defineStore({
   type: 'feed',
   version: '1',

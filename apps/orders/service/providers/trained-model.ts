@@ -5,7 +5,7 @@ import { z } from 'zod'
 import { inputsOf, scoreCurves, type TrainedModel } from '../../actors/fraud/curves.js'
 import { scoreBundled } from '../../actors/fraud/models.js'
 import { stricter } from '../../actors/fraud/scoring.js'
-import { issuesOf } from '../issues.js'
+import { issuesOf } from '../common/issues.js'
 
 const Curve = z
   .object({ input: z.string(), x: z.array(z.number()).min(2), y: z.array(z.number()) })

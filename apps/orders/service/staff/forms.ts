@@ -2,7 +2,7 @@
 import type { Context } from 'hono'
 import { html } from 'hono/html'
 import { HTTPException } from 'hono/http-exception'
-import { bodyOf } from '../body.js'
+import { bodyOf } from '../http/body.js'
 import { noteLengthMax } from './answers.js'
 import type { Html } from './layout.js'
 

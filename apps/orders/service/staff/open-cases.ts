@@ -6,8 +6,8 @@ import type { Case } from '../../actors/common/cases.js'
 import type { Purchase } from '../../actors/common/purchase.js'
 import { casesOfOrder } from '../../actors/order/cases.js'
 import { reviewTimerId } from '../../actors/order/review-deadline.js'
-import { callApi } from '../api.js'
 import { afterSale, order } from '../definitions.js'
+import { callApi } from '../http/api.js'
 
 export type Order = DurableSnapshot<typeof order.machine>
 

@@ -4,8 +4,8 @@
  */
 import type { Context } from 'hono'
 import { deleteCookie, getSignedCookie, setSignedCookie } from 'hono/cookie'
+import { isSame } from '../http/tokens.js'
 import type { Settings } from '../settings.js'
-import { isSame } from '../tokens.js'
 
 const cookie = 'reviewer'
 const path = '/reviews'

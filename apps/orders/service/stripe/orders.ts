@@ -10,9 +10,9 @@ import { isAlert, isNewNotice } from '../../actors/after-sale/gateway-notices.js
 import type { Purchase } from '../../actors/common/purchase.js'
 import type { OrderContext } from '../../actors/order/context.js'
 import { afterSale, order } from '../definitions.js'
-import { deliver } from '../delivery.js'
-import { findPurchase } from '../find-purchase.js'
-import { readMessage } from '../intake.js'
+import { deliver } from '../delivery/delivery.js'
+import { findPurchase } from '../delivery/find-purchase.js'
+import { readMessage } from '../intake/intake.js'
 import { PaymentNotReady } from './client.js'
 
 export type Message =

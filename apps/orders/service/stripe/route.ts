@@ -1,7 +1,7 @@
 /** `POST /stripe/events`. Stripe repeats an event for three days, until it gets a 2xx. */
 import { Hono } from 'hono'
 import type Stripe from 'stripe'
-import { bodyOf } from '../body.js'
+import { bodyOf } from '../http/body.js'
 import { messageBytesMax } from '../intake/decode.js'
 import { PaymentNotReady, rethrowWithoutSecrets } from './client.js'
 import { type EventTargets, handleEvent } from './events.js'

@@ -2,7 +2,7 @@
 import { ConstantBackoff, handleWhen, retry } from 'cockatiel'
 import { historyImportType } from '../../actors/fraud/history-import.js'
 import type { OrderContext } from '../../actors/order/context.js'
-import type { HistoryStatus } from '../../service/history.js'
+import type { HistoryStatus } from '../../service/routes/history.js'
 
 interface ListedActor {
   readonly id: string

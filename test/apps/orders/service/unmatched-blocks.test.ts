@@ -1,8 +1,8 @@
 /** A block that cannot match gets a warning, and an address matches with any port. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { readMessage } from '#apps/orders/service/intake/intake.js'
 import { signalsOf } from '#apps/orders/service/intake/signals.js'
-import { readMessage } from '#apps/orders/service/intake.js'
 import { warnOfChangedSignalKey } from '#apps/orders/service/signal-key.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { OrderService } from '#test/support/order-service.js'

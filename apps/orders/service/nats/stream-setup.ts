@@ -1,7 +1,7 @@
 /** Adds streams for the service's subjects that have none. A stream that exists stays as it is. */
 import { type NatsConnection, nanos } from '@nats-io/transport-node'
-import { dayMs } from '../actors/common/time.js'
-import type { Settings } from './settings.js'
+import { dayMs } from '../../actors/common/time.js'
+import type { Settings } from '../settings.js'
 import { request, streamsOf } from './stream-requests.js'
 
 export interface FoundStreams {

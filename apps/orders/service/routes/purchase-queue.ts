@@ -4,7 +4,7 @@
  *
  * Cockatiel's bulkhead does not fit: it keeps a canceled call in its queue, and then admits nobody in its place.
  */
-import { unstoredPurchases } from './counters.js'
+import { unstoredPurchases } from '../common/counters.js'
 
 /** With so many, the webhooks keep up with the orders. With twice as many, less than half of them did. */
 const usualPlaces = 16

@@ -1,11 +1,12 @@
 /** Parses and checks a message of the shop, and returns the event for its order or its after-sale actor. */
-import { BadMessage } from './intake/bad-message.js'
-import { type ClaimMessage, readClaim } from './intake/claim.js'
-import { fieldsOf } from './intake/decode.js'
-import type { IntakeOptions } from './intake/options.js'
-import { type OrderMessage, readPurchase } from './intake/purchase.js'
-import { Message } from './intake/schemas.js'
-import { issuesOf } from './issues.js'
+
+import { issuesOf } from '../common/issues.js'
+import { BadMessage } from './bad-message.js'
+import { type ClaimMessage, readClaim } from './claim.js'
+import { fieldsOf } from './decode.js'
+import type { IntakeOptions } from './options.js'
+import { type OrderMessage, readPurchase } from './purchase.js'
+import { Message } from './schemas.js'
 
 /**
  * An order ignores an event that it has already, so a message may come twice.

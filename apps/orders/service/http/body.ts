@@ -1,9 +1,9 @@
 /** Reads the body of a request, up to the size of a message. */
 import type { Context } from 'hono'
 import { z } from 'zod'
-import { BadMessage } from './intake/bad-message.js'
-import { messageBytesMax } from './intake/decode.js'
-import { issuesOf } from './issues.js'
+import { issuesOf } from '../common/issues.js'
+import { BadMessage } from '../intake/bad-message.js'
+import { messageBytesMax } from '../intake/decode.js'
 
 /**
  * A larger body in chunks is still read up to here, so that its sender gets the refusal and can reuse the connection.

@@ -1,11 +1,11 @@
 /** GATEWAY=off and SHADOW=on, with which the service runs beside the shop's platform. */
 import type { Client, EventDelivery } from 'perdure'
-import type { TrialMode } from '../actors/common/purchase.js'
-import type { OrderEntry } from '../actors/order/events.js'
-import { trialModeOf } from '../actors/order/trial.js'
-import { order } from './definitions.js'
+import type { TrialMode } from '../../actors/common/purchase.js'
+import type { OrderEntry } from '../../actors/order/events.js'
+import { trialModeOf } from '../../actors/order/trial.js'
+import { order } from '../definitions.js'
+import type { Settings } from '../settings.js'
 import { findPurchase } from './find-purchase.js'
-import type { Settings } from './settings.js'
 
 /** The mode of new orders. */
 export function trialModeIn({ GATEWAY, SHADOW }: Settings): TrialMode | undefined {

@@ -1,8 +1,8 @@
 /** Passes the work that an ended order leaves to its after-sale actor. */
 import type { Client } from 'perdure'
-import type { OrderFollowUp } from '../actors/common/messages.js'
-import { readFollowUp } from '../actors/look-ups.js'
-import { afterSale } from './definitions.js'
+import type { OrderFollowUp } from '../../actors/common/messages.js'
+import { readFollowUp } from '../../actors/look-ups.js'
+import { afterSale } from '../definitions.js'
 
 /** Sends the chosen parts of the follow-up and its `platformRefund`, unless all are empty. A repeat does no harm. */
 export async function sendFollowUp(

@@ -4,7 +4,7 @@ import { connect } from 'node:net'
 import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { Hono } from 'hono'
-import { listen } from '#apps/orders/service/server.js'
+import { listen } from '#apps/orders/service/http/server.js'
 import { readSettings } from '#apps/orders/service/settings.js'
 import { freePort } from '#runtime/tools/testing/nats-server/start-server.js'
 import { ChildProgram } from '#test/support/child-program.js'
@@ -25,7 +25,7 @@ test('a second service cannot share the port', async t => {
 
 test('workers of node:cluster share the port, as under PM2', async t => {
   const port = await freePort()
-  const primary = await ChildProgram.start(new URL('./workers-program.js', import.meta.url), [String(port)])
+  const primary = await ChildProgram.start(new URL('../workers-program.js', import.meta.url), [String(port)])
   t.after(() => primary.end())
   const workers = new Set<string>()
   await until(async () => {

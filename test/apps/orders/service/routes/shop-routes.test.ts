@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { createTestRuntime } from 'perdure/testing'
 import { instantServices } from '#apps/demo/instant-services.js'
 import { order, riskProfile } from '#apps/orders/service/definitions.js'
-import { routesOf } from '#apps/orders/service/routes.js'
+import { routesOf } from '#apps/orders/service/routes/routes.js'
 import { readSettings } from '#apps/orders/service/settings.js'
 
 test('a CANCEL that names one of several shipments is refused, and one that names the only one cancels', async t => {

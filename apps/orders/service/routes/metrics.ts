@@ -1,8 +1,8 @@
 /** `/metrics`: those of the runtime, the service's counters, and the open cases. */
 import type { Runtime } from 'perdure'
 import { Gauge, Registry } from 'prom-client'
-import { counters } from './counters.js'
-import { readCaseQueue } from './staff/case-queue.js'
+import { counters } from '../common/counters.js'
+import { readCaseQueue } from '../staff/case-queue.js'
 
 /** Anyone may ask, and many cases take a query for each kind. */
 const freshMs = 5_000

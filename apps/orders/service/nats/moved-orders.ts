@@ -3,9 +3,9 @@
  * those orders get theirs here, while new entries are published.
  */
 import type { Client } from 'perdure'
-import { feed, order } from './definitions.js'
-import { sendFollowUp } from './follow-up.js'
-import { keepTrying } from './keep-trying.js'
+import { keepTrying } from '../common/keep-trying.js'
+import { feed, order } from '../definitions.js'
+import { sendFollowUp } from '../delivery/follow-up.js'
 
 /** It is on while follow-ups are owed, so that the next start finishes them, whatever its settings. */
 const movedOrdersFeed = 'moved-orders'

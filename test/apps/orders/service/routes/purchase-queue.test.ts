@@ -3,10 +3,10 @@ import { type TestContext, test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { createTestRuntime } from 'perdure/testing'
 import { instantServices } from '#apps/demo/instant-services.js'
-import { unstoredPurchases } from '#apps/orders/service/counters.js'
+import { unstoredPurchases } from '#apps/orders/service/common/counters.js'
 import { actors } from '#apps/orders/service/definitions.js'
-import { PurchaseQueue } from '#apps/orders/service/purchase-queue.js'
-import { routesOf } from '#apps/orders/service/routes.js'
+import { PurchaseQueue } from '#apps/orders/service/routes/purchase-queue.js'
+import { routesOf } from '#apps/orders/service/routes/routes.js'
 import { readSettings } from '#apps/orders/service/settings.js'
 
 const PLACES = 16

@@ -1,8 +1,8 @@
 /** Looks up the purchase that an order was recorded with. */
 import type { Client } from 'perdure'
-import type { Purchase } from '../actors/common/purchase.js'
-import { latePurchases, readEnd } from '../actors/order/follow-up.js'
-import { afterSale, order } from './definitions.js'
+import type { Purchase } from '../../actors/common/purchase.js'
+import { latePurchases, readEnd } from '../../actors/order/follow-up.js'
+import { afterSale, order } from '../definitions.js'
 
 /** Also finds a purchase that came after its order's end, or whose order was deleted. */
 export async function findPurchase(client: Client, orderId: string): Promise<Purchase | undefined> {
