@@ -1,4 +1,11 @@
-/** What the actor waits for, or why it has ended. Each line has the button that moves it on. */
+/**
+ * The status card on an actor's page, which shows what the actor waits for, or how it has ended. The card is a list of
+ * lines, and a line has the buttons with which an operator can move the actor on.
+ *
+ * Suppose an order's call of `charge` has failed twice. The card then has a line for that step, with its error, a
+ * countdown to the third attempt, and the buttons "Settle" and "Retry now". The events that the order accepts, its
+ * timers and its children follow in lines of their own.
+ */
 
 import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
@@ -22,8 +29,9 @@ import { RevisionDialog } from './revision.js'
 import { timerName } from './rows.js'
 import type { Draft } from './send.js'
 
-/** Of each kind of line, and of links in one line. */
+/** The card shows at most this many steps, and at most this many timers. */
 const LINES_SHOWN = 3
+/** The card links to at most this many children. */
 const LINKS_SHOWN = 12
 
 interface LineProps {
@@ -58,18 +66,19 @@ export function Name({ children }: { children: string }) {
 interface StatusProps {
   readonly actor: ActorView
   readonly rows: readonly TimelineRow[]
-  /** The types of the events that it takes now. */
+  /** The types of the events that the actor accepts in its current state. */
   readonly events: readonly string[]
   onSend(draft: Draft): void
-  /** The line on top. */
+  /** The first line of the card, which is shown only while the actor is active. */
   readonly summary?: ComponentChildren
-  /** Lines that come before its steps. */
+  /** Further lines, which are shown before the lines of the actor's steps. */
   readonly children?: ComponentChildren
 }
 
 export function Status({ actor, rows, events, onSend, summary, children: first }: StatusProps) {
   const { pending = [], timers = [], children = [], quarantine, cancelled, status } = actor
   const isUrgent = ({ state, error }: PendingView) => Number(state === 'parked' || error !== undefined)
+  // Only a few steps are shown, so those with a problem come first.
   const steps = pending.toSorted((a, b) => isUrgent(b) - isUrgent(a))
   const soonest = timers.toSorted((a, b) => (a.dueAt ?? 0) - (b.dueAt ?? 0))
   const hidden = Math.max(0, steps.length - LINES_SHOWN) + Math.max(0, timers.length - LINES_SHOWN)
@@ -115,6 +124,7 @@ export function Status({ actor, rows, events, onSend, summary, children: first }
   )
 }
 
+/** The line of an actor that an error has suspended. The view gives a suspension as a quarantine with an `error`. */
 function Suspended({ actor }: { actor: ActorView }) {
   const { error, since, held } = actor.quarantine!
   const commands = useCommands()
@@ -178,8 +188,9 @@ const STEP_TEXTS: Readonly<Record<PendingView['state'], string>> = {
   parked: 'has a result that the actor could not apply',
 }
 
+/** The line of one pending step: its state, its attempt, its last error, and what an operator can do about it. */
 function Step({ actor, step }: { actor: ActorView; step: PendingView }) {
-  const { id, src, task, state, attempt, attempts, since, dueAt, error, stack } = step
+  const { id, task, state, since, error, stack } = step
   const commands = useCommands()
   const retry = useAction(async () => {
     const { begun } = await commands.call('retry', { address: actor.id })
@@ -189,8 +200,62 @@ function Step({ actor, step }: { actor: ActorView; step: PendingView }) {
   const heartbeat = actor.heartbeats?.find(
     heartbeat => heartbeat.id === id && heartbeat.task === task,
   )?.details
+  const waitsForActor = step.actor !== undefined
+  // A parked step has a result that the actor could not apply. Unless the actor is suspended or quarantined, the
+  // operator deals with that result as a dead letter, instead of settling the step.
+  const hasDeadLetter = state === 'parked' && actor.quarantine === undefined
+  const actions = (
+    <>
+      {!waitsForActor && !hasDeadLetter && (
+        <Button
+          verb="settle"
+          {...(state === 'paused' && { variant: 'primary' })}
+          onClick={() => settleCall(actor.id, { call: id, item: task, since })}
+        >
+          Settle
+        </Button>
+      )}
+      {isWaiting && (
+        <Button
+          verb="retry"
+          variant="primary"
+          icon="retry"
+          isPending={retry.isPending}
+          onClick={() => retry.run()}
+        >
+          Retry now
+        </Button>
+      )}
+      {hasDeadLetter && <DeadLetterLink address={actor.id} />}
+    </>
+  )
+  const hasBody = error !== undefined || heartbeat !== undefined
+  const tone = stepTone(step)
+  return (
+    <Line
+      tone={tone}
+      icon={tone === 'info' ? 'bolt' : 'alert'}
+      title={<StepTitle step={step} />}
+      actions={actions}
+    >
+      {hasBody && (
+        <>
+          {error !== undefined && <Thrown error={{ ...error, stack }} />}
+          {step.input !== undefined && <Json value={{ input: step.input }} />}
+          {heartbeat !== undefined && <Json value={{ heartbeat }} />}
+          <ActionError error={retry.error} />
+        </>
+      )}
+    </Line>
+  )
+}
+
+function StepTitle({ step }: { step: PendingView }) {
+  const { src, task, state, attempt, attempts, since, dueAt } = step
+  // While a step waits between attempts, `attempt` is the number of the next attempt, and `dueAt` is when that starts.
+  const isWaiting = state === 'waiting'
   const number = `attempt ${formatCount(attempt)}${attempts === undefined ? '' : ` of ${formatCount(attempts)}`}`
-  const title = (
+  return (
     <>
       <Name>{task === undefined ? src : `${src}[${task}]`}</Name>{' '}
       {step.actor === undefined ? (
@@ -214,47 +279,12 @@ function Step({ actor, step }: { actor: ActorView; step: PendingView }) {
       </div>
     </>
   )
-  const usual = isWaiting ? (
-    <Button
-      verb="retry"
-      variant="primary"
-      icon="retry"
-      isPending={retry.isPending}
-      onClick={() => retry.run()}
-    >
-      Retry now
-    </Button>
-  ) : (
-    state === 'parked' && actor.quarantine === undefined && <DeadLetterLink address={actor.id} />
-  )
-  const actions = (
-    <>
-      {step.actor === undefined && (state !== 'parked' || actor.quarantine !== undefined) && (
-        <Button
-          verb="settle"
-          {...(state === 'paused' && { variant: 'primary' })}
-          onClick={() => settleCall(actor.id, { call: id, item: task, since })}
-        >
-          Settle
-        </Button>
-      )}
-      {usual}
-    </>
-  )
-  const hasBody = error !== undefined || heartbeat !== undefined
-  const tone = state === 'parked' || state === 'paused' ? 'danger' : error === undefined ? 'info' : 'warning'
-  return (
-    <Line tone={tone} icon={tone === 'info' ? 'bolt' : 'alert'} title={title} actions={actions}>
-      {hasBody && (
-        <>
-          {error !== undefined && <Thrown error={{ ...error, stack }} />}
-          {step.input !== undefined && <Json value={{ input: step.input }} />}
-          {heartbeat !== undefined && <Json value={{ heartbeat }} />}
-          <ActionError error={retry.error} />
-        </>
-      )}
-    </Line>
-  )
+}
+
+function stepTone({ state, error }: PendingView): Tone {
+  const needsOperator = state === 'parked' || state === 'paused'
+  if (needsOperator) return 'danger'
+  return error === undefined ? 'info' : 'warning'
 }
 
 function DeadLetterLink({ address }: { address: string }) {
@@ -265,7 +295,7 @@ function DeadLetterLink({ address }: { address: string }) {
   )
 }
 
-/** An error, with its stack one click away. */
+/** Shows an error, with its stack trace in a section that the user can expand. */
 export function Thrown({ error: { stack, ...error } }: { error: NonNullable<TimelineRow['error']> }) {
   return (
     <div class="thrown">
@@ -325,30 +355,34 @@ function Children({ addresses }: { addresses: readonly string[] }) {
   )
 }
 
+function endingLabel({ status, terminated, cancelled }: ActorView): string {
+  if (status === 'error') return 'Failed'
+  if (terminated !== undefined) return 'Terminated'
+  if (cancelled !== undefined) return 'Cancelled'
+  return status === 'done' ? 'Done' : 'Stopped'
+}
+
+/** The line that says how an actor has ended. `end` is the timeline's row for that end, if the row is loaded. */
 function Ending({ actor, end }: { actor: ActorView; end: TimelineRow | undefined }) {
   const { status, terminated, cancelled, error } = actor
   const [isAsked, setAsked] = useState(false)
+  // A reset returns to the entry before the failure, so there must be such an entry. Only root actors are reset.
   const canReset = status === 'error' && (end?.seq ?? 0) > 1 && parentOf(actor.id) === undefined
   const before = usePast(actor.id, canReset ? end!.seq! - 1 : undefined).data
   const reason = terminated ?? cancelled
-  const word = terminated !== undefined ? 'Terminated' : cancelled !== undefined ? 'Cancelled' : undefined
   const title = (
     <>
-      <strong>{status === 'error' ? 'Failed' : (word ?? (status === 'done' ? 'Done' : 'Stopped'))}</strong>{' '}
-      <Ago at={end?.endedAt ?? actor.at} />
+      <strong>{endingLabel(actor)}</strong> <Ago at={end?.endedAt ?? actor.at} />
       {reason !== undefined && (
         <Text>{`${status === 'error' ? `, after it was cancelled` : ''}: ${reason}`}</Text>
       )}
     </>
   )
-  if (status !== 'error')
-    return (
-      <Line
-        tone={word === undefined && status === 'done' ? 'success' : 'neutral'}
-        icon="flag"
-        title={title}
-      />
-    )
+  if (status !== 'error') {
+    // An actor that was terminated or cancelled has not succeeded, even if its status is `done`.
+    const hasSucceeded = status === 'done' && reason === undefined
+    return <Line tone={hasSucceeded ? 'success' : 'neutral'} icon="flag" title={title} />
+  }
   const actions = (
     <>
       <Button verb="retry" variant="primary" icon="retry" onClick={() => resume(actor)}>
