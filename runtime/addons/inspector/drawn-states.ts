@@ -1,6 +1,7 @@
 /**
- * Keeps the states that a viewer is sent within the chart that it was sent. The chart of a workflow cannot know the names of inline
- * steps, so it gets one state for all of them; each is also shown as an actor under its name.
+ * Makes sure that every state that a viewer is sent exists in the chart that the viewer was sent. The chart of a
+ * workflow cannot know the names of inline steps, so it gets one state that stands for all of them. Each inline step is
+ * also shown as an actor under its own name.
  */
 import type { AnyStateMachine } from 'xstate'
 import { configView } from '#machines/statechart/diagram/config-view.js'
@@ -9,6 +10,7 @@ import { drawnAs } from '#machines/statechart/machine-of.js'
 const INLINE = 'step'
 const STOPPED = { stopped: { type: 'final' } }
 
+/** Returns the machine's chart, with the extra states that a workflow or an agent can be in. */
 export function drawnConfig(machine: AnyStateMachine): object {
   const config: { readonly states?: object } = configView(machine)
   const { kind } = drawnAs(machine)
@@ -16,6 +18,7 @@ export function drawnConfig(machine: AnyStateMachine): object {
   return { ...config, states: { ...config.states, ...(kind === 'workflow' && { [INLINE]: {} }), ...STOPPED } }
 }
 
+/** Returns a state value in which a workflow's inline steps are replaced by the one state that stands for them. */
 export function drawnValue(machine: AnyStateMachine | undefined, value: unknown): unknown {
   if (machine === undefined || drawnAs(machine).kind !== 'workflow') return value
   const names = typeof value === 'string' ? [value] : Object.keys(Object(value))

@@ -79,8 +79,8 @@ function servePage(request: IncomingMessage, response: ServerResponse): void {
 }
 
 /**
- * Allowed are pages on this machine, of stately.ai, of configured origins, and of this server when it is addressed by
- * IP address.
+ * Returns whether a request may open the WebSocket. Programs that send no origin may, and so may pages from this
+ * machine, from stately.ai, from a configured origin, and from this server when it is addressed by its IP address.
  */
 function isAllowed({ headers }: IncomingMessage, origins: readonly string[]): boolean {
   const { origin, host } = headers

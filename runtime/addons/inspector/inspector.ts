@@ -57,14 +57,20 @@ export class Inspector {
     this.#redactor = new Redactor(inspection, deps.logger)
   }
 
-  /** Adds a viewer of one root actor, which needs no free slot. It must be among those that the options select. */
+  /**
+   * Adds a viewer that sees only one root actor, which the options must select. The viewer gets an inspector of its
+   * own, so the actor is shown even if this inspector already shows as many actors as it may.
+   */
   joinOne(socket: WebSocket, address: Address, viewers: number): void {
     const refusal = this.#refusalOf(address, viewers)
     if (refusal !== undefined) socket.close(TRY_AGAIN, refusal)
     else new Inspector({ ...this.#inspection, ids: [address], queries: [] }, this.#deps).join(socket)
   }
 
-  /** The page shows it. A WebSocket's close reason has at most 123 bytes. */
+  /**
+   * Returns why a viewer of this actor is refused, or undefined if it may join. The page shows the text, which is sent
+   * as the WebSocket's close reason and so must fit into 123 bytes.
+   */
   #refusalOf(address: Address, viewers: number): string | undefined {
     const { source, limits, logger } = this.#deps
     if (viewers > limits.inspectViewersMax)
@@ -169,7 +175,10 @@ export class Inspector {
     ]
   }
 
-  /** The last entries of an actor; undefined when they are not kept any more. */
+  /**
+   * Replays the last entries of an actor, and returns them as steps with the state that they start from. Returns
+   * undefined if the entries are no longer kept, or if this process lacks the code to replay them.
+   */
   #recentSteps({
     record,
   }: ActorInstance): { from: ActorInstance | undefined; steps: readonly InspectedStep[] } | undefined {

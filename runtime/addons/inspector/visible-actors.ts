@@ -11,7 +11,10 @@ import { statePaths } from '#journal/common/query.js'
 import { type ActorInstance, type FollowedStep, snapshotOf } from '#runtime/core/engine/index.js'
 import type { Inspection, InspectQuery, InspectSource } from '#runtime/hosts/inspector-options.js'
 
-/** The actor before a step; or, for a root that is shown from now on, its whole tree. */
+/**
+ * What a step changes for viewers. Usually that is given by the actor as it was `before` the step. If the step makes an
+ * existing root visible, `arrived` has its whole tree instead.
+ */
 type Change = { before: ActorInstance | undefined } | { arrived: readonly ActorInstance[] }
 
 export class VisibleActors {
@@ -81,6 +84,9 @@ export class VisibleActors {
     return this.#families.size + named < this.#actorsMax
   }
 
+  /**
+   * Returns whether the root can get a slot. If none is free, this evicts an ended root that was not selected by id.
+   */
   #freeSlot(address: Address): boolean {
     const { ids } = this.#inspection
     if (ids.includes(address) || this.#hasFreeSlot()) return true

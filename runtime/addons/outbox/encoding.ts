@@ -1,4 +1,7 @@
-/** The stored form of a command in an outbox. A row holds the contents of its blobs, since its writer may have no runtime. */
+/**
+ * Encodes commands for the rows of an outbox, and decodes them. A row holds the contents of its command's blobs,
+ * because the process that writes the row may have no runtime to store them in.
+ */
 
 import { hash } from 'node:crypto'
 import { asLoaded, asStored, storedHashOf, withBlobs } from '#actors/codec/blob.js'
@@ -13,7 +16,10 @@ import type { EncodedCommand, OutboxRow } from './store.js'
 
 const BLOB_BYTES_MAX = 16 * 1024 * 1024
 
-/** @throws TooLargeError */
+/**
+ * Returns the blobs of a command, after checking the size of each.
+ * @throws TooLargeError
+ */
 export function admitBlobs(command: Command, { blobBytesMax }: Limits): readonly Blob[] {
   const blobs = blobsIn(command)
   for (const { size } of blobs)
@@ -22,7 +28,10 @@ export function admitBlobs(command: Command, { blobBytesMax }: Limits): readonly
   return blobs
 }
 
-/** Synchronous unless it has blobs. @throws TooLargeError */
+/**
+ * Encodes a command for a row. Returns a promise only if the command has blobs, whose contents must be read.
+ * @throws TooLargeError
+ */
 export function encodeCommand(command: Command, limits: Limits): EncodedCommand | Promise<EncodedCommand> {
   const blobs = [...new Set(admitBlobs(command, limits))]
   return blobs.length === 0 ? { command: encode(command), blobs: [] } : encodeWithBlobs(command, blobs)
@@ -61,6 +70,7 @@ export function decodeCommand(row: OutboxRow): Command {
   return withBlobs(() => copyKnown(command), load).result
 }
 
+/** Returns whether an application could have written the command: a start, an event or a cancellation from no actor. */
 function isOfClient(command: Command): boolean {
   if (command.sender !== undefined || 'sentHash' in command) return false
   if (command.kind === 'message') return typeof command.event.type === 'string'

@@ -1,8 +1,10 @@
 /**
- * Keeps a second store (data directory or cluster) from delivering an outbox. All relays of the owning store renew one record.
+ * Keeps a second store (a data directory or a cluster) from delivering an outbox. The database has one record that
+ * names the owning store, and all relays of that store renew it.
  *
- * Another store takes over only after it has itself seen the record unchanged for `takeoverMs`, so an outage of the database changes no
- * owner. A store that starts after the owner's clean stop takes over at once, unless a second store was refused while that owner delivered.
+ * Another store takes over only after it has itself seen the record unchanged for `takeoverMs`, so an outage of the
+ * database changes no owner. A store that starts after the owner's clean stop takes over at once, unless a second store
+ * was refused while that owner delivered.
  */
 
 import type { Clock } from '#actors/ports/clock.js'
@@ -12,11 +14,15 @@ const RENEW_MS_MAX = 2_000
 
 export class OutboxLease {
   readonly renewMs: number
-  /** Undefined until the database has responded. An older table is `unrecorded`, and any store delivers it. */
+  /**
+   * Whether this store or another one owns the outbox, or undefined until the database has responded. `unrecorded`
+   * means that the table of owners is missing, as in an older schema, or may not be used. Any store then delivers.
+   */
   standing: 'own' | 'foreign' | 'unrecorded' | undefined
   readonly #store: OutboxStore
   readonly #clock: Clock
   readonly #onTakeover: (() => void) | undefined
+  /** The record of the other owner, with the time at which this process first saw its latest renewal. */
   #other: (OutboxOwner & { readonly seenAt: number }) | undefined
   #renewing: Promise<void> | undefined
 
@@ -48,6 +54,7 @@ export class OutboxLease {
     const isExpired = other !== undefined && this.#clock.elapsed() - other.seenAt >= this.#store.takeoverMs
     const expired = isExpired ? other.renewal : undefined
     try {
+      // The first claim may replace an owner that has stopped cleanly. Later claims replace only an expired owner.
       const owner = await this.#store.claim(storeId, host, this.standing === undefined ? RELEASED : expired)
       if (owner === 'taken') {
         this.standing = 'own'

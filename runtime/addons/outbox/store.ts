@@ -2,7 +2,10 @@
 
 import type { Address } from '#actors/model/address.js'
 
-/** Registered, because the command line and a program may each load a copy of Perdure. */
+/**
+ * The key under which an outbox has its store. It is a registered symbol, because the command line and a program may
+ * each load a copy of Perdure.
+ */
 export const outboxStore: unique symbol = Symbol.for('perdure.outbox')
 
 /** What `postgresOutbox` returns, as `createRuntime` needs it. */
@@ -20,15 +23,15 @@ export interface OutboxRow extends EncodedCommand {
   readonly id: string
   readonly address: Address
   readonly shard: number
-  /** Of the definition that has validated it. */
+  /** The version of the actor's definition with which the writer validated the command. */
   readonly version: string
-  /** Since it was written, by the clock of the database. */
+  /** The time since the row was written, by the clock of the database. */
   readonly ageMs: number
   /** Whether a relay has fetched it before, so that it may have been delivered. */
   readonly isRepeat: boolean
   /** Whether it was delivered, and changed nothing: a start of a running actor, or a cancellation of an ended one. */
   readonly hadNoEffect: boolean
-  /** False once it was postponed and that time has passed. */
+  /** Whether the row may still wait for a deploy. It is false once the row's postponement has run out. */
   readonly mayWait: boolean
 }
 
@@ -61,12 +64,15 @@ export interface OutboxStore {
     host: string,
     replaces: string | undefined,
   ): Promise<'own' | 'taken' | 'unrecorded' | OutboxOwner>
-  /** Does nothing if another store was refused, since that one may start first after a redeploy. */
+  /**
+   * Gives up the ownership at a clean stop. This does nothing if another store has been refused meanwhile, because that
+   * store may start first after a redeploy, and would take over.
+   */
   release(storeId: string): Promise<void>
   /** The oldest undelivered rows of these shards, in order. Leaves out the actors that this relay has postponed. */
   fetch(query: RowQuery): Promise<{ readonly rows: readonly OutboxRow[]; readonly isAll: boolean }>
   markDelivered(rows: readonly DeliveredRow[]): Promise<void>
-  /** The time counts from a row's first postponement. */
+  /** Makes this relay skip the rows' actors for `ms`, which counts from a row's first postponement. */
   postpone(ids: readonly string[], relay: string, ms: number): Promise<void>
   delete(ids: readonly string[]): Promise<void>
   /** Deletes all rows of the actor. */

@@ -17,7 +17,10 @@ export interface Deadline {
   problem?: string | undefined
 }
 
-/** Rejects with the reason of the signal, or a `Timeout`, even if the work does not react to them. */
+/**
+ * Runs the work with a time limit. Rejects with the signal's reason or with a `Timeout`, even if the work does not
+ * react to its deadline.
+ */
 export async function within<Result>(
   actorId: string,
   { timeoutMs, signal, id }: Wait & { readonly id?: string },
@@ -62,7 +65,7 @@ export function unlessAborted<Result>(
 
 export type Page = EventTarget & { readonly hidden: boolean }
 
-/** Listens to an event of the browser, if this is one. Returns a function that stops it. */
+/** Listens to a browser event, and does nothing outside a browser. Returns a function that stops listening. */
 export function listen(
   event: 'online' | 'offline' | 'visibilitychange',
   listener: () => void,
@@ -72,7 +75,10 @@ export function listen(
   return () => scope.removeEventListener?.(event, listener)
 }
 
-/** Grows with the failures, and differs between clients, so that they do not all return at once. Ends early when the network or `page` is back. */
+/**
+ * Waits before the next attempt. The pause grows with the number of failures, and is partly random so that clients do
+ * not all return at once. It ends early when the network is back, or when `page` is shown or hidden.
+ */
 export function pause(
   failures: number,
   signal: AbortSignal | undefined,

@@ -1,6 +1,7 @@
 /**
- * A handle over `fetch`. Requests can overtake each other, so a command is sent when the client's earlier ones to its actor are applied or
- * given up. What a command then waits for, a state or a reply, is a request of its own, which holds up no other.
+ * An actor's handle that works over `fetch`. Requests can overtake each other, so a command is sent only when the
+ * client's earlier commands to the same actor are applied or given up. If the command then waits for a state or a
+ * reply, it does so in a separate request, which holds up no other command.
  */
 
 import type { Subscription } from 'xstate'
@@ -32,7 +33,7 @@ import type { Listener, Watches } from './watches.js'
 
 /** How long the server waits for a reply before the call is repeated: less than proxies and `Connection` wait. */
 const POLL_MS = 20_000
-/** A laptop may wake after its actor has forgotten the id. */
+/** A command is no longer repeated after this time, since a laptop may wake after the actor has forgotten its id. */
 const REPEAT_MS_MAX = 24 * 3_600_000
 
 const OPTIONS = {
@@ -63,7 +64,10 @@ interface Shared {
   readonly sequencer: Sequencer
 }
 
-/** It is remembered for as long as a caller's id. Grants recognize it by its form. */
+/**
+ * Makes an id for a command that has none. The server remembers it for as long as an id that the caller has chosen, and
+ * grants recognize it by its form.
+ */
 function randomId(): string {
   return `random-${hexOf(crypto.getRandomValues(new Uint8Array(16)))}`
 }
@@ -149,7 +153,10 @@ export class FetchHandle {
     return { unsubscribe: this.shared.watches.add(json, source, listener) }
   }
 
-  /** Equal for equal watches. An invalid one is refused here, since it would fail the stream of all. */
+  /**
+   * Returns the JSON that asks for a watch, which is the same text for equal watches. An invalid watch is refused here,
+   * because it would fail the stream that all watches share.
+   */
   watchJson(options: { select?: string; argument?: unknown }): string {
     this.#assertNames('watch', options)
     const { select: selector, argument } = options
@@ -190,7 +197,8 @@ export class FetchHandle {
         return submit(verb === 'call' ? request('send', { isCall: true }) : request(verb, { delayMs }))
       })
       if (verb === 'call') {
-        // An actor is removed with its ids, and the repeated event must neither start it again nor reach its successor.
+        // A call sends its event a second time, to wait for the reply. If the actor was removed meanwhile, its ids are
+        // gone too, and the repeated event must neither start it again nor reach its successor.
         const ifActive = (applied.handled && !applied.held && !applied.granted) || undefined
         const call = request('call', {
           timeoutMs: POLL_MS,
@@ -199,7 +207,8 @@ export class FetchHandle {
         })
         return connection.reviveReply(await submit(call), call)
       }
-      // `until` counts from when a deferred event is applied. Its repeat tells that, and must not start a new actor.
+      // If the actor has deferred the event, `until` counts from when the event is applied. To find that out, the
+      // command is repeated after each change of the actor. The repeat must not start a new actor.
       while (test && applied.held) {
         const held = connection.revive(applied).snapshot as ActorView
         if (held.status !== 'active') break
@@ -280,7 +289,10 @@ export class FetchHandle {
     }
   }
 
-  /** Read before later commands are sent, so that a stream has their states. */
+  /**
+   * Reads the state at which a stream begins. It is read before later commands are sent, so that the stream includes
+   * the states that they cause.
+   */
   #viewNow(signal: AbortSignal | undefined): Promise<ActorView | undefined> {
     const view = this.#within({ signal }, deadline => this.#inOrder(() => this.#view(deadline)))
     // The stream may never be read.
@@ -295,6 +307,7 @@ export class FetchHandle {
     )
   }
 
+  /** Resolves with the first state that passes the test: `from` itself, or a later state of the actor. */
   async #first(
     from: ActorView | undefined,
     test: (view: ActorView) => boolean,
@@ -309,8 +322,9 @@ export class FetchHandle {
   }
 
   /**
-   * Resumes after the last item, for as long as an outage lasts. Items without an id are not stored, and are left out.
-   * @param start an id or a state
+   * Yields the items of a stream. After an outage of any length, it reconnects and resumes after the last item. Items
+   * without an id are not stored, and are left out.
+   * @param start the id or the state after which to begin, or a promise of that state
    */
   async *#follow<Item>(
     route: string,

@@ -1,6 +1,9 @@
 /** Checks the names of options. `OptionNames`, with its suggestions, would be a quarter of the client's size. */
 
-/** Why the options must be refused, if so. @param names separated by commas */
+/**
+ * Returns why the options must be refused, or undefined if they are fine.
+ * @param names the names of the known options, separated by commas
+ */
 export function problemOfOptions(subject: string, names: string, options: unknown): string | undefined {
   if (Object.prototype.toString.call(options) !== '[object Object]')
     return `${subject} expects its options as an object { ${names} }`

@@ -41,7 +41,7 @@ export class Snapshot {
   }
 }
 
-/** `{ a: 'b' }` is in `a` and in `a.b`. */
+/** Returns all state paths that a state value is in. For example, `{ a: 'b' }` is in `a` and in `a.b`. */
 function pathsOf(value: unknown): string[] {
   if (typeof value === 'string') return [value]
   return Object.entries(value ?? {}).flatMap(([key, inner]) => [
@@ -52,7 +52,11 @@ function pathsOf(value: unknown): string[] {
 
 export type Condition = string | ((snapshot: Snapshot) => boolean)
 
-/** Returns whether a state matches. That throws if no later one can. @throws InvalidEventError for a malformed condition */
+/**
+ * Returns a function that tests a state against `until`. That function throws if the state does not match and the actor
+ * has failed or ended.
+ * @throws InvalidEventError for a malformed condition
+ */
 export function testOf(actorId: string, until: Condition, commandId?: string): (view: ActorView) => boolean {
   if (typeof until !== 'function' && (typeof until !== 'string' || /^#?$/.test(until)))
     throw new InvalidEventError(

@@ -1,4 +1,7 @@
-/** Writes and reads the tagged JSON of actors/codec/ without `Buffer` and MessagePack. A property test holds the two together. */
+/**
+ * Writes and reads the tagged JSON of actors/codec/ without `Buffer` and MessagePack. A property test checks that the
+ * two implementations agree.
+ */
 
 import { decodeInstance, encodeInstance, opaqueEntries } from '#actors/codec/classes.js'
 import { withDefinedClass } from '#actors/codec/error-class.js'
@@ -104,7 +107,10 @@ function partsOf(value: object, prototype: object | null): [tag: string, parts: 
   ]
 }
 
-/** Read so that no bundler adds a polyfill. Elsewhere a `Buffer` arrives as a `Uint8Array`. */
+/**
+ * Returns Node's `Buffer`, if there is one. It is looked up by name so that no bundler adds a polyfill. Without it, a
+ * `Buffer` arrives as a `Uint8Array`.
+ */
 function nodeBuffer(): typeof Buffer | undefined {
   return Reflect.get(globalThis, 'Buffer')
 }

@@ -1,6 +1,7 @@
 /**
- * The watches of a client. They share one stream, which is opened again when they change, it is lost or the server asks. A stream
- * begins with the current values, so there is no position to keep, and it may reach another server each time.
+ * The watches of a client. They share one stream, which is opened again when the set of watches changes, when the
+ * connection is lost, or when the server asks for it. A stream begins with the current values, so there is no position
+ * to keep, and each stream may reach another server.
  */
 
 import type { ActorView } from '#actors/contract/views.js'
@@ -14,7 +15,10 @@ import type { Fields } from './values.js'
 
 /** Changes of the watches within this time open one stream, and none if they cancel out, as under React's StrictMode. */
 const GATHER_MS = 10
-/** A refused caller may sign in, or its hook may have failed only once, so it tries again, ever more seldom. */
+/**
+ * The longest pause before a refused watch is tried again. Trying again is useful because the caller may have signed
+ * in, or the hook that refused it may have failed only once.
+ */
 const REFUSED_PAUSE_MS_MAX = 30_000
 
 export const PENDING: Live<never> = Object.freeze({ data: undefined, error: undefined, isLive: false })
@@ -31,7 +35,7 @@ interface Watch {
 
 export class Watches {
   readonly #connection: Connection
-  /** By their JSON in the request. */
+  /** The watches, keyed by the JSON that asks for them in the request. */
   readonly #watches = new Map<string, Watch>()
   #body: string | undefined
   #stream: AbortController | undefined
@@ -52,7 +56,10 @@ export class Watches {
     this.#gather()
   }
 
-  /** @param source the request that reads the same value once */
+  /**
+   * Adds a listener to a watch, and returns a function that removes the listener.
+   * @param source the request that reads the same value once
+   */
   add(json: string, source: WebRequest | undefined, notify: Listener): () => void {
     const watch: Watch = this.#watches.get(json) ?? { listeners: new Set(), source, live: PENDING }
     const listener: { notify: Listener } = {
@@ -62,7 +69,7 @@ export class Watches {
     watch.listeners.add(listener)
     this.#gather()
     const known = watch.live
-    // Later, so that the listener can use its subscription.
+    // The known value is passed on in a microtask, so that the listener can already use its subscription.
     if (known !== PENDING)
       queueMicrotask(() => watch.live === known && watch.listeners.has(listener) && notify(known))
     return () => {
@@ -160,7 +167,7 @@ function errorOf(thrown: unknown): PerdureError {
   return thrown instanceof PerdureError ? thrown : new UnavailableError(String(thrown), undefined, false)
 }
 
-/** An outage leaves what is known. Any other error replaces it. */
+/** Reports an error to a watch. An outage leaves the last value in place, while any other error replaces it. */
 function fail(watch: Watch, error: PerdureError, isLive = false): void {
   const { live } = watch
   if (error.retryable && live !== PENDING) return update(watch, { ...live, isLive })
@@ -179,7 +186,10 @@ function update(watch: Watch, live: Live<unknown>): void {
   for (const listener of watch.listeners) listener.notify(live)
 }
 
-/** On a server, the listener keeps the async context of this call, as the callback of a promise does. Browsers have no `AsyncResource`. */
+/**
+ * Wraps a listener so that it is called asynchronously. On a server, the listener keeps the async context of this call,
+ * as the callback of a promise does. Browsers have no `AsyncResource`.
+ */
 function inOwnContext(listener: Listener): Listener {
   const queue: Live<unknown>[] = []
   let wake = () => {}

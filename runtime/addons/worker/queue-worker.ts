@@ -88,7 +88,10 @@ export class QueueWorker {
     this.#running = this.#run()
   }
 
-  /** Attempts have `graceMs` to end, then `stopMsMax` with their signal aborted. The rest are returned to the queue. */
+  /**
+   * Stops the worker. Attempts have `graceMs` to end, then `stopMsMax` with their signal aborted. The rest are returned
+   * to the queue.
+   */
   async stop(graceMs = this.#options.graceMs): Promise<void> {
     const { clock, limits } = this.#options
     this.#isStopping = true
@@ -115,6 +118,7 @@ export class QueueWorker {
     })
   }
 
+  /** How many more attempts the worker can take now. */
   get #wanted(): number {
     const { concurrency } = this.#options
     return Math.min(concurrency - this.#takenSlots, LEASES_PER_SLOT_MAX * concurrency - this.#attempts.size)
@@ -155,7 +159,7 @@ export class QueueWorker {
     else leased.attempt.start(clock.now())
   }
 
-  /** Ends early when a slot can be used again, an attempt closes, or the worker is stopping. */
+  /** Waits for `ms`, or until a slot can be used again, an attempt closes, or the worker is stopping. */
   #pause(ms: number): Promise<void> {
     return new Promise(resolve => {
       const cancel = this.#options.clock.after(ms, resolve)

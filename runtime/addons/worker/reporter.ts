@@ -20,7 +20,7 @@ export interface ReportSender {
 export class Reporter {
   readonly #deps: ReporterDeps
   #reports: WorkerReport[] = []
-  /** Of each report. Those of one sender are consecutive. */
+  /** The sender of each report in `#reports`, at the same index. The reports of one sender are consecutive. */
   #senders: ReportSender[] = []
   #bytes = 0
 

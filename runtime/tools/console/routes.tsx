@@ -46,7 +46,10 @@ export function Routes() {
   )
 }
 
-/** Schedules and batches are shown as the actors that they are only if the link asks for their history. */
+/**
+ * Shows an actor. A schedule or a batch is an actor too, but has a view of its own unless the link asks for its
+ * history.
+ */
 function Actor({ address }: { address: string }) {
   const kind = /^perdure:(schedule|batch)\/[^/]+$/.exec(address)?.[1]
   if (kind === undefined || parameters.value.has('history')) return <ActorView address={address} />
@@ -63,7 +66,10 @@ function Home() {
   return <Loading />
 }
 
-/** The router decodes the path once, and parameters must stay as they are in the link. */
+/**
+ * Gives the router the current path. The router decodes the path once, so each `%` is escaped here to keep the route's
+ * parameters as they are in the link.
+ */
 function useLocation(): [string, (to: string) => void] {
   return [path.value.replaceAll('%', '%25'), to => navigate(`#${to}`)]
 }

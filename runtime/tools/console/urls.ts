@@ -5,7 +5,11 @@ declare const LAYOUT_WORKER: string
 
 const BASE = `${location.origin}${location.pathname.replace(/\/$/, '')}/-`
 
-/** @param target the path and query of a route of the contract */
+/**
+ * Returns the URL of an API route. A browser would resolve the keys `.` and `..` as steps in the path, so a comma is
+ * put after them, which the server removes again.
+ * @param target the path and query of a route of the contract
+ */
 export function apiUrl(target: string): string {
   return `${BASE}/api${target.replace(/\/(%2E){1,2}(?=[/?]|$)/g, '$&,')}`
 }

@@ -6,14 +6,20 @@ import { endDatesOf, runDeterministically, seedWithActor, withDateAt } from '#ma
 
 export class SchemaClock {
   readonly #clock: Clock
-  /** Gives each check other random values, since the actor gets what an asynchronous schema has returned. */
+  /**
+   * Counts the checks, to give each its own random seed. The values must differ between checks, since the actor gets
+   * what an asynchronous schema has returned.
+   */
   #checks = 0
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
-  /** Returns a value that is no definition as it is, so that the runtime refuses it. */
+  /**
+   * Returns a copy of the definition whose schemas see the test's time. A value that is no definition is returned as it
+   * is, so that the runtime refuses it.
+   */
   attach<Of extends Definition>(definition: Of): Of {
     const original = definition?.[behavior]
     return original === undefined ? definition : { ...definition, [behavior]: this.#attached(original) }

@@ -1,4 +1,4 @@
-/** Replaces members of an object, also of one with private fields. */
+/** Returns a view of an object in which some members are replaced. It also works for an object with private fields. */
 
 export function withOverrides<Of extends object>(original: Of, own: Partial<NoInfer<Of>>): Of {
   return new Proxy(original, {

@@ -59,7 +59,10 @@ interface TypeOrm {
 
 const PARAMETER = /\$\d+/g
 
-/** Undefined for anything but a pool. On a connection that the application also uses, a relay would see rows that are not committed. */
+/**
+ * Returns a way to run statements on a pool, or undefined if the value is no pool. A single connection will not do: if
+ * the application also uses it, a relay would see rows that are not committed.
+ */
 export function asPool(pool: unknown): Queryable | undefined {
   if (isPrisma8(pool)) return undefined
   if (has<Queryable>(pool, 'query')) return 'processID' in pool ? undefined : pool
@@ -68,8 +71,8 @@ export function asPool(pool: unknown): Queryable | undefined {
 }
 
 /**
- * Undefined for anything but a transaction. To suit all libraries, a statement must take only strings, use each parameter once and in
- * order, and return at most the text column `id`.
+ * Returns a way to run statements in a transaction, or undefined if the value is no transaction. To suit all libraries,
+ * a statement must take only strings, use each parameter once and in order, and return at most the text column `id`.
  */
 export function asTransaction(tx: unknown): Queryable | undefined {
   if (isPrisma8(tx)) {
@@ -102,7 +105,10 @@ export function asTransaction(tx: unknown): Queryable | undefined {
   return undefined
 }
 
-/** It is no reason for a refusal, since some libraries redirect the queries of these objects to a transaction. */
+/**
+ * Returns whether the value is a TypeORM object outside a transaction. The caller warns of such an object but does not
+ * refuse it, because some libraries redirect its queries to a transaction.
+ */
 export function isTypeOrmWithoutTransaction(tx: unknown): boolean {
   return has<TypeOrm>(tx, 'getRepository') && tx.queryRunner?.isTransactionActive !== true
 }

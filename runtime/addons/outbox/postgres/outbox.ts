@@ -195,7 +195,7 @@ function handleOn<L extends AnyActorLogic>(
   const { address, service } = to
   const row = { address, version: to.behavior.version }
   const encode = (command: Command) => encodeCommand(command, service.limits)
-  // Its first statement is queued within the call, so rows keep the order of the calls.
+  // `write` queues its first statement before it awaits anything, so the rows keep the order of the calls.
   const write = async (command: Command | Promise<Command>) => {
     const encoded = command instanceof Promise ? command.then(encode) : encode(command)
     await (encoded instanceof Promise

@@ -22,7 +22,7 @@ import {
 import type { Queryable } from './drivers.js'
 
 export const DEFAULT_TABLE = 'perdure_outbox'
-/** Leaves room for the suffixes of the indexes in PostgreSQL's 63 bytes. */
+/** A valid table name. Its length leaves room for the suffixes of the indexes within PostgreSQL's limit of 63 bytes. */
 const TABLE_NAME = /^([a-z_][a-z0-9_]{0,62}\.)?[a-z_][a-z0-9_]{0,49}$/
 const FETCHED_ROWS_MAX = 500
 const FETCHED_BYTES_MAX = 8 * 1024 * 1024
@@ -79,7 +79,10 @@ DO ${literalOf(revoke)};
 `
 }
 
-/** Escapes semicolons too, since programs split a migration at them for libraries that run one statement at a time. */
+/**
+ * Quotes code as an SQL string. Semicolons are escaped too, because programs split a migration at them for libraries
+ * that run one statement at a time.
+ */
 function literalOf(code: string): string {
   return `E'${code.replaceAll("'", "''").replaceAll(';', '\\x3B')}'`
 }
@@ -102,7 +105,7 @@ function msSince(time: string): string {
   return `(extract(epoch FROM clock_timestamp() - ${time}) * 1000)::float8`
 }
 
-/** Makes each row of a SELECT one text, for `parsed`. */
+/** Wraps a SELECT so that each row arrives as one JSON text, which `parsed` reads. */
 function asJson(select: string): string {
   return `SELECT row_to_json(result)::text AS json FROM (${select}) AS result`
 }
@@ -171,7 +174,10 @@ export class OutboxTable implements OutboxStore {
     return (await this.#query('SELECT 1 WHERE to_regclass($1) IS NOT NULL', [this.#name])).length > 0
   }
 
-  /** Statements that are sent together are one transaction. Without the lock, processes that start together would collide. */
+  /**
+   * Creates the tables. Statements that are sent together run as one transaction, so the lock is held until all have
+   * run. Without the lock, processes that start together would collide.
+   */
   async create(): Promise<void> {
     const lock = `SELECT pg_advisory_xact_lock(hashtext('${DEFAULT_TABLE}'))`
     await this.#pool.query(`${lock}; ${outboxSchema(this.#options.table)}`)
@@ -214,8 +220,9 @@ export class OutboxTable implements OutboxStore {
   }
 
   /**
-   * For a command that is not ready at the call. It takes its place in the order now, and is written only if that
-   * reservation still holds: otherwise it would outlive a rollback.
+   * Inserts a command that is still being validated or encoded. The row's id is reserved at once, which fixes its place
+   * in the order. The row is written later, and only if the reservation still holds. Otherwise it could be written
+   * after a rollback, and outlive its transaction.
    */
   async insertLater(client: Queryable, row: NewRow, encoding: Promise<EncodedCommand>): Promise<void> {
     const ids = `current_setting(${RESERVED}, true)`
@@ -292,7 +299,7 @@ export class OutboxTable implements OutboxStore {
   async eraseDelivered(all: Parameters<OutboxStore['eraseDelivered']>[0]): Promise<void> {
     const erasures = all.filter(({ ageMs }) => ageMs < this.#options.retainMs)
     if (erasures.length === 0) return
-    // It reads the whole table, so it has no time limit.
+    // This statement reads the whole table, so it runs without the time limit of `#query`.
     await this.#pool.query(
       `DELETE FROM ${this.#name} USING unnest($1::text[], $2::float8[]) AS erasure (actor, age_ms)
        WHERE left(encode(sha256(convert_to(address, 'UTF8')), 'hex'), 32) = actor AND delivered_at < now() - age_ms * ${MS}`,
@@ -319,7 +326,10 @@ export class OutboxTable implements OutboxStore {
     return parsed(status)
   }
 
-  /** One statement without a time limit, so that a relay sees all of the rows or none. */
+  /**
+   * Marks the rows that were delivered since a time as undelivered. This is one statement without a time limit, so that
+   * a relay sees all of the rows or none.
+   */
   async redeliver(since: Date): Promise<number> {
     const { rows } = await this.#pool.query(
       `WITH changed AS (UPDATE ${this.#name} SET delivered_at = NULL WHERE delivered_at >= $1 RETURNING 1)
@@ -333,7 +343,9 @@ export class OutboxTable implements OutboxStore {
     if (ids.length > 0) await this.#query(`${statement} WHERE id = ANY ($1)`, [ids, ...values])
   }
 
-  /** By default `pg` waits for ever on a connection that was lost in silence. */
+  /**
+   * Runs a statement with a time limit, because by default `pg` waits forever on a connection that was silently lost.
+   */
   async #query(text: string, values: unknown[]): Promise<readonly unknown[]> {
     const result = this.#pool.query(text, values)
     if (await within(this.#clock, QUERY_MS_MAX, () => result)) return (await result).rows

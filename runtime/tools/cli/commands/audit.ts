@@ -60,7 +60,7 @@ async function audit(what: string | undefined, flags: Flags): Promise<void> {
   if (count > limit) printLine('there are older records: raise --limit')
 }
 
-/** Each shard of a cluster's backup has only its own erasures. */
+/** Returns the directories whose audit logs are read. Each shard of a cluster's backup has only its own erasures. */
 async function pathsOf(flags: Flags): Promise<readonly string[]> {
   if (!flags.erasures || serversOf(flags) !== undefined) return [flags.path]
   if (/^shard-\d+$/.test(basename(resolve(flags.path))))

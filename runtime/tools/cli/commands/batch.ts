@@ -95,7 +95,10 @@ export function batchCommand(): Command {
   ])
 }
 
-/** @param example what follows the type */
+/**
+ * Makes a subcommand with the arguments and options that all batches have.
+ * @param example what follows the type
+ */
 function subcommand(name: string, description: string, example: string): Command {
   const command = new Command(name)
     .description(description)
@@ -117,7 +120,7 @@ function run(type: string, operation: BatchOperation, flags: Flags): Promise<voi
   )
 }
 
-/** For a retry of failed actors it says how many would be resumed. */
+/** Prints which actors a batch would match. For a retry of failed actors, it prints how many would be resumed. */
 async function previewBatch(input: BatchInput, flags: Flags): Promise<void> {
   const filter = { status: 'active' as const, ...selectionOf(queryOf(input), input.order) }
   await withApi(flags, async api => {

@@ -3,7 +3,7 @@ import tab from '@bomb.sh/tab/commander'
 import type { Command } from 'commander'
 import { withHelp } from '../input/with-help.js'
 
-/** Must be called last, since it reads all commands added so far. */
+/** Adds the command. Call this last, because it reads all commands that were added so far. */
 export function addCompletion(program: Command): void {
   tab(program, { completionCommandName: 'completion' })
   const command = program.commands.find(command => command.name() === 'completion')!

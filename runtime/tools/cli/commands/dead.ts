@@ -22,7 +22,7 @@ interface Filter {
   readonly before?: number
 }
 
-/** Letters in one reply. Each may have the size of a payload. */
+/** How many letters are asked for in one request. Each letter may be as large as a payload. */
 const PAGE_LETTERS = 100
 
 export function deadCommand(): Command {
@@ -181,7 +181,10 @@ async function show(id: string, flags: SourceFlags): Promise<void> {
 
 interface LetterAction {
   readonly done: string
-  /** Whether a double click is left out, unless it is the only letter that is named. */
+  /**
+   * Whether the action skips a letter whose event a machine has ignored as a double click. Such a letter is acted on
+   * only when the user names it alone.
+   */
   readonly skipsDoubleClicks?: true
   apply(api: Api, id: string, reason: string | undefined): Promise<ReceiptReply | SendReply>
 }
@@ -247,7 +250,10 @@ function printFailure(id: string, { code, message }: PerdureError, flags: Letter
   else printLine(`${id} failed: ${message}`)
 }
 
-/** One letter after the other, so that an actor gets its commands in their first order. A letter that fails does not stop the rest. */
+/**
+ * Applies the action to the matching letters one at a time, so that an actor gets its commands in their original order.
+ * A letter that fails does not stop the rest.
+ */
 async function applyToMatching(api: Api, flags: LetterActionFlags, how: LetterAction): Promise<void> {
   // All ids are read first: a retry that fails makes a new letter, which would match again.
   const errorNames = new Map<string, string>()
@@ -259,6 +265,7 @@ async function applyToMatching(api: Api, flags: LetterActionFlags, how: LetterAc
         throw new PerdureError('NotHandled', RETRY_ONE_BY_ONE)
       await applyToOne(api, id, flags, how)
     } catch (thrown) {
+      // A runtime that cannot be reached would fail all remaining letters too, so that error ends the command.
       const isOfLetter =
         thrown instanceof PerdureError && (thrown.code !== 'Unavailable' || thrown.actorId !== undefined)
       if (!isOfLetter) throw thrown

@@ -14,7 +14,7 @@ import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
 import { InterruptedError, STOP_SIGNALS } from '../output/interruption.js'
 
-/** Takes about half a minute on two cores, with twenty kills. */
+/** This many orders take about half a minute on two cores, with twenty kills. */
 const defaultOrders = 3_000
 /** Defaults on a cluster, where orders run in real time and one member is killed. */
 const onCluster = { orders: 500, kills: 1 }
@@ -82,7 +82,10 @@ export function demoCommand(): Command {
   ])
 }
 
-/** @throws the error of the program, or InterruptedError */
+/**
+ * Runs the demo's program in a child process, and takes over its exit code.
+ * @throws the error of the program, or InterruptedError
+ */
 async function demo({ kill, orders, ...flags }: Flags): Promise<void> {
   const usual = flags.cluster === undefined ? { orders: defaultOrders, kills: 0 } : onCluster
   const options = { ...flags, orders: orders ?? usual.orders, kills: kill ?? usual.kills }

@@ -15,7 +15,10 @@ import { withRuntimeOptions } from './run.js'
 
 /** A process that ran for less than this many milliseconds is restarted with a delay. */
 const SHORT_RUN_MS = 1_000
-/** Longer than the time limit for stopping a runtime (`onceGraceMs` and `stopMsMax`). After this, its code is considered to hang. */
+/**
+ * A process that has not stopped after this time is considered to hang, and is killed. The time is longer than a
+ * runtime's own limits for stopping (`onceGraceMs` and `stopMsMax`).
+ */
 const STOP_MS_MAX = 20_000
 
 export function devCommand(): Command {
@@ -58,6 +61,7 @@ async function runOnce(args: readonly string[], files: SourceWatch, stop: AbortS
   child.on('message', message => (isExiting ||= Object(message).isExiting === true))
   const killed = ended.then(async ([code, signal]) => {
     if (signal !== null) return `the process was killed (${signal})`
+    // Windows reports a kill as an exit with code 1. A process that exits by itself announces that in a message first.
     if (process.platform === 'win32' && code === 1) {
       if (child.connected) await once(child, 'disconnect')
       if (!isExiting) return 'the process was killed'
@@ -78,7 +82,10 @@ async function runOnce(args: readonly string[], files: SourceWatch, stop: AbortS
     await pause(SHORT_RUN_MS, undefined, { signal: stop }).catch(() => {})
 }
 
-/** With `WATCH_REPORT_DEPENDENCIES`, Node reports the files that a child process loads. */
+/**
+ * Starts `perdure run --dev` in a child process, and watches each file that it loads. With `WATCH_REPORT_DEPENDENCIES`,
+ * Node reports the files that a child process loads.
+ */
 function spawnRuntime(args: readonly string[], files: SourceWatch): ChildProcess {
   const main = process.argv[1] ?? ''
   const child = spawn(process.execPath, [...process.execArgv, main, 'run', '--dev', ...args], {
@@ -113,7 +120,7 @@ class SourceWatch {
   #onChange = (_file: string) => {}
   #debounce: NodeJS.Timeout | undefined
 
-  /** Packages are ignored: they change only by an installation. */
+  /** Watches a file, unless it is in `node_modules`, where only an installation changes anything. */
   add(file: string): void {
     if (file.split(sep).includes('node_modules')) return
     this.#files.add(file)

@@ -66,10 +66,11 @@ async function ofCluster(flags: Flags): Promise<readonly Finding[]> {
   const options = { cluster: clusterOf(flags), monitor: flags.monitor }
   return withCluster<readonly Finding[]>(flags, async cluster => {
     const findings = await clusterFindings(cluster, options)
-    // Only the owners of shards know their actors, and a request would wait for a missing one.
+    // Only the owners of shards know their actors, so these are not checked while an owner is missing: the request
+    // would wait for it.
     const hasOwners = findings.some(({ about, verdict }) => about === 'shards' && verdict === 'good')
     if (!hasOwners) return findings
-    // Versions would be compared with those of one member only.
+    // The finding about versions is left out, because it compares with the definitions of only one member.
     return [
       ...findings,
       ...(await ofActors(cluster.api)).filter(
@@ -87,7 +88,10 @@ async function ofDirectory(path: string, { actors }: Flags): Promise<readonly Fi
   return directoryFindings(dataDirectory(path), actors)
 }
 
-/** The cluster comes first. The directory counts only if it is that of an embedded runtime, so a cluster that is down stays an error. */
+/**
+ * Checks the cluster or, if no cluster is found, the directory. The directory is checked only if it is that of an
+ * embedded runtime, so a cluster that is down remains an error.
+ */
 export async function ofClusterOrDirectory(flags: Flags, path: string): Promise<readonly Finding[]> {
   try {
     return await ofCluster(flags)
@@ -104,7 +108,10 @@ export async function ofClusterOrDirectory(flags: Flags, path: string): Promise<
   }
 }
 
-/** Options on the command line take precedence over NATS_URL. If they name both a directory and a cluster, both are checked. */
+/**
+ * Decides whether to check a directory or a cluster, and returns the findings. Options on the command line take
+ * precedence over NATS_URL. If they name both a directory and a cluster, both are checked.
+ */
 async function findingsOf(flags: Flags, command: Command): Promise<readonly Finding[]> {
   const isGiven = (name: string) => command.getOptionValueSource(name) === 'cli'
   const hasServers = serversOf(flags) !== undefined
@@ -115,7 +122,8 @@ async function findingsOf(flags: Flags, command: Command): Promise<readonly Find
   if (namesCluster) return ofCluster(flags)
   if (!process.env.PERDURE_PATH) return hasServers ? ofCluster(flags) : ofClusterOrDirectory(flags, path)
   if (!hasServers) return ofDirectory(path, flags)
-  // Both are named in the environment of a member, and in that of an embedded runtime that reads a stream.
+  // The environment names both a directory and servers. That is so for a member of a cluster, but also for an embedded
+  // runtime that reads a stream, and only the member's directory has a member file.
   if (readMemberFile(path) === undefined) return ofClusterOrDirectory(flags, path)
   return [...(await ofCluster(flags)), ...(await ofDirectory(path, flags))]
 }

@@ -59,7 +59,10 @@ async function drain(named: string | undefined, flags: Flags): Promise<void> {
   )
 }
 
-/** @throws PerdureError `NotFound` */
+/**
+ * Returns the id of the named member, or else of the member on this machine that uses `--path`.
+ * @throws PerdureError `NotFound`
+ */
 function selectedMember(named: string | undefined, members: readonly MemberRow[], { path }: Flags): string {
   const known = members.map(({ id }) => id).join(', ') || 'none'
   if (named !== undefined) {

@@ -31,7 +31,8 @@ async function format(action: 'hold' | 'release' | undefined, flags: ClusterFlag
     async ({ connection, layout, clock, tables }) => {
       const found = await tables()
       if (action === undefined) return found
-      // Only the first release runs without the key. Any other cluster would be held at that release's format.
+      // Only a cluster of the first release runs without a stored format. If the members are newer and none is stored
+      // yet, a hold would wrongly keep the cluster at the first release's format.
       if (
         found.format === undefined &&
         found.members.every(member => (member.format ?? FIRST_FORMAT) > FIRST_FORMAT)

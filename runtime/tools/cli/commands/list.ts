@@ -75,7 +75,10 @@ async function list(type: string | undefined, flags: Flags): Promise<void> {
   })
 }
 
-/** The filter knows only an actor's own activities, while they wait for their next attempt. */
+/**
+ * Tells the user if more is being retried than `--retrying` lists. That filter finds only an actor's own activities,
+ * and only while they wait for their next attempt.
+ */
 async function noteOtherRetries(api: Api, type: string | undefined): Promise<void> {
   // An older runtime may not know problems.
   const reply = await api.problems({ type }).catch(() => undefined)
@@ -150,7 +153,9 @@ function formatAttributes(attributes: Attributes = {}): string {
     .join(' ')
 }
 
-/** An empty list is an error only if the filter names a state or tag that does not exist. */
+/**
+ * Reports that no actor matches. An empty list is an error only if the filter names a state or tag that does not exist.
+ */
 async function printNone(api: Api, asked: Input<'list'>): Promise<void> {
   const why = await unknownFilter(api, asked)
   if (why === undefined) return printLine('no actors')

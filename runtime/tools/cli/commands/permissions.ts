@@ -39,6 +39,7 @@ export function permissionsCommand(): Command {
 
 async function permissions(role: NatsRole, flags: Flags): Promise<void> {
   const { clusterName: name, type: types, domain, inbox, largeValues, stream: streams } = flags
+  // A source must name its streams, a member may name some, and a client or a worker must name none.
   if (streams === undefined ? role === 'source' : role === 'client' || role === 'worker')
     throw new SetupError(
       'InvalidDefinition',

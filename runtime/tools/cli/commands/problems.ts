@@ -38,7 +38,7 @@ import { notePause } from './pause.js'
 import { harmlessOption, printRetrySummary, type RetryFlags, retryOperation } from './retry.js'
 import { settleProblemCommand } from './settle.js'
 
-/** Default number of members. */
+/** How many actors or dead letters of a problem are shown by default. */
 const defaultRows = 20
 
 interface Flags extends RetryFlags {
@@ -56,7 +56,9 @@ const KINDS = {
   deadLetter: 'dead letter',
 }
 
-/** The calls of a problem are settled without a result. */
+/**
+ * Explains OUTCOME in the suggested commands. It has no `--result`, since a problem's calls are settled without one.
+ */
 const OUTCOME_LEGEND = 'OUTCOME is done, failed, sameKey or newKey'
 
 export function problemsCommand(): Command {
@@ -120,7 +122,8 @@ function printProblems(reply: ProblemsReply, flags: Flags): void {
       },
       ['count'],
     )
-  // Scripts pass each line of JSON to 'problems retry', which cannot help a queue.
+  // With `--json`, the remaining notes go to standard error. Scripts pass each line of the output to 'problems retry',
+  // which cannot help a queue.
   const print = flags.json ? printError : printLine
   for (const problem of problems.filter(lacksResult))
     print(
@@ -141,10 +144,16 @@ function printProblems(reply: ProblemsReply, flags: Flags): void {
     )
 }
 
-/** From machines/workflow/guarded-result.ts. An example's error has its message, but not its details. */
+/**
+ * Matches the error of machines/workflow/guarded-result.ts for a result that could not be stored. The message is
+ * matched because the error of a problem's example has no details.
+ */
 const UNSTORED_ADVICE = /could not be stored.*retry the actor/s
 
-/** Deploying a fixed activity does not resume these actors. */
+/**
+ * Returns whether the actors are suspended because a result could not be stored. Deploying a fixed activity does not
+ * resume them: they need a retry.
+ */
 function lacksResult({ kind, example }: ProblemView): boolean {
   return kind === 'suspended' && UNSTORED_ADVICE.test(example.error?.message ?? '')
 }
@@ -153,7 +162,10 @@ function causeText({ name, message = '(various messages)', detail }: ProblemView
   return `${name}: ${message}${detail === undefined || repeats(message, detail) ? '' : ` (${detail})`}`
 }
 
-/** Both are cut to the same length, so a long message that quotes its cause lacks the end of it. */
+/**
+ * Returns whether the message already quotes the detail. Both texts are cut to the same length, so a long message lacks
+ * the end of the detail that it quotes.
+ */
 function repeats(message: string, detail: string): boolean {
   const long = /^\w+: (.{150,})/.exec(message)?.[1]
   return message.endsWith(`: ${detail}`) || (long !== undefined && detail.startsWith(long))
@@ -222,7 +234,8 @@ async function retryProblem(problem: string, flags: Flags): Promise<void> {
       `paused calls are not retried: run 'perdure problems settle ${problem} OUTCOME REASON', where ${OUTCOME_LEGEND}`,
     )
   const type = await withApi(flags, async api => {
-    // A batch that is asked for again may have left the problem without members.
+    // If `--id` names an earlier batch, the type is read from that batch, since the batch may have left the problem
+    // without members.
     const [start] =
       flags.id === undefined ? [] : await api.history({ address: addressOf(BATCH_TYPE, flags.id), limit: 1 })
     return start?.command.kind === 'start'
@@ -249,7 +262,10 @@ async function previewRetry(problem: string, flags: Flags): Promise<void> {
   printRetrySummary(summary, flags)
 }
 
-/** @throws PerdureError `NotFound` */
+/**
+ * Returns the actor type that a problem is about.
+ * @throws PerdureError `NotFound`
+ */
 async function typeOfProblem(api: Api, id: string): Promise<string> {
   const [member] = await api.problemMembers({ id, limit: 1 })
   if (member !== undefined) return typeOf(member.address)

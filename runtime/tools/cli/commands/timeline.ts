@@ -47,7 +47,10 @@ async function timeline(actor: Address, flags: Flags): Promise<void> {
     printLine(`inputs and the start of first attempts cannot be shown: ${found.incomplete}`)
 }
 
-/** A single attempt says nothing that its row does not, except for its worker. */
+/**
+ * Returns the table's lines for a row and its attempts. A single attempt is left out unless it adds something, such as
+ * its worker.
+ */
 function linesOf(row: TimelineRow): Record<string, string>[] {
   const { kind, name, task, status, attempts = [] } = row
   const isListed = attempts.some(
@@ -96,7 +99,7 @@ function took(ms: number): string {
 function detailsOf(row: TimelineRow, hasAttempts: boolean): string {
   const { kind, actor, caller, input, output, dueAt, endSeq } = row
   const { type: _, ...payload } = Object(input)
-  // The stack would fill the line.
+  // A suspension shows only the text of its error, because the stack would fill the line.
   if (kind === 'operation' && row.name === 'suspend') payload.error = errorText(payload)
   const isEvent = (kind === 'event' || kind === 'timer') && Object(input).type === row.name
   const shown =

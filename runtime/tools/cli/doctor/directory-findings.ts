@@ -63,6 +63,7 @@ const JOURNAL_ADVICE: Partial<Record<SetupErrorCode, string>> = {
 }
 
 /**
+ * Returns all findings about a data directory.
  * @param actors a module with definitions, to compare instead of those of the running runtime.
  * @throws SetupError `JournalMissing` when it is no data directory; as `definitionsOf`.
  */
@@ -87,7 +88,8 @@ export async function directoryFindings(path: string, actors: string | undefined
     ...(isOfMember ? memberFindings(path) : []),
     diskFinding(path, checks),
     ...checks.flatMap(({ findings }) => findings),
-    // Not with a member's own definitions, which may lack a version during a rolling deploy.
+    // A member's shards are compared only with the definitions that the user has given. The member's own definitions
+    // may lack a version during a rolling deploy.
     ...(isEmbedded || bindings === undefined ? [] : versionFindings(totalCounts(shards), types)),
     ...shards.flatMap(({ refusals }) => refusals).slice(0, 1),
     ...(isEmbedded && checks[0]?.integrity !== undefined
@@ -96,7 +98,7 @@ export async function directoryFindings(path: string, actors: string | undefined
   ]
 }
 
-/** What only the running runtime knows. */
+/** Asks the running runtime for the findings that cannot be read from its files. */
 async function liveFindings(path: string): Promise<Finding[]> {
   try {
     const live = await findRuntime(path, new SystemClock())
@@ -180,7 +182,7 @@ function checkJournal(about: string, path: string, more: (journal: Journal) => F
 
 interface ShardCheck extends JournalCheck {
   readonly counts: readonly ActorCount[]
-  /** Of the given definitions. */
+  /** The reasons why a runtime would refuse to start on this shard with the given definitions. */
   readonly refusals: readonly Finding[]
 }
 
@@ -272,7 +274,7 @@ function diskFinding(path: string, checks: readonly JournalCheck[]): Finding {
   return spaceFinding(bavail * bsize, { toCommit, toCompact })
 }
 
-/** All in bytes. */
+/** Judges the free disk space against what commits and a compaction need. All figures are in bytes. */
 export function spaceFinding(
   free: number,
   { toCommit, toCompact }: { readonly toCommit: number; readonly toCompact: number },

@@ -15,7 +15,10 @@ export function natsOption(what: string): Option {
   return new Option('--nats <url>', what).env('NATS_URL')
 }
 
-/** Undefined when no server is given. An unset shell variable gives an empty string, which counts as none. */
+/**
+ * Returns the given NATS servers, or undefined if there are none. An unset shell variable gives an empty string, which
+ * counts as none.
+ */
 export function serversOf({ nats = '' }: ClusterFlags): string | undefined {
   return nats.trim() === '' ? undefined : nats
 }
@@ -32,7 +35,10 @@ export function clusterNameOption(): Option {
     .argParser(name => name || 'perdure')
 }
 
-/** Has no value unless it is given, since a member is checked more strictly if it names no cluster. */
+/**
+ * The option `--cluster-name` for a member. It has no default value, because a member that names no cluster is checked
+ * more strictly.
+ */
 export function memberClusterNameOption(): Option {
   return new Option('--cluster-name <name>', 'name of the cluster (default: "perdure")')
     .env('PERDURE_CLUSTER_NAME')

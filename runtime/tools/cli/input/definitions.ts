@@ -61,14 +61,14 @@ export async function exportedHooks(module: string): Promise<Hooks> {
   }
 }
 
-/** Its export `outbox`, unless that is something else, such as a definition. */
+/** Returns the module's export `outbox`, unless that is something other than an outbox, such as a definition. */
 export async function exportedOutbox(module: string): Promise<Outbox | undefined> {
   const exported = await load(module)
   const outbox = (await (exported.outbox ?? Object(exported.default).outbox)) as Outbox | undefined
   return outbox?.[outboxStore] && outbox
 }
 
-/** Its export `sources`, unless that is something else. */
+/** Returns the module's export `sources`, unless that is something other than a list of sources. */
 export async function exportedSources(module: string): Promise<readonly StreamSource[] | undefined> {
   const exported = await load(module)
   const sources: unknown = exported.sources ?? Object(exported.default).sources
@@ -97,7 +97,7 @@ async function readTypeScript(): Promise<void> {
   modules.register()
 }
 
-/** A CommonJS module may have its exports only under `default`. */
+/** Returns the values that a module exports. A CommonJS module may have its exports only under `default`. */
 function exportedValues(exported: Record<string, unknown>): unknown[] {
   const { default: value } = exported
   const inside =

@@ -1,4 +1,7 @@
-/** The file of `restore --erasures`: on each line an actor, or the record of an erasure as `perdure audit --erasures` prints it. */
+/**
+ * Reads the file of `restore --erasures`. Each line names an actor, or is the record of an erasure as `perdure audit
+ * --erasures` prints it.
+ */
 import { readFileSync } from 'node:fs'
 import type { AuditView } from '#actors/contract/audit.js'
 import { SetupError } from '#actors/errors/errors.js'
@@ -11,7 +14,10 @@ import { assertErasable } from '#runtime/core/shard/erasure.js'
 import type { ErasureList } from '#runtime/hosts/backup/later-erasures.js'
 import { address } from './arguments.js'
 
-/** @throws SetupError `InvalidDefinition` */
+/**
+ * Returns the latest erasure of each actor in the file.
+ * @throws SetupError `InvalidDefinition`
+ */
 export function readErasureList(file: string, now: number): ErasureList {
   const list = new Map<string, AuditRecord>()
   const ofActor = (root: Address) => {

@@ -46,7 +46,10 @@ export function withAccessOptions(command: Command): Command {
     )
 }
 
-/** @throws SetupError for invalid tokens, and for a host beyond this machine without any */
+/**
+ * Returns the host on which a server listens, and the hook that checks its tokens if there are any.
+ * @throws SetupError for invalid tokens, and for a host beyond this machine without any
+ */
 export function listeningOf(
   { host, tokens: file }: AccessFlags,
   env = process.env.PERDURE_TOKENS,
@@ -72,7 +75,7 @@ export function listeningOf(
 function authorizing(tokens: readonly Token[]): AccessOptions['authorize'] {
   return ({ headers }: IncomingMessage, { role }) => {
     const given = digestOf(/^Bearer +(\S+)$/i.exec(headers.authorization ?? '')?.[1] ?? '')
-    // Digests have one length, and all are compared, so the time says nothing about a secret.
+    // All digests have the same length, and all are compared, so the time taken says nothing about a secret.
     const [token] = tokens.filter(({ digest }) => timingSafeEqual(digest, given))
     return token === undefined ? undefined : token.roles.includes(role) && token.name
   }
@@ -86,7 +89,10 @@ function contentOf(file: string): string {
   }
 }
 
-/** Messages name a token by its number, since any part of a malformed one may be the secret. */
+/**
+ * Parses a list of tokens. An error names a token only by its number, since any part of a malformed token may be the
+ * secret.
+ */
 function tokensIn(text: string, source: string): Token[] {
   const written = text
     .replace(/^\s*#.*$/gm, '')

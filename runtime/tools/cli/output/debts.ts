@@ -4,7 +4,7 @@ import type { ReceiptReply } from '#actors/contract/views.js'
 import { debtText } from '#actors/model/debt.js'
 import { printError } from './output.js'
 
-/** On standard error, so that scripts can read the output. */
+/** Prints a warning for each debt. The warnings go to standard error, so that scripts can still read the output. */
 export function printDropped({ dropped = [] }: Pick<ReceiptReply, 'dropped'>): void {
   for (const debt of dropped) printError(`warning: dropped ${debtText(debt)}`)
 }

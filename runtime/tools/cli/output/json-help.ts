@@ -22,7 +22,10 @@ export function cutJsonHelp(args: readonly string[], shell: Shell): string | und
   return `JSON is one argument when it is written like ${quotedFor(shell, EXAMPLE, EXAMPLE)}`
 }
 
-/** @param why the parser's message */
+/**
+ * Returns the message for an argument that is not valid JSON.
+ * @param why the parser's message
+ */
 export function jsonHelp(text: string, why: string, shell: Shell): string {
   const repaired = repairedJson(text)
   const cause = repaired?.cause ?? why
@@ -70,7 +73,10 @@ function isJson(text: string): boolean {
   }
 }
 
-/** @param found the received argument: PowerShell before 7.3 removes double quotes without a backslash. */
+/**
+ * Quotes JSON as one argument of a shell.
+ * @param found the received argument: PowerShell before 7.3 removes double quotes without a backslash.
+ */
 function quotedFor(shell: Shell, json: string, found: string): string {
   switch (shell) {
     case 'sh':

@@ -25,7 +25,8 @@ export interface HttpServer {
 }
 
 /**
- * Without a port, takes the first free one from `CONSOLE_PORT` on, so that a restart finds the same port again.
+ * Serves the console. Without a port, it takes the first free one from `CONSOLE_PORT` on, so that a restart finds the
+ * same port again.
  * @throws SetupError `PortTaken`
  */
 export async function serveConsole(

@@ -23,13 +23,14 @@ export function countProgress(
     done++
     if (clock.elapsed() - printedAt < intervalMs) return
     printedAt = clock.elapsed()
-    // A running runtime adds actors meanwhile.
+    // The count may pass the total, because a running runtime adds actors meanwhile.
     printError(formatStep(step, done, total === undefined ? undefined : Math.max(done, total)))
   }
 }
 
 /**
- * For work that reports its steps. On a terminal, a step that reports nothing is printed again now and then.
+ * Runs work that reports its steps, and prints them. On a terminal, a step that reports nothing is printed again now
+ * and then.
  * @param describe describes the work until it reports a step
  */
 export function withProgress<Result>(

@@ -30,7 +30,9 @@ import { builtInDefinitions, offlineFeatures } from '#runtime/features/built-in.
 import { definitionsOf } from '../input/definitions.js'
 import { printError } from '../output/output.js'
 
-/** Returns the result of `use` for a journal. `module` may name the actors' definitions. */
+/**
+ * Calls `use` with an API over the journal, and returns its result. `actors` may name a module with the definitions.
+ */
 export async function withJournal<Result>(
   path: string,
   actors: string | undefined,
@@ -58,7 +60,7 @@ export async function bindingsOf(module: string): Promise<Bindings> {
 
 /** The verbs that change a journal without a runtime. */
 function offlineWrites(path: string, clock: Clock, reader: Journal): Partial<Api> {
-  // The file is replaced, so nothing else may have it open.
+  // A rewrite replaces the journal's file, so the reader must close it first.
   const rewrite = <Result>(use: (journal: Journal) => Promise<Result>) => {
     reader.close()
     return withLockedJournal(path, clock, use)
@@ -75,7 +77,8 @@ function offlineWrites(path: string, clock: Clock, reader: Journal): Partial<Api
     } as const
     return withLockedJournal(path, clock, journal => commitOperation(command, { journal, clock, limits }))
   }
-  // The switch is a file of its own, and must work while nothing can be committed.
+  // A failure to write the audit log is only a warning. The pause is stored in a file of its own, and must work while
+  // nothing can be committed.
   const audit = (operation: 'pause' | 'resume', caller: Caller | undefined, journal: Journal) =>
     commitOffline({ audit: [pauseRecord(operation, caller, clock.now())] }, { journal, clock, limits }).catch(
       ({ message }: Error) => printError(`warning: the audit log lacks this '${operation}': ${message}`),
@@ -129,7 +132,7 @@ async function withLockedJournal<Result>(
     throw new UnavailableError(why, undefined, false)
   } finally {
     journal.close()
-    // The next runtime learns from this file that the last one was killed.
+    // The holder file of a killed runtime is put back, because the next runtime learns of the kill from it.
     if (killedHolder !== undefined && !existsSync(holderFile)) writeFileSync(holderFile, killedHolder)
   }
 }

@@ -8,11 +8,14 @@ import { copiesOf } from '#runtime/hosts/member/api/member-replies.js'
 import type { LocalShard } from '#runtime/hosts/member/api/member-views.js'
 import type { ConnectedCluster } from './cluster.js'
 
-/** `perdure shards --json` prints it, so the names of its fields are released. */
+/** What is known about one shard. `perdure shards --json` prints it, so the names of its fields must not change. */
 export interface ShardReport extends ShardRow {
   /** Position of the owner's journal: its number of committed entries. */
   readonly position?: number
-  /** Entries that the standby has not applied yet. Negative when the standby replied later than the owner. */
+  /**
+   * How many entries the standby has not applied yet. It is 0 if the standby replied later than the owner, and was
+   * ahead.
+   */
   readonly lag?: number
   /** Commands that wait to be stepped. */
   readonly waiting?: number

@@ -115,7 +115,10 @@ export async function withCluster<Result>(
   }
 }
 
-/** As `withCluster`, for work that writes to a bucket. A denied write may fail in any way, so the denial is reported in its place. */
+/**
+ * Does what `withCluster` does, for work that writes to a bucket. A write that NATS has denied may fail in any way, so
+ * after a denial the denial is reported instead of the error.
+ */
 export function withClusterAsMember<Result>(
   flags: ClusterFlags,
   use: (cluster: ConnectedCluster) => Promise<Result>,

@@ -8,7 +8,7 @@ import { apiUrl } from '../urls.js'
 import { adjustClock } from './clock.js'
 import { token } from './session.js'
 
-/** A connection that was lost without notice never fails, so its request is given up. */
+/** Requests are given up after these times, because one on a silently lost connection would never fail. */
 const READ_MS_MAX = 30_000
 const WRITE_MS_MAX = 60_000
 
@@ -42,7 +42,10 @@ export class ApiError extends Error {
   }
 }
 
-/** @throws ApiError if the server is not reached */
+/**
+ * Sends a verb's request, and resolves with the unread response.
+ * @throws ApiError if the server is not reached
+ */
 export async function send(name: VerbName, input: object, signal?: AbortSignal): Promise<Response> {
   const { method, target, body } = writeRequest(name, input as Record<string, unknown>)
   return request(target.replace('encoding=msgpack', 'encoding=json'), {
@@ -79,7 +82,10 @@ function unreachable(): never {
   throw new ApiError(0, { code: 'Unavailable', message: 'The server cannot be reached.', retryable: true })
 }
 
-/** A whole response. Its body is empty unless it is JSON. @throws ApiError if it does not arrive in time */
+/**
+ * Sends a request, and reads its whole response. A body that is not JSON gives an empty object.
+ * @throws ApiError if the response does not arrive in time
+ */
 async function received(
   ask: (signal: AbortSignal) => Promise<Response>,
   msMax: number | undefined,
@@ -108,7 +114,10 @@ export function isTemporary(error: unknown): boolean {
   return error instanceof ApiError && (error.retryable || error.status >= 500)
 }
 
-/** @throws ApiError */
+/**
+ * Calls a verb, and resolves with its result.
+ * @throws ApiError
+ */
 export async function call<Name extends Callable>(
   name: Name,
   input: Input<Name>,
@@ -138,7 +147,7 @@ export async function callerWith(
   throw body.ok === false ? new ApiError(response.status, body.error) : foreignResponse(response)
 }
 
-/** A response of a proxy or a login in front of the console. */
+/** Returns the error for a response that comes from a proxy or a login in front of the console. */
 function foreignResponse({ status, redirected }: Response): ApiError {
   if (redirected || status === 401)
     return new ApiError(401, {

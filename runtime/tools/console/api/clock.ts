@@ -1,7 +1,7 @@
 /** The server's clock, as the `Date` headers of its responses give it. Every time that the page shows was measured by that clock. */
 import { signal } from '@preact/signals'
 
-/** The header has whole seconds, and a server caches it. */
+/** How far the `Date` header may be off: it has only whole seconds, and a server caches it. */
 const TOLERANCE_MS = 2_000
 
 let offsetMs = 0
@@ -16,10 +16,14 @@ setInterval(() => {
   if (!document.hidden) now.value = serverTime()
 }, 1_000)
 
-/** @param sentAt when the request was sent, by the browser's clock */
+/**
+ * Corrects the estimate of the server's clock, if the response's `Date` header contradicts it.
+ * @param sentAt when the request was sent, by the browser's clock
+ */
 export function adjustClock({ headers }: Response, sentAt: number): void {
   const date = Date.parse(headers.get('date') ?? '')
   if (Number.isNaN(date)) return
+  // The server wrote the date between the sending of the request and now, which bounds the offset of its clock.
   const [least, most] = [date - Date.now(), date - sentAt]
   const fits = (offset: number) => least - TOLERANCE_MS <= offset && offset <= most + TOLERANCE_MS
   if (fits(offsetMs)) return

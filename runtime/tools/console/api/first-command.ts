@@ -3,7 +3,10 @@ import type { Command } from '#actors/model/command.js'
 import { call } from './client.js'
 import { type Query, useLoaded } from './queries.js'
 
-/** Its data is undefined for a fork, and if the beginning of the history is no longer kept. */
+/**
+ * Loads the input with which an actor was started, and who started it. The data is undefined for a fork, and if the
+ * beginning of the history is no longer kept.
+ */
 export function useStartOf(
   address: string,
 ): Query<{ readonly input: unknown; readonly caller: Command['caller'] } | undefined> {

@@ -1,4 +1,7 @@
-/** Views take a page with fewer rows than they asked for as the last one, so their pages are filled. */
+/**
+ * Fills the pages of lists. The server may return fewer rows than were asked for, but views take such a page for the
+ * last one, so further requests are made until the page is full.
+ */
 import type { AuditView } from '#actors/contract/audit.js'
 import type { Input } from '#actors/contract/contract.js'
 import { filledList, filledPage } from '#actors/contract/filled-page.js'
@@ -16,7 +19,10 @@ export const FILLERS: { readonly [Name in Callable]?: Filler<Name> } = {
   problemMembers: (read, input) => filledPage(read, input, positionOf),
 }
 
-/** Must equal `memberPositionOf`, whose module needs `node:crypto`. */
+/**
+ * Returns the position after which the next page of a problem's members begins. This must equal `memberPositionOf`,
+ * which cannot be imported because its module needs `node:crypto`.
+ */
 export function positionOf({ address, letter }: ProblemMember): string {
   return letter === undefined ? address : `${address},${letter}`
 }

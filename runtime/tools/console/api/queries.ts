@@ -20,7 +20,7 @@ const client = new QueryClient({
       isConnected.value = !(error instanceof ApiError && error.status === 0)
     },
   }),
-  // A server on this machine can be reached without a network.
+  // Queries also run while the browser is offline, because a server on this machine can be reached without a network.
   defaultOptions: { queries: { retry: false, networkMode: 'always', gcTime: 60_000 } },
 })
 client.mount()
@@ -55,7 +55,10 @@ export function useQuery<Name extends Callable>(
   return useLoaded([name, input], abort => fill(request => call(name, request, abort), input), options)
 }
 
-/** A query of several requests. `key` must hold everything that `load` depends on, as JSON. */
+/**
+ * Keeps the result of `load` up to date, which may make several requests. `key` must hold everything that `load`
+ * depends on, as JSON.
+ */
 export function useLoaded<Data>(
   key: readonly unknown[],
   load: (signal: AbortSignal) => Promise<Data>,
@@ -77,7 +80,7 @@ export function useLoaded<Data>(
   useLayoutEffect(() => observer.setOptions(options))
   useLayoutEffect(() => observer.subscribe(() => render()), [observer])
   const result = observer.trackResult(observer.getOptimisticResult(options))
-  // The library forgets the error of a query without data while it tries again.
+  // The last error is kept here, because the library forgets the error of a query without data while it tries again.
   const [failed] = useState<{ hash?: string; error?: Error }>({})
   const { data, error, isPlaceholderData } = result
   const hasOwnData = data !== undefined && !isPlaceholderData
@@ -156,7 +159,9 @@ export function useChanges(address: string | undefined): void {
   }, [address])
 }
 
-/** Only that something has arrived matters, so the events are not parsed. */
+/**
+ * Repeats the actor's queries whenever its stream of changes delivers anything. The events themselves are not parsed.
+ */
 async function follow(address: string, signal: AbortSignal): Promise<void> {
   const pause = (ms: number) => new Promise(resolve => setTimeout(resolve, ms))
   const predicate = ({ queryHash }: { queryHash: string }) => queryHash.includes(JSON.stringify(address))

@@ -31,12 +31,12 @@ export function useDescription(): Query<Description> {
   return useLoaded(['describe'], describe, { everyMs: 5_000 })
 }
 
-/** The types that the caller may list, unless it may list all. */
+/** Returns the types to which the caller is limited, or undefined if the caller may list all types. */
 export function useOwnTypes(): readonly string[] | undefined {
   return useCaller().data?.types
 }
 
-/** Those of all types that the caller may see. */
+/** Loads the problems of all types that the caller may see. */
 export function useProblems(): Query<ProblemsReply> {
   const { data, error } = useCaller()
   const load = async (abort: AbortSignal): Promise<ProblemsReply> => {
@@ -70,7 +70,7 @@ export function useCaller(scope: Record<string, string> = {}): Query<CallerView>
   return useLoaded(['caller', secret, scope], () => callerWith(secret, scope), { everyMs: 5_000 })
 }
 
-/** The actor or type that the current view is about. A hook may grant a role for those alone. */
+/** Returns the actor or type that the current view is about. The hook `authorize` may grant a role for those alone. */
 function currentScope(): Record<string, string> {
   const [, inPath, key] = /^\/(?:actors|types)\/([^/]+)(?:\/([^/]+))?/.exec(path.value) ?? []
   try {

@@ -11,7 +11,7 @@ export function setToken(value: string | undefined): void {
   else storage()?.setItem(KEY, value)
 }
 
-/** A browser may refuse storage. */
+/** Returns the session's storage, or undefined if the browser refuses it. */
 function storage(): Storage | undefined {
   try {
     return sessionStorage

@@ -82,7 +82,7 @@ function BatchProgress({ batch: { address, title, expected } }: { batch: Started
     started.value = started.value.filter(batch => batch.address !== address)
   }
   useEffect(() => void (isOver && refresh()), [isOver])
-  // Another user's batch, on a type that this one may not see.
+  // This is another user's batch, on a type that the present user may not see.
   if (expected === undefined && Object(error).status === 403) return null
   const counts = Object.entries({ applied, skipped, failed }).filter(
     ([name, count]) => count > 0 || name === 'applied',

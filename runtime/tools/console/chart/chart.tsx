@@ -13,11 +13,11 @@ import { type Layout, layoutOf } from './layout.js'
 interface ChartProps {
   readonly chart: ChartState
   readonly label: string
-  /** Paths; their ancestors are active too. */
+  /** The paths of the active states. Their ancestors count as active too. */
   readonly active?: readonly string[] | undefined
   /** The active paths after each step, oldest first. */
   readonly trail?: readonly (readonly string[])[] | undefined
-  /** By path. */
+  /** The number of actors in each state, by the state's path. */
   readonly counts?: Readonly<Record<string, StateCount>> | undefined
   /** The link of a state that has a count. */
   readonly href?: ((path: string) => string) | undefined

@@ -1,4 +1,4 @@
-/** A graph with its layout, as SVG. */
+/** Draws a graph with its layout as SVG. */
 import type { ElkPoint } from 'elkjs/lib/elk-api.js'
 import { visible } from '#runtime/core/util/visible-text.js'
 import { formatDuration, now, plural } from '../ui/text.js'
@@ -17,10 +17,10 @@ import {
 
 export interface StateCount {
   readonly count: number
-  /** When the actor entered it that has been in it longest. */
+  /** The earliest time at which one of the actors now in this state entered it. */
   readonly oldestAt?: number | undefined
   readonly retrying?: number | undefined
-  /** Those that have failed in it, which `count` leaves out. */
+  /** How many actors have failed in this state. `count` leaves them out. */
   readonly failed?: number | undefined
 }
 
@@ -205,7 +205,10 @@ function shortCount(count: number): string {
   return count < 10_000 ? String(count) : compact.format(count)
 }
 
-/** On the lower edge of its state, so that the layout does not change during an incident. */
+/**
+ * The badge with a state's retrying and failed actors. It lies on the state's lower edge, so that the layout does not
+ * change during an incident.
+ */
 function Problems({ text, right, top }: { text: string; right: number; top: number }) {
   if (text === '') return null
   const width = widthOf(text, 'small') + 14

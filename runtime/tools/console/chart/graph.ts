@@ -42,7 +42,9 @@ export interface Graph {
   readonly arrows: readonly Arrow[]
 }
 
-/** A target with this many sources gets one arrow, and a line in each source. */
+/**
+ * If this many states lead to one target, only one arrow is drawn to it, and each source names it in a line of text.
+ */
 const COMMON_SOURCES = 6
 
 export function graphOf(chart: ChartState): Graph {
@@ -106,7 +108,7 @@ export function labelsOf({ transitions }: Link): string[] {
   return [...new Set(transitions.map(labelOf))]
 }
 
-/** `PAY [isValid]`, `after 5m`, `[isLate]`. */
+/** Returns the label of a transition, such as `PAY [isValid]`, `after 5m` or `[isLate]`. */
 export function labelOf(transition: ChartTransition): string {
   const { event, guard } = transition
   const condition = guard === undefined ? '' : `[${guard === 'inline' ? '…' : guard}]`
@@ -152,8 +154,9 @@ export interface Trail {
 }
 
 /**
- * A history holds the states after each step, and not the transitions. A link counts as taken if it is on the only shortest way from
- * a state before a step to a state that the step entered.
+ * Finds the states that an actor has visited and the links that it has taken. A history holds only the states after
+ * each step, not the transitions. So a link counts as taken if it is on the only shortest way from a state before a
+ * step to a state that the step entered.
  */
 export function trailOf(graph: Graph, steps: readonly (readonly string[])[]): Trail {
   const visited = new Set<Box>()
@@ -176,7 +179,10 @@ export function trailOf(graph: Graph, steps: readonly (readonly string[])[]): Tr
 
 const TRANSIENT_STATES_MAX = 4
 
-/** After its first transition a step passes through states only by eventless ones. */
+/**
+ * Returns the unambiguous shortest ways from the states before a step to the states that it entered. After its first
+ * transition, a step can pass through further states only by eventless transitions.
+ */
 function waysBetween(before: Set<Box>, after: Set<Box>, outgoing: Map<Box, Link[]>): Link[][] {
   const found: Link[][] = []
   const reached = new Set(before)

@@ -13,7 +13,7 @@ export interface Rect {
   readonly height: number
 }
 
-/** In pixels from the chart's top left corner, by the ids of boxes and arrows. */
+/** Where the boxes and arrows are, by their ids, in pixels from the chart's top left corner. */
 export interface Layout {
   readonly width: number
   readonly height: number
@@ -27,7 +27,7 @@ const TEXT_WIDTH_MAX = 190
 const LINES_MAX = 4
 const LABELS_MAX = 3
 
-/** A larger chart cannot be read, and takes long to lay out. */
+/** The most boxes and arrows that are drawn. A larger chart cannot be read, and takes long to lay out. */
 const PARTS_MAX = 1_000
 const LAYOUT_MS_MAX = 60_000
 
@@ -127,7 +127,7 @@ function edgesOf({ boxes, arrows }: Graph): ElkExtendedEdge[] {
   return [...initial, ...drawn]
 }
 
-/** Rejects if the graph is too large, or elkjs fails on it or cannot be loaded. */
+/** Lays out a graph. Rejects if the graph is too large, or elkjs fails on it or cannot be loaded. */
 export async function layoutOf(graph: Graph, hasCounts: boolean): Promise<Layout> {
   if (graph.boxes.length + graph.arrows.length > PARTS_MAX) throw new Error('it has too many states')
   const placed = await inWorker({ ...nodeOf(graph.root, hasCounts), edges: edgesOf(graph) })
@@ -151,7 +151,7 @@ export async function layoutOf(graph: Graph, hasCounts: boolean): Promise<Layout
 let worker: Worker | undefined
 let last: Promise<unknown> = Promise.resolve()
 
-/** One graph at a time, so that a worker that has failed can be replaced. */
+/** Lays out a graph in the worker. Graphs take turns, so that a worker that has failed can be replaced between them. */
 function inWorker(graph: ElkNode): Promise<ElkNode> {
   const placed = last.then(() => request(graph))
   last = placed.catch(() => {

@@ -4,7 +4,10 @@ import { type OutputUnit, type Schema, Validator } from '@cfworker/json-schema'
 import { type JsonSchema, TAG_KEYWORD } from '#actors/contract/definition.js'
 import { parseBigint, parseJson, parseNumber, parseTime } from './parse.js'
 
-/** `date` is a `Date`; `time` and `day` are strings in the formats `date-time` and `date`. */
+/**
+ * How the text of each kind of field becomes its value. `date` is a `Date`; `time` and `day` are strings in the formats
+ * `date-time` and `date`.
+ */
 const PARSERS = {
   text: String,
   day: String,
@@ -17,7 +20,7 @@ const PARSERS = {
 }
 
 export interface Field {
-  /** Where the validator reports it: `#/address/city`. */
+  /** The field's location as the validator reports it, such as `#/address/city`. */
   readonly id: string
   readonly name: string
   readonly kind: 'object' | keyof typeof PARSERS
@@ -28,13 +31,16 @@ export interface Field {
   readonly fields: readonly Field[]
 }
 
-/** By the ids of fields. */
+/** The text of each field, by the field's id. */
 export type Texts = Readonly<Record<string, string>>
 
 const DEPTH_MAX = 3
 const FIELDS_MAX = 50
 
-/** @param isJson whether the whole value is one field. */
+/**
+ * Returns the root field of the form for a schema.
+ * @param isJson whether the whole value is one field.
+ */
 export function formOf(schema: JsonSchema | undefined, isJson: boolean): Field {
   const root = (schema ?? {}) as Schema
   const fieldOf = (id: string, name: string, given: unknown, isRequired: boolean, depth: number): Field => {
@@ -87,6 +93,7 @@ function pointerTo(key: string): string {
   return encodeURI(key.toWellFormed().replaceAll('~', '~0').replaceAll('/', '~1'))
 }
 
+/** Returns the text that each field shows for a value. */
 export function textsOf(field: Field, value: unknown): Texts {
   const { id, kind, fields, choices, isRequired } = field
   if (kind === 'object') {
@@ -101,12 +108,12 @@ export function textsOf(field: Field, value: unknown): Texts {
   return { [id]: kind !== 'choice' && typeof plain === 'string' ? plain : JSON.stringify(value) }
 }
 
-/** In tagged JSON, a key that begins with `$` has a second one. */
+/** Returns the field's key in tagged JSON, where a name that begins with `$` gets a second `$`. */
 function keyOf({ name }: Field): string {
   return name.startsWith('$') ? `$${name}` : name
 }
 
-/** Without the second `$` of keys. */
+/** Returns a copy of tagged JSON in which keys that begin with `$$` have a single `$` again. */
 export function unescaped(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value
   if (Array.isArray(value)) return value.map(unescaped)
@@ -115,7 +122,10 @@ export function unescaped(value: unknown): unknown {
   )
 }
 
-/** Whether the fields give back all of the value. They would drop a property that the schema does not name. */
+/**
+ * Returns whether the form's fields can hold all of the value. They would drop a property that the schema does not
+ * name.
+ */
 export function canHold(form: Field, value: unknown): boolean {
   const isIn = (part: unknown, whole: unknown): boolean =>
     typeof part === 'object' && part !== null
@@ -126,12 +136,13 @@ export function canHold(form: Field, value: unknown): boolean {
 
 export interface Reading {
   readonly value: unknown
-  /** By the ids of fields. */
+  /** The message for each field that has a problem, by the field's id. */
   readonly problems: ReadonlyMap<string, string>
   /** Whether a text could not be parsed, so that the value lacks it. */
   readonly isMalformed: boolean
 }
 
+/** Reads the value from the texts of a form, and checks it against the schema. */
 export function read(form: Field, texts: Texts, schema: JsonSchema | undefined): Reading {
   const problems = new Map<string, string>()
   let isMalformed = false
@@ -164,10 +175,13 @@ export function read(form: Field, texts: Texts, schema: JsonSchema | undefined):
   return { value, problems, isMalformed }
 }
 
-/** These only say that a part has an error. */
+/** Errors with these keywords only say that a part of the value has an error. */
 const SUMMARIES = new Set(['properties', 'items', 'prefixItems', 'allOf', 'anyOf', 'oneOf', '$ref', 'false'])
 
-/** The most useful first. None if the validator cannot run the schema: the runtime checks the value anyway. */
+/**
+ * Returns the validator's errors, the most useful first. There are none if the validator cannot run the schema, which
+ * is harmless because the runtime checks the value anyway.
+ */
 function schemaErrors(schema: JsonSchema | undefined, value: unknown): OutputUnit[] {
   try {
     const { errors } = new Validator(structuredClone(schema) as Schema, '2020-12', false).validate(value)

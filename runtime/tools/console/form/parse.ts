@@ -16,7 +16,9 @@ export function hasZone(time: string): boolean {
   return /T.*(Z|[+-]\d\d:\d\d)$/i.test(time) && !Number.isNaN(Date.parse(time))
 }
 
-/** A time without a zone is in the one that the user has chosen. */
+/**
+ * Parses a time. A time without a zone is read as UTC or as local time, whichever the user has chosen for the console.
+ */
 export function parseTime(text: string): string {
   if (hasZone(text)) return text
   const time = new Date(isUtc.value ? `${text}Z` : text)
@@ -39,7 +41,10 @@ export function parseJson(text: string): unknown {
   )
 }
 
-/** A number with an exponent is meant as an approximation. */
+/**
+ * Returns whether the text is too large to be held exactly as a number. A finite number with an exponent is meant as an
+ * approximation, and is accepted.
+ */
 function isRounded(text: string): boolean {
   const number = Number(text)
   if (!Number.isFinite(number)) return true

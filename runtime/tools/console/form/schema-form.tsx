@@ -16,7 +16,10 @@ interface SchemaFormProps {
   readonly schema: JsonSchema | undefined
   readonly initial?: unknown
   readonly submitLabel: string
-  /** The value is undefined for an empty form without a schema. What it rejects with is shown. */
+  /**
+   * Gets the form's value, which is undefined for an empty form without a schema. If it rejects, the form shows the
+   * error.
+   */
   onSubmit(value: unknown): Promise<unknown>
   readonly onCancel?: (() => void) | undefined
   /** Further fields, shown first. */
@@ -31,8 +34,8 @@ interface Editor {
 }
 
 export function SchemaForm(props: SchemaFormProps) {
-  // A response has `$$ref` for `$ref`.
-  // Texts are only valid for the fields of one schema.
+  // The schema is unescaped because a response has `$$ref` in place of `$ref`. The key gives each schema a new form,
+  // because the entered texts fit only the fields of one schema.
   return (
     <Form
       key={JSON.stringify(props.schema)}

@@ -154,7 +154,7 @@ addEventListener('keydown', event => {
   else navigate(href.find())
 })
 
-/** A view that throws leaves the navigation working. */
+/** Shows the error of a view that throws, so that the navigation keeps working. */
 function Guarded({ children }: { children: ComponentChildren }) {
   const [error, reset] = useErrorBoundary(thrown => reportError(thrown))
   return error === undefined ? children : <Failed title="This view has failed" error={error} retry={reset} />

@@ -6,14 +6,17 @@ import { useCaller, useOwnTypes, useProblems } from '../api/runtime.js'
 import { href, parameters, path, setParameters } from '../links.js'
 import { Loading } from '../ui/states.js'
 
-/** Views that are about all types unless their link has this parameter. */
+/** The views that show all types, each with the parameter of its link that limits it to one type. */
 const TYPE_PARAMETERS: ReadonlyMap<string, string> = new Map([
   ['/problems', 'type'],
   ['/find', 'type'],
   ['/audit', 'actor'],
 ])
 
-/** Chooses the type with the largest problem, or else the first. */
+/**
+ * Limits such a view to one of the caller's types, if the caller may not see all. It chooses the type with the largest
+ * problem, or else the first.
+ */
 export function WithOwnType({ children }: { children: ComponentChildren }) {
   const [caller, problems] = [useCaller(), useProblems()]
   const first = caller.data?.types?.find(type => !type.startsWith(BUILT_IN_PREFIX))

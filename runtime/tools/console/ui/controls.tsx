@@ -8,9 +8,12 @@ import { Icon, type IconName } from './icon.js'
 export type Tone = 'neutral' | 'info' | 'success' | 'warning' | 'danger'
 
 interface ButtonProps extends Omit<ButtonHTMLAttributes<HTMLButtonElement>, 'icon' | 'class'> {
-  /** `primary` once in a view or dialog; `danger` for what cannot be undone. */
+  /** Use `primary` at most once in a view or dialog, and `danger` for what cannot be undone. */
   readonly variant?: 'primary' | 'danger' | 'quiet'
-  /** The verb that it leads to, if that changes something. The button is disabled, with the reason, where the verb would be refused. */
+  /**
+   * The verb that the button leads to, if that verb changes something. Where the verb would be refused, the button is
+   * disabled and shows the reason.
+   */
   readonly verb?: VerbName
   readonly icon?: IconName
   readonly isSmall?: boolean
@@ -30,7 +33,7 @@ function VerbButton({ verb, ...rest }: ButtonProps) {
 }
 
 function PlainButton({ verb, variant, icon, isSmall, isPending, children, onClick, ...rest }: ButtonProps) {
-  // An action may be over before the second half of a double click.
+  // The second click of a double click is ignored. `isPending` is not enough, since the action may be over by then.
   const isRepeat = ({ detail }: MouseEvent) => detail > 1 && (verb !== undefined || rest.type === 'submit')
   return (
     <button

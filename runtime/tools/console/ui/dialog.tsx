@@ -48,7 +48,7 @@ interface ActionFormProps extends Omit<DialogProps, 'title'> {
   /** The text of the button. */
   readonly action: string
   readonly isDangerous?: boolean | undefined
-  /** If it fails, the form shows the error. */
+  /** Runs the action. If that fails, the form shows the error. */
   run(): Promise<unknown>
   onDone?(): void
 }
@@ -102,11 +102,11 @@ export interface Confirmation {
   readonly body: ComponentChildren
   /** The text of the button: `Terminate`. */
   readonly action: string
-  /** It cannot be undone. */
+  /** Whether the action cannot be undone. */
   readonly isDangerous?: boolean
   /** Whether it asks for a reason. */
   readonly reason?: 'required' | 'optional'
-  /** If it fails, the dialog stays open with the error. `reason` is empty if none was given. */
+  /** Runs the action. If that fails, the dialog stays open with the error. `reason` is empty if none was given. */
   run(reason: string): Promise<unknown>
   /** The message after it has succeeded. */
   readonly done?: string
@@ -153,7 +153,7 @@ export function toast(text: string, tone: Tone = 'success'): void {
   }, TOAST_MS)
 }
 
-/** The layout renders this once. */
+/** Shows the open confirmation and the toasts. The layout renders this component once. */
 export function Overlays() {
   return (
     <>

@@ -5,7 +5,7 @@ import { Button } from './controls.js'
 import { toast } from './dialog.js'
 import { ActionError } from './states.js'
 
-/** The browser reads the blob some time after the click. */
+/** How long a download's URL stays valid. The browser reads the blob only some time after the click. */
 const DOWNLOAD_MS = 60_000
 
 export function Copy({ what, text }: { what: string; text(): string }) {
@@ -37,7 +37,7 @@ async function isCopied(text: string): Promise<boolean> {
   }
 }
 
-/** Not a link, since the request needs the user's token. */
+/** A button that downloads a stored blob. A plain link would not do, since the request needs the user's token. */
 export function Download({ hash, name }: { hash: string; name: string }) {
   const download = useAction(async () => {
     const href = URL.createObjectURL(await blobWith(hash))

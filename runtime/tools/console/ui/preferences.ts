@@ -4,7 +4,9 @@ import { signal } from '@preact/signals'
 const THEME_KEY = 'perdure-theme'
 const UTC_KEY = 'perdure-utc'
 
-/** A browser may refuse storage; a choice then lasts until the page is closed. */
+/**
+ * Returns the browser's storage, or undefined if the browser refuses it. A choice then lasts until the page is closed.
+ */
 function storage(): Storage | undefined {
   try {
     return localStorage

@@ -6,7 +6,7 @@ import { useDescription, useOwnTypes } from '../api/runtime.js'
 
 interface SelectProps {
   readonly label: string
-  /** The text for no choice. Without it, there must be one. */
+  /** The text of the option that stands for no choice. Without it, the user must choose a value. */
   readonly none?: string
   /** Values, or values with their texts. */
   readonly options: readonly (string | readonly [value: string, text: string])[]
@@ -14,7 +14,7 @@ interface SelectProps {
   onChange(value: string | undefined): void
 }
 
-/** A value that is not among the options, as from a link, is shown too. */
+/** A drop-down list. It also shows a value that is not among its options, which may have come from a link. */
 export function Select({ label, none, options, value = '', onChange }: SelectProps) {
   const texts = new Map(options.map(option => (typeof option === 'string' ? [option, option] : option)))
   if (value !== '' && !texts.has(value)) texts.set(value, value)
@@ -55,7 +55,7 @@ export function useTypeNames(): string[] {
     .filter(type => !type.startsWith(BUILT_IN_PREFIX) && (own?.includes(type) ?? true))
 }
 
-/** For a control that has its own accessible name. */
+/** Puts a visible label on a control that already has its own accessible name. */
 export function Labeled({ label, children }: { label: string; children: ComponentChildren }) {
   return (
     <div class="field">

@@ -17,7 +17,7 @@ export function Loaded<Data>({
 }) {
   const { error, isLoaded, data, refetch } = query
   if (!isLoaded) return error === undefined ? <Loading /> : <Failed error={error} retry={refetch} />
-  // The layout reports a lost connection.
+  // A lost connection needs no notice here, because the layout shows one.
   const isReported = error instanceof ApiError && error.status === 0
   return (
     <>
@@ -44,7 +44,7 @@ interface EmptyProps {
   readonly title: string
   readonly icon?: IconName
   readonly tone?: Tone
-  /** What to do. */
+  /** Advice on what the user can do. */
   readonly children?: ComponentChildren
   readonly action?: ComponentChildren
 }
@@ -105,7 +105,7 @@ export function ActionError({ error }: { error: unknown }) {
 
 export function messageOf(error: unknown): string {
   const message = error instanceof Error ? error.message : String(error)
-  // An address or a name from code keeps its case.
+  // The first word is capitalized only if it is a plain word, so that an address or a name from code keeps its case.
   const sentence = message.replace(/^[a-z](?=[a-z]* )/, letter => letter.toUpperCase())
   return error instanceof ApiError && error.status === 0 ? `${sentence} Check that it is running.` : sentence
 }

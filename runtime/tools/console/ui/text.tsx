@@ -1,4 +1,4 @@
-/** Text that comes from users and their code: keys, names, messages. Numbers and times. */
+/** Shows numbers, times, and text that comes from users and their code, such as keys, names and messages. */
 
 import { decodeToken } from '#actors/model/address.js'
 import { SOURCE_PREFIX } from '#actors/model/source.js'
@@ -9,7 +9,7 @@ import { isUtc } from './preferences.js'
 
 export { plural } from '#runtime/core/util/plural.js'
 
-/** A table makes its columns as wide as their longest words, up to this length. */
+/** Matches a word so long that it may be broken. For shorter words, a table widens its column instead. */
 const LONG_WORD = /\S{29}/
 
 /** Shows control and direction characters as escapes, and keeps right-to-left text from reordering what is beside it. */
@@ -18,12 +18,15 @@ export function Text({ children, lines }: { children: string; lines?: boolean })
   return <bdi class={`text${lines ? ' lines' : ''}${LONG_WORD.test(text) ? ' long' : ''}`}>{text}</bdi>
 }
 
-/** `order/o 1` for `order/o%201`. */
+/** Decodes an address for display, so that `order/o%201` becomes `order/o 1`. */
 export function addressText(address: string): string {
   return address.split('/').map(decodeToken).join('/')
 }
 
-/** The dead letters of a source have an address that is no actor's, so that links to the table of sources. */
+/**
+ * A link to an actor. The dead letters of a source have an address that belongs to no actor, so such an address links
+ * to the table of sources.
+ */
 export function ActorLink({ address, children }: { address: string; children?: string }) {
   return (
     <a class="mono" href={address.startsWith(SOURCE_PREFIX) ? href.system() : href.actor(address)}>
@@ -32,7 +35,7 @@ export function ActorLink({ address, children }: { address: string; children?: s
   )
 }
 
-/** A part of a link as it was before it was percent-encoded; as it is if someone has typed it without encoding. */
+/** Decodes a percent-encoded part of a link. A part that someone has typed without valid encoding stays as it is. */
 export function decoded(part: string): string {
   try {
     return decodeURIComponent(part)
@@ -66,7 +69,7 @@ const UNITS = [
   ['s', 1_000],
 ] as const
 
-/** `250ms`, `1.5s`, `3m 20s`; with one unit, `3m`. */
+/** Formats a duration as `250ms`, `1.5s` or `3m 20s`. With one unit, the last becomes `3m`. */
 export function formatDuration(ms: number, units: 1 | 2 = 2): string {
   if (ms < 1_000) return `${Math.round(ms)}ms`
   if (ms < 10_000 && units === 2) return `${Number((ms / 1_000).toFixed(1))}s`
@@ -83,20 +86,23 @@ export function formatTime(at: number): string {
   return isUtc.value ? wallTime(at).replace(/T(.{8}).*/, ' $1 UTC') : timeFormat.format(at)
 }
 
-/** `2026-03-01T09:00:00.000`, in the zone that the user has chosen. */
+/** Formats a time as `2026-03-01T09:00:00.000`, in the zone that the user has chosen. */
 export function wallTime(at: number): string {
   const behindMs = isUtc.value ? 0 : new Date(at).getTimezoneOffset() * 60_000
   return new Date(at - behindMs).toISOString().slice(0, -1)
 }
 
-/** `09:00:00` */
+/** Formats the time of day as `09:00:00`, in the zone that the user has chosen. */
 export function formatClock(at: number): string {
   return wallTime(at).slice(-12, -4)
 }
 
 export { now }
 
-/** `3m ago` or `in 3m`, with the exact time as its title. With UTC chosen, the exact time. */
+/**
+ * Shows a time as `3m ago` or `in 3m`, with the exact time as its title. If the user has chosen UTC, it shows the exact
+ * time.
+ */
 export function Ago({ at }: { at: number }) {
   if (isUtc.value) return <Time at={at}>{formatTime(at)}</Time>
   const ms = Math.max(now.value, serverTime()) - at
@@ -104,7 +110,7 @@ export function Ago({ at }: { at: number }) {
   return <Time at={at}>{Math.abs(ms) < 2_000 ? 'just now' : ms > 0 ? `${length} ago` : `in ${length}`}</Time>
 }
 
-/** `in 3m 20s`, then `now`. */
+/** Counts down to a time, as in `in 3m 20s`, and shows `now` from then on. */
 export function Countdown({ to }: { to: number }) {
   const seconds = Math.ceil((to - Math.max(now.value, serverTime())) / 1_000)
   return <Time at={to}>{seconds > 0 ? `in ${formatDuration(seconds * 1_000)}` : 'now'}</Time>

@@ -98,13 +98,18 @@ export function valueText(value: unknown): string {
   )
 }
 
-/** Strings, dates and large integers as they are typed into a field; anything else as JSON. */
+/**
+ * Returns the text that is copied for a value. Strings, dates and large integers are copied as they would be typed into
+ * a field, and anything else as JSON.
+ */
 function copiedText(value: unknown): string {
   const { $date, $bigint } = Object(value)
   return typeof value === 'string' ? value : String($date ?? $bigint ?? JSON.stringify(value, null, 2))
 }
 
-/** The values that JSON has no form for, and that need no tree. */
+/**
+ * Returns the text of a tagged value that fits on one line, such as a date or a blob, and undefined for other values.
+ */
 function taggedText(value: unknown): string | undefined {
   const { $date, $bigint, $number, $undefined, $blob, name, type, size } = Object(value)
   if ($blob !== undefined) return `${name ?? 'Blob'} (${type ? `${type}, ` : ''}${plural(size, 'byte')})`

@@ -8,7 +8,7 @@ import { Button } from './controls.js'
 import { Text } from './text.js'
 
 interface ViewProps {
-  /** Also the title of the tab. */
+  /** The heading of the view, which is also the title of the browser's tab. */
   readonly title: string
   /** Above the title: links to where the view belongs. */
   readonly above?: ComponentChildren
@@ -46,7 +46,7 @@ export function View({ title, above, badges, description, actions, children }: V
 interface CardProps {
   readonly title?: ComponentChildren
   readonly actions?: ComponentChildren
-  /** Without padding, for a table or a chart. */
+  /** Whether the card's body has no padding, as a table or a chart needs. */
   readonly isFlush?: boolean
   readonly children?: ComponentChildren
 }
@@ -67,7 +67,7 @@ export function Card({ title, actions, isFlush, children }: CardProps) {
 
 export interface Column<Row> {
   readonly title: string
-  /** In place of the title. */
+  /** What the column's header shows instead of the title. */
   readonly heading?: ComponentChildren
   cell(row: Row): ComponentChildren
   /** Aligned to the right. */

@@ -41,7 +41,7 @@ export function HistoryLinks({ address }: { address: string }) {
   )
 }
 
-/** Why it has ended early or cannot go on, with the buttons that help. */
+/** Shows why a schedule or a batch has ended early or cannot go on, with the buttons that help. */
 export function Interruption({ actor }: { actor: ActorView }) {
   const { status, quarantine } = actor
   const pending = actor.pending?.filter(({ error, state }) => error !== undefined || state === 'parked') ?? []

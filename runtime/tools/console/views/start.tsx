@@ -71,7 +71,11 @@ function StartLikeDialog({ address, onClose }: { address: string; onClose(): voi
   )
 }
 
-/** The stored input without what the schema would convert a second time. */
+/**
+ * Returns what of an actor's stored input can fill the form. The history has the input as the schema returned it, so
+ * converted fields are left out: the schema would convert them a second time.
+ * @param converted the names of the converted fields, where '' stands for the whole input
+ */
 function reusable(
   start: { readonly input: unknown } | undefined,
   converted: readonly string[] = [''],

@@ -15,12 +15,12 @@ import { Line, Name, Thrown } from './actor/status.js'
 
 const LIST_EVERY_MS = 5_000
 
-/** With its time as the page shows times. */
+/** Returns the sentence on why an actor waits, with any time in it formatted as the page shows times. */
 export function whyText({ sentence, until }: WhyView): string {
   return until === undefined ? sentence : sentence.replace(timeInSentence(until), formatTime(until))
 }
 
-/** For the active actors of a list, by their ids, in one request. */
+/** Loads why each active actor of a list waits, in one request. The result is keyed by the actors' ids. */
 export function useWhyEach(actors: readonly ListedView[]): ReadonlyMap<string, WhyView> {
   const addresses = actors
     .flatMap(({ id, status }) => (status === 'active' ? id : []))

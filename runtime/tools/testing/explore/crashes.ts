@@ -22,7 +22,10 @@ export class Crashes {
       this.#resending(() => submit(command, until))
   }
 
-  /** @param written the commit that is durable but was not dispatched, if any */
+  /**
+   * Restarts the runtime, and sends the unanswered commands again.
+   * @param written the commit that is durable but was not dispatched, if any
+   */
   crash(written: Commit | undefined): void {
     this.#engine.restart()
     if (written !== undefined) this.#catchUp(written)
@@ -47,6 +50,7 @@ export class Crashes {
     })
   }
 
+  /** Gives the scenario's waits the states and events of a commit that was stored but never dispatched. */
   #catchUp({ entries, published }: Commit): void {
     const { shard, bindings, service } = this.#engine
     const { host, journal } = shard

@@ -43,7 +43,10 @@ export class Outages {
     this.#deps = deps
   }
 
-  /** Each call may outlast one, two or all of the later messages. A run for each number would take quadratic time. */
+  /**
+   * The outages that can be tried: each call may outlast one, two or all of the later messages. A run for every number
+   * would take quadratic time.
+   */
   get possible(): Disturbance[] {
     return this.#calls.flatMap(call => {
       const later = this.#messages.size - call.messagesBefore
@@ -71,7 +74,10 @@ export class Outages {
     return true
   }
 
-  /** A refused message counts too: during an outage, it may find its actor still active. */
+  /**
+   * Counts a message of the scenario, and ends the outage once enough have come. A refused message counts too: during
+   * an outage, it may find its actor still active.
+   */
   #countIfMessage(command: Command): void {
     if (this.#isClosed || command.sender !== undefined) return
     if (command.kind !== 'message' && endRequestIn(command) === undefined) return
@@ -95,7 +101,10 @@ export class Outages {
   }
 }
 
-/** Only an attempt in this runtime counts: a worker waits until its result is stored, and an ask would time out. */
+/**
+ * Returns the activity whose call the command ends, if its result can be withheld. That is so only for an attempt in
+ * this runtime: a worker waits until its result is stored, and an ask would time out.
+ */
 function activityEndedBy(command: Command, read: ReadRecord): string | undefined {
   if (command.kind !== 'result' || isBuiltIn(command.target)) return undefined
   if (command.outcome.status === 'error' && command.outcome.retry) return undefined

@@ -17,7 +17,10 @@ export interface FindOptions {
   readonly releases?: string
 }
 
-/** @throws UnavailableError that names what was tried. */
+/**
+ * Returns a supported server, and downloads one if necessary.
+ * @throws UnavailableError that names what was tried.
+ */
 export async function findNatsServer(options: FindOptions = {}): Promise<FoundServer> {
   const env = options.env ?? process.env
   const tried: string[] = []
@@ -35,7 +38,10 @@ export async function findNatsServer(options: FindOptions = {}): Promise<FoundSe
   )
 }
 
-/** Downloads nothing. Adds a line to `tried` for each place that has no server. */
+/**
+ * Looks for a supported server on this machine. Downloads nothing. Adds a line to `tried` for each place that has no
+ * server.
+ */
 export async function findInstalledServer(
   env: NodeJS.ProcessEnv = process.env,
   tried: string[] = [],
@@ -174,7 +180,7 @@ export interface FoundServer {
   readonly version: string
 }
 
-/** @returns undefined if the program is missing or is not a nats-server. */
+/** Returns the server at a path with its version, or undefined if the program is missing or is not a nats-server. */
 async function serverAt(path: string): Promise<FoundServer | undefined> {
   const output = await run(path, ['--version']).catch(() => '')
   const version = /nats-server: v?(\d+\.\d+\.\d+\S*)/.exec(output)?.[1]

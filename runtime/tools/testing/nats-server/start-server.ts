@@ -33,7 +33,10 @@ export async function startNatsServer(options: ServerOptions = {}): Promise<Nats
   }
 }
 
-/** Does not wait for readiness, because the servers of a cluster only become ready together. */
+/**
+ * Starts a server, and resolves once it listens. It does not wait for readiness, because the servers of a cluster only
+ * become ready together.
+ */
 export async function launchNatsServer(options: ServerOptions): Promise<NatsServer> {
   const { path, version } = await findNatsServer()
   const directory = await mkdtemp(join(tmpdir(), 'perdure-nats-'))
@@ -225,7 +228,7 @@ export interface ClusterOptions {
   readonly advertises?: boolean
 }
 
-/** For a server that shares its machine with its clients. */
+/** Returns the number of cores for a server that shares its machine with its clients. */
 export function halfOfTheCores(): number {
   return Math.max(1, Math.floor(availableParallelism() / 2))
 }
@@ -256,7 +259,10 @@ function tlsLines({ cert, key, ca }: NonNullable<ServerOptions['tls']>): string[
   return ['tls {', `  cert_file: ${quoted(cert)}`, `  key_file: ${quoted(key)}`, ...verify, '}']
 }
 
-/** By default advertises no usable address, so that servers and clients cannot bypass a test's proxy. */
+/**
+ * Returns the configuration's `cluster` block. By default the server advertises no usable address, so that servers and
+ * clients cannot bypass a test's proxy.
+ */
 function clusterLines({ name, port, routes, advertises }: ClusterOptions): string[] {
   return [
     'cluster {',
@@ -274,7 +280,10 @@ function quoted(text: string): string {
 
 const FIRST = 15_000
 const COUNT = 17_000
-/** The golden section of `COUNT`: processes with similar ids begin far apart, and do not take the port of a server that is restarting. */
+/**
+ * Spreads the ports at which processes begin their search. It is the golden section of `COUNT`, so processes with
+ * similar ids begin far apart, and do not take the port of a server that is restarting.
+ */
 const STRIDE = 10_507
 
 let next = (process.pid * STRIDE) % COUNT

@@ -56,7 +56,10 @@ function isAddress(text: string): boolean {
   }
 }
 
-/** The chart of a workflow is loaded again when the run reaches an inline step that it lacks. */
+/**
+ * Loads the actor's definition. The chart of a workflow is loaded again when the run reaches an inline step that it
+ * lacks.
+ */
 function useDefinition({ id: address, version, pending }: Actor): DefinitionView | undefined {
   const describe = (signal: AbortSignal) =>
     call('definition', { type: typeOf(address), ofActor: address }, signal)

@@ -47,12 +47,16 @@ interface Page {
 
 type Part = UIMessage['parts'][number]
 
+/** Returns the actor's context if it has the shape of an agent's, and otherwise undefined. */
 export function agentIn({ context }: ActorView): Agent | undefined {
   const { waiting, usage } = Object(context)
   return Array.isArray(waiting) && 'inputTokenDetails' in Object(usage) ? (context as Agent) : undefined
 }
 
-/** The states `model` and `tool` repeat the rows of the calls, and pages of messages are storage. */
+/**
+ * Returns whether an agent's timeline shows the row. The states `model` and `tool` are left out because they repeat the
+ * rows of the calls, and so are the children that only store pages of messages.
+ */
 export function isShownOfAgent({ kind, name }: TimelineRow): boolean {
   return kind === 'state'
     ? name === 'idle' || name === 'waiting'
@@ -188,7 +192,7 @@ export function Usage({ agent: { usage, messages } }: { agent: Agent }) {
   )
 }
 
-/** The newest pages, oldest first. */
+/** Loads the newest `count` pages of archived messages, and returns them oldest first. */
 async function pagesOf(address: string, newest: string | undefined, count: number): Promise<Page[]> {
   const pages: Page[] = []
   for (let id = newest; id !== undefined && pages.length < count; id = pages[0]!.previous) {

@@ -25,7 +25,10 @@ const ATTEMPTS_SHOWN = 5
 const CHANGES_SHOWN = 50
 const VALUE_CHARS_SHOWN = 120
 
-/** The state after an entry. Its key does not hold the address alone, since a change of the actor leaves it as it is. */
+/**
+ * Loads the actor's state after an entry. That state never changes, so the address is joined with other text in the
+ * query's key: `useChanges` repeats only the queries that have the address as a part of its own.
+ */
 export function usePast(address: string, seq: number | undefined): Query<ActorView | undefined> {
   const load = (signal: AbortSignal) => call('get', { address, atSeq: seq }, signal)
   return useLoaded([`past ${seq} ${address}`], load, {
@@ -60,7 +63,10 @@ interface EntryProps {
   readonly seq: number
   readonly row: TimelineRow | undefined
   readonly isAgent: boolean
-  /** It is reset to its recorded steps, also where its context is inferred. */
+  /**
+   * Whether the actor is a workflow or an agent. A reset returns those to their recorded steps, so it needs no consent
+   * even where the context is inferred.
+   */
   readonly isWorkflow: boolean
 }
 
@@ -227,7 +233,7 @@ function RowDetails({ address, row, seq }: { address: string; row: TimelineRow; 
   )
 }
 
-/** The newest first. The one of the selected entry is open. */
+/** Lists a step's attempts, the newest first. The attempt that failed in the selected entry is expanded. */
 function Attempts({ attempts, seq }: { attempts: readonly TimelineAttempt[]; seq: number }) {
   const [wanted, setWanted] = useState(ATTEMPTS_SHOWN)
   const newest = attempts.toReversed()
@@ -261,7 +267,10 @@ function Attempts({ attempts, seq }: { attempts: readonly TimelineAttempt[]; seq
   )
 }
 
-/** For an entry without a row, such as a heartbeat, and for values that were too large for the timeline. */
+/**
+ * Shows the entry's command. This is for an entry without a row, such as a heartbeat, and for values that were too
+ * large for the timeline.
+ */
 function Command({ address, seq }: { address: string; seq: number }) {
   const load = (signal: AbortSignal) => call('history', { address, after: seq - 1, limit: 1 }, signal)
   const [entry] = useLoaded([`entry ${seq} ${address}`], load, { everyMs: false }).data ?? []

@@ -6,7 +6,10 @@ import { Icon } from '../../ui/icon.js'
 const LOOPBACK = ['localhost', '127.0.0.1', '[::1]']
 const ANY_ADDRESS = ['0.0.0.0', '[::]']
 
-/** Nothing if the runtime serves no inspector, or only on the loopback address of another machine. */
+/**
+ * A link to the actor in Stately's inspector. There is none if the runtime serves no inspector, or serves it only on
+ * the loopback address of another machine.
+ */
 export function InspectLink({ address }: { address: string }) {
   const inspectUrl = useDescription().data?.inspectUrl
   if (inspectUrl === undefined) return null

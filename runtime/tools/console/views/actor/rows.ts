@@ -39,7 +39,10 @@ export const OUTCOMES: Readonly<
   unknown: { label: 'Ended', tone: 'neutral' },
 }
 
-/** States, waits, timers and events do not succeed, so they are not green. */
+/**
+ * Returns the label and color of a row's status. States, waits, timers and events do not succeed, so they are never
+ * green.
+ */
 export function outcomeOf({ kind, status, isExpected }: TimelineRow): { label: string; tone: Tone } {
   if (isExpected) return { label: 'Recorded', tone: 'neutral' }
   const isWork = kind === 'activity' || kind === 'ask' || kind === 'actor' || kind === 'child'
@@ -51,7 +54,10 @@ export function outcomeOf({ kind, status, isExpected }: TimelineRow): { label: s
   }
 }
 
-/** `after 1h` for the event of XState's `after`. The timers of a workflow are numbered. */
+/**
+ * Returns a readable name for a timer, such as `after 1h` for the event of XState's `after`. The timers of a workflow
+ * lose their numbers.
+ */
 export function timerName(event: string): string {
   const step = /^(sleep|receive)(\.\d+)?$/.exec(event)?.[1]
   if (step !== undefined) return step === 'sleep' ? step : 'receive timeout'
@@ -85,14 +91,14 @@ export function summaryOf(row: TimelineRow): string {
   return [who, error?.message ?? what].filter(Boolean).join(' · ').slice(0, SUMMARY_CHARS_MAX)
 }
 
-/** Without what an agent stores around the results of its model and its tools. */
+/** Returns a row's result, without what an agent stores around the results of its model and its tools. */
 function resultOf({ name, output }: TimelineRow): unknown {
   const { usage, step, parts, output: inner } = Object(output)
   if (name === 'model' && step !== undefined) return { tokens: usage?.totalTokens }
   return name.startsWith('tool:') && Array.isArray(parts) ? inner : output
 }
 
-/** `customer: ann, total: 20, items: […]` */
+/** Formats a value on one line, as in `customer: ann, total: 20, items: […]`. */
 function fieldsText(value: unknown): string {
   if (value === undefined) return ''
   const text = valueText(value)
@@ -112,7 +118,7 @@ const CHANNELS = {
   program: 'from a program',
 } as const
 
-/** `by kim in the console` */
+/** Says who asked for something and how, as in `by kim in the console`. */
 export function callerText({ name, via }: NonNullable<TimelineRow['caller']>): string {
   return name === undefined ? CHANNELS[via] : `by ${name} ${CHANNELS[via]}`
 }
@@ -123,7 +129,10 @@ export function entryOf({ kind, seq, endSeq, attempts, status }: TimelineRow, fa
   return endSeq ?? attempts?.findLast(attempt => attempt.endSeq !== undefined)?.endSeq ?? seq ?? fallback
 }
 
-/** The index of the row with that key that contains the entry, or without a key of the first row that the entry is part of; -1 if none. */
+/**
+ * Returns the index of the row to select for an entry, or -1 if there is none. With a key, that is the row with this
+ * key that spans the entry. Without a key, it is the first row that the entry is part of.
+ */
 export function indexAt(rows: readonly TimelineRow[], entry: number, key: string | undefined): number {
   if (key !== undefined)
     return rows.findLastIndex(
@@ -173,7 +182,7 @@ export function trailOf(rows: readonly TimelineRow[], until: number): string[][]
 }
 
 export interface Scale {
-  /** From 0 to 100. */
+  /** Returns where a time lies on the axis, from 0 to 100. */
   percentOf(at: number): number
   /** Some of the times, far enough apart for a label. */
   readonly ticks: readonly number[]

@@ -8,7 +8,10 @@ import { SchemaForm } from '../../form/schema-form.js'
 import { Dialog, toast } from '../../ui/dialog.js'
 import { addressText } from '../../ui/text.js'
 
-/** A workflow keeps other events until it asks for them. */
+/**
+ * Returns the types of the events that the actor accepts now. For a workflow these are the events that it is waiting
+ * for, and it keeps any others until it asks for them.
+ */
 export function takenEvents(actor: ActorView, definition: DefinitionView | undefined): readonly string[] {
   if (actor.status !== 'active' || definition === undefined) return []
   const { kind, chart, events } = definition
@@ -38,7 +41,10 @@ interface SendProps {
   readonly actor: ActorView
   readonly definition: DefinitionView | undefined
   readonly draft: Draft
-  /** Outlives the dialog, which may be opened again after a lost response. */
+  /**
+   * The sender of commands. It outlives the dialog, so that an event keeps its id if the dialog is opened again after a
+   * lost response.
+   */
   readonly commands: Commands
   onClose(): void
 }

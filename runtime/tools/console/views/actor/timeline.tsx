@@ -90,7 +90,10 @@ export function TimelineCard({ loaded, ...selection }: { loaded: LoadedTimeline 
   )
 }
 
-/** After a deploy, old actors often cannot be replayed in detail. Their history is whole, so that is no warning. */
+/**
+ * Explains why details are missing. After a deploy, old actors often cannot be replayed in detail. Their history is
+ * whole, so that case gets a plain note instead of the error.
+ */
 function incompleteText(reason: string): string {
   if (/with the present code|code has changed since/.test(reason))
     return 'This actor ran before a code change, so some details cannot be shown.'
@@ -133,6 +136,9 @@ function useVirtualRows(list: RefObject<HTMLDivElement>, rows: readonly Timeline
     const moved =
       rows.findIndex(({ key, seq }) => key === old[anchor]?.key && seq === old[anchor]?.seq) - anchor
     const wasAtEnd = element.scrollTop + element.clientHeight >= (old.length - 1) * ROW_PIXELS
+    // `moved` is how far the first old row has moved down. If earlier rows were added, the list scrolls to show the
+    // last three of them. If the rows are new or were replaced, or the user was following the end, it scrolls to the
+    // end.
     if (moved > 0 && anchor !== -1) element.scrollTop = Math.max(0, moved - 3) * ROW_PIXELS
     else if (moved < 0 || anchor === -1 || (wasAtEnd && selected === -1))
       element.scrollTop = element.scrollHeight
@@ -260,7 +266,7 @@ function Row({ row, scale, end }: { row: TimelineRow; scale: Scale; end: number 
   )
 }
 
-/** The summary goes to the side of the bars that has more space. */
+/** Draws a row's bars, and puts its summary on the side of the bars that has more space. */
 function Track({ row, scale, end }: { row: TimelineRow; scale: Scale; end: number }) {
   const { kind, attempts, seq, endSeq } = row
   const isInstant = (seq !== undefined && seq === endSeq) || kind === 'end'

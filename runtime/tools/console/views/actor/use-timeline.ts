@@ -1,11 +1,14 @@
-/** The loaded part of an actor's timeline: windows of the verb `timeline`, joined. It grows with the actor, and earlier on demand. */
+/**
+ * Loads an actor's timeline in windows, with the verb `timeline`, and joins them. The loaded part grows at its end as
+ * the actor changes, and at its beginning when the user asks for earlier entries.
+ */
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { Input } from '#actors/contract/contract.js'
 import type { Timeline, TimelineAttempt, TimelineRow } from '#actors/contract/timeline.js'
 import { call } from '../../api/client.js'
 
 const WINDOW_ENTRIES = 500
-/** An actor that is further ahead, or has more rows, is opened at its end again. */
+/** If the loaded part has fallen too far behind the actor, or has too many rows, only its end is loaded anew. */
 const BEHIND_ENTRIES_MAX = 1_000
 const ROWS_MAX = 20_000
 const RETRY_MS = 3_000
@@ -14,7 +17,7 @@ export interface LoadedTimeline {
   readonly timeline: Timeline | undefined
   readonly error: Error | undefined
   readonly isPending: boolean
-  /** Whether it ends before the newest entry, and does not grow by itself. */
+  /** Whether the loaded part ends before the newest entry. It then does not grow by itself. */
   readonly hasLater: boolean
   loadEarlier(): void
   loadLater(): void
@@ -24,7 +27,11 @@ export interface LoadedTimeline {
 type Window = Omit<Input<'timeline'>, 'address'>
 type Join = (loaded: Timeline) => Timeline
 
-/** @param lastSeq the actor's newest entry. @param selected an entry that must be within it */
+/**
+ * Loads the timeline, and keeps it up to date.
+ * @param lastSeq the actor's newest entry
+ * @param selected an entry that the loaded part must contain
+ */
 export function useTimeline(address: string, lastSeq: number, selected: number | undefined): LoadedTimeline {
   const [state, setState] = useState<{ timeline?: Timeline; error?: Error; isPending?: boolean }>({})
   const seen = useRef({ lastSeq, selected: undefined as number | undefined })
@@ -32,7 +39,8 @@ export function useTimeline(address: string, lastSeq: number, selected: number |
   const load = (window: Window, join: Join = loaded => loaded, wanted = Number.POSITIVE_INFINITY) => {
     setState({ ...state, isPending: true })
     call('timeline', { address, ...window })
-      // A low `pageRowsMax` cuts the start of the window.
+      // A low `pageRowsMax` cuts off the start of the window. If the wanted entry was cut off, a window that ends with
+      // it is loaded instead.
       .then(loaded =>
         loaded.firstSeq <= wanted && wanted <= loaded.after
           ? call('timeline', { address, before: wanted + 1 })
@@ -53,6 +61,7 @@ export function useTimeline(address: string, lastSeq: number, selected: number |
     seen.current = { lastSeq, selected }
     const isNear = (seq: number) =>
       !isNew && seq > timeline.after && seq <= (hasLater ? timeline.to : lastSeq)
+    // An entry outside the loaded part was selected, so a window around that entry replaces the loaded part.
     if (wanted !== undefined && !isNear(wanted)) return load({ before: wanted + 50 }, undefined, wanted)
     if (isNew) return load({})
     if (hasLater || lastSeq <= timeline.to) return
@@ -84,8 +93,9 @@ export function isOpen({ status }: TimelineRow | TimelineAttempt): boolean {
   return status === 'running' || status === 'waiting' || status === 'paused' || status === 'queued'
 }
 
+/** Joins two consecutive windows. A row that is open at the end of the first is merged with its rest in the second. */
 function joined(earlier: Timeline, later: Timeline): Timeline {
-  // Entries in between were pruned.
+  // If the windows do not meet, the entries between them were pruned, and only the later window is kept.
   if (earlier.to !== later.after) return later
   const rows = [...earlier.rows]
   const open = new Map(rows.flatMap((row, index) => (isOpen(row) ? [[row.key, index] as const] : [])))
@@ -97,7 +107,8 @@ function joined(earlier: Timeline, later: Timeline): Timeline {
       open.delete(row.key)
     }
   }
-  // Without a replay, a window does not know the state in which it begins.
+  // Without a replay, a window does not know the state in which it begins. So a state that the earlier window left open
+  // is ended here, by the later window's first state or end.
   const next = later.rows.find(({ kind, seq }) => (kind === 'state' || kind === 'end') && seq !== undefined)
   for (const index of open.values())
     if (next !== undefined && rows[index]!.kind === 'state')

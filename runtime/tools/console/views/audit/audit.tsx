@@ -111,7 +111,10 @@ export function AuditView() {
   )
 }
 
-/** @param actor a type, or an address as in links: percent-encoded, and perhaps of a child */
+/**
+ * Turns the text of the actor field into a filter of the audit log.
+ * @param actor a type, or an address as in links: percent-encoded, and perhaps of a child
+ */
 function filterOf(actor: string | undefined): { type?: string; key?: string } {
   const [type, key] = (actor?.split('/') ?? []).map(token => decoded(token) || undefined)
   return { type, key }

@@ -17,7 +17,7 @@ import { Card, type Column, Facts, Pager, Table, View } from '../../ui/view.js'
 import { callerText } from '../actor/rows.js'
 import { BuiltIn, HistoryLinks, Interruption } from '../built-in.js'
 
-/** Each row takes two requests. */
+/** Pages are short, because each row takes two requests. */
 const PAGE_ROWS = 20
 const COUNTS = [
   ['matched', 'Found'],
@@ -110,7 +110,7 @@ function BatchBadge({ status, isPaused }: { status: ActorView['status']; isPause
   )
 }
 
-/** `Send SHIP to actors of order` */
+/** Says what a batch does, as in `Send SHIP to actors of order`. */
 function Purpose({ address }: { address: string }) {
   const { data, error } = useStartOf(address)
   if (Object(error).status === 403) return <Text>You may not see this batch.</Text>

@@ -32,7 +32,7 @@ const OPERATIONS = {
       "Each moves to the newest version: by that version's migrate function, or a workflow without one by a replay of its steps.",
   },
   cancel: {
-    // Not 'Cancel', which is the button that closes the dialog.
+    // The label is not 'Cancel', because that is the button that closes the dialog.
     label: 'Cancel actors',
     effect: 'Each is asked to end. This cannot be undone.',
   },
@@ -57,7 +57,7 @@ function verbOf(operation: Operation): string {
 
 interface BatchDialogProps {
   readonly filter: Filter
-  /** A batch is for one type. This is that of the first actor found. */
+  /** The type of the first actor found. A batch is for one type, and this one is chosen at first. */
   readonly firstType: string
   onClose(): void
 }
@@ -67,6 +67,8 @@ export function BatchDialog({ filter, firstType, onClose }: BatchDialogProps) {
   const [operation, setOperation] = useState<Operation>(filter.retrying || isFailed ? 'retry' : 'send')
   const [type, setType] = useState(firstType)
   const types = useTypeNames()
+  // A batch works on active actors unless the search names another status. A retry is narrowed to retrying actors,
+  // unless the search is for failed or quarantined ones.
   const query = {
     ...filter,
     type,

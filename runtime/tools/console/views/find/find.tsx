@@ -149,7 +149,11 @@ interface FoundProps {
   onBatch(type: string): void
 }
 
-/** Problems counts each child, and a list their root once. Empty if the search has other conditions. */
+/**
+ * Returns a note for the title that says how many activities are retrying. The view Problems counts each child, while
+ * this list counts their root once, so the two numbers may differ. The note is empty if the search has other
+ * conditions.
+ */
 function useRetryingNote({ retrying, type, ...others }: Filter): string {
   const enabled = retrying === true && Object.values(others).every(value => value === undefined)
   const problems = useQuery('problems', { type }, { enabled }).data?.problems ?? []

@@ -12,7 +12,7 @@ import { type Column, Table } from '../../ui/view.js'
 import { useWhyEach, whyText } from '../why.js'
 import type { Selection } from './selection.js'
 
-/** Each error takes a request. */
+/** At most this many rows show their error, because each error takes a request. */
 const ERRORS_MAX = 12
 const ATTRIBUTE_COLUMNS_MAX = 4
 
@@ -86,7 +86,10 @@ interface SelectableProps {
   readonly children: ComponentChildren
 }
 
-/** Schedules and batches have buttons of their own, so they cannot be selected. */
+/**
+ * Puts a checkbox that selects the actors before its children. Schedules and batches have buttons of their own, so they
+ * cannot be selected.
+ */
 function Selectable({ label, actors, selection, children }: SelectableProps) {
   const own = actors.filter(({ id }) => !isBuiltIn(id))
   const count = own.filter(({ id }) => selection?.actors.some(actor => actor.id === id)).length

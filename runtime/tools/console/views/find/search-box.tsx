@@ -17,11 +17,14 @@ const SHOWN_MAX = 10
 interface Completion {
   readonly text: string
   readonly kind: string
-  /** Of a key: choosing it opens the actor. */
+  /** The actor's address, if the completion is a key. Choosing such a completion opens the actor. */
   readonly address?: string
 }
 
-/** @param types those whose keys and attributes are offered */
+/**
+ * The search box with its list of completions.
+ * @param types those whose keys and attributes are offered
+ */
 export function SearchBox({ types }: { types: readonly string[] }) {
   const applied = parameters.value.get('q') ?? ''
   const [text, setText] = useState(applied)
@@ -149,7 +152,10 @@ function lastWord(text: string): Word {
   return isAtEnd ? word : { text: '', start: text.length, value: '' }
 }
 
-/** A word without a sign may begin a key, the name of an attribute, or a value of any attribute. */
+/**
+ * Returns the completions of a word. A word without a sign may begin a key, the name of an attribute, or a value of any
+ * attribute.
+ */
 async function completionsOf(
   word: Word,
   types: readonly string[],

@@ -31,10 +31,10 @@ const WORD = /[^\s"<>=]+\s*(?:[<>]=?|=)\s*(?:"[^"]*"?|[^\s"]*)|"[^"]*"?|\S+/g
 export interface Word {
   readonly text: string
   readonly start: number
-  /** Of a condition. */
+  /** The attribute, if the word is a condition such as `total>100`. Only such a word has a `sign`. */
   readonly attribute?: string | undefined
   readonly sign?: string | undefined
-  /** Of a condition, or the beginning of a key; without its quotes. */
+  /** The value of a condition, or else the beginning of a key, without its quotes. */
   readonly value: string
 }
 
@@ -45,18 +45,22 @@ export function wordsOf(text: string): Word[] {
   })
 }
 
-/** A value as it is typed. */
+/** Returns a value as it is typed into the box, in double quotes if it needs them. */
 export function quoted(value: AttributeValue): string {
   return /^[^\s"<>=]+$/.test(String(value)) ? String(value) : `"${value}"`
 }
 
-/** @param types `order/o-1` is a type and a key if it begins with one of these. */
+/**
+ * Returns the filter that the link's parameters describe.
+ * @param types the known types. A word such as `order/o-1` names a type and a key if it begins with one of them.
+ */
 export function searchOf(parameters: URLSearchParams, types: readonly string[]): Search {
   const given = (name: string) => parameters.get(name) ?? undefined
   let type = given('type')
   let prefix: string | undefined
   let where: Where | undefined
   let problem: string | undefined
+  // Each word is either a condition on an attribute or the beginning of a key, and there may be only one key.
   for (const { text, attribute, sign, value } of wordsOf(given('q') ?? '')) {
     if (attribute === undefined && prefix !== undefined)
       problem = `'${value}' is a second key. Put a key or a value with spaces in double quotes.`

@@ -46,7 +46,7 @@ export interface Selection {
   set(actors: readonly ListedView[], isSelected: boolean): void
 }
 
-/** An actor stays selected when newer ones push it off the page, until `search` changes. */
+/** Keeps the selected actors. An actor stays selected when newer ones push it off the page, until `search` changes. */
 export function useSelection(shown: readonly ListedView[], search: string): Selection {
   const [state, setState] = useState({ search, actors: [] as readonly ListedView[] })
   if (state.search !== search) setState({ search, actors: [] })
@@ -105,7 +105,7 @@ interface DialogProps {
 
 function SelectionDialog({ operation, selection, commands, onClose }: DialogProps) {
   const { label, done, effect, needs, appliesTo } = OPERATIONS[operation]
-  // As they were when the dialog opened, so that a second attempt repeats the same commands.
+  // The targets stay as they were when the dialog opened, so that a second attempt repeats the same commands.
   const [targets] = useState(() => selection.actors.filter(appliesTo))
   const left = targets.filter(({ id }) => selection.actors.some(actor => actor.id === id))
   const others = selection.actors.length - left.length

@@ -82,7 +82,8 @@ function Members({ problem: { id, type, kind, count, example } }: { problem: Pro
       else await call('retryDeadLetter', { id: letter })
       toast(`Retried ${addressText(address)}.`)
     } catch (error) {
-      // A dead letter that fails in another way leaves this group, which may then be gone.
+      // The error is shown as a toast. A dead letter that fails in another way leaves this group, and the group may
+      // then be gone from the page.
       toast(messageOf(error), 'danger')
     }
   })

@@ -48,11 +48,14 @@ export const KINDS = {
 
 export type Kind = keyof typeof KINDS
 
-/** As `BACKGROUND_TASK` in actors/model/problem.ts, which a browser cannot load. */
+/**
+ * Whether the problem is about failed background tasks. The name must equal `BACKGROUND_TASK` in
+ * actors/model/problem.ts, which a browser cannot load.
+ */
 export const hasFailedTasks = ({ kind, activity }: ProblemView) => kind === 'failed' && activity === '(task)'
 
-/** As `SAGA_COMPENSATION` there. */
+/** Whether the problem is about failed compensations. The name must equal `SAGA_COMPENSATION` in that module. */
 export const hasFailedUndos = ({ kind, activity }: ProblemView) => kind === 'failed' && activity === '(undo)'
 
-/** As `SCHEDULE_TICKS` there. */
+/** Whether the problem is about schedules that skip ticks. The name must equal `SCHEDULE_TICKS` in that module. */
 export const skipsTicks = ({ kind, activity }: ProblemView) => kind === 'failed' && activity === '(ticks)'

@@ -1,4 +1,4 @@
-/** In Find: the problem whose actors are listed. */
+/** The bar in the view Find that names the problem whose actors are listed. */
 import './problems.css'
 import { useQuery } from '../../api/queries.js'
 import { href, setParameters } from '../../links.js'

@@ -98,7 +98,10 @@ function retryAll(problem: ProblemView, isBatch: boolean): void {
   })
 }
 
-/** For a caller who may start no batch. The members are read first, since a dead letter that fails again becomes a new one. */
+/**
+ * Retries a problem's members one by one, for a caller who may start no batch. All members are read first, since a dead
+ * letter that fails again becomes a new one.
+ */
 async function retryEach(
   { id, type, kind }: ProblemView,
   commandId: string,

@@ -9,10 +9,10 @@ import { useLoaded } from '../../api/queries.js'
 import { Loaded } from '../../ui/states.js'
 import { ActorLink, formatCount, plural, Text } from '../../ui/text.js'
 
-/** Each takes a request. */
+/** At most this many actors are previewed, because each takes a request. */
 const ACTORS_MAX = 1_000
 const REASONS_MAX = 5
-/** The smaller sample of an open group is kept up to date. */
+/** How often the preview of an open group is repeated. It covers fewer actors than a dialog's, which is made once. */
 const SAMPLE_MS = 30_000
 
 export type Harmless = Signal<readonly string[] | undefined>
@@ -24,7 +24,7 @@ interface PreviewProps {
     page: { after?: string; limit: number },
     signal: AbortSignal,
   ): Promise<readonly { address: string }[]>
-  /** The steps that the operator has marked. Without it, none can be marked. */
+  /** The steps that the operator has marked as harmless. Without this signal, no steps can be marked. */
   readonly harmless?: Harmless | undefined
   readonly actorsMax?: number | undefined
 }

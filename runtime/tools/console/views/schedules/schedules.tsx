@@ -21,7 +21,7 @@ const PAGE_ROWS = 50
 const RUNS_SHOWN = 10
 const OVERLAPS = { skip: 'Skips the tick', queue: 'The tick waits', allow: 'Starts another' }
 const MISSED = { last: 'Starts the last', all: 'Starts all', skip: 'Skips them' }
-/** By the state of the schedule's clock. */
+/** The labels of a schedule that has halted, by the state of its clock. */
 const HALTS: Readonly<Record<string, string>> = {
   paused: 'Paused',
   removed: 'Removed',
@@ -45,7 +45,7 @@ function AllSchedules() {
   )
 }
 
-/** For a user of some types, who may not call `system`. */
+/** Lists only the names of the schedules, for a user who is limited to some types and so may not call `system`. */
 function ScheduleNames() {
   const after = parameters.value.get('after') ?? undefined
   const query = useQuery('list', { type: 'perdure:schedule', status: 'active', after, limit: PAGE_ROWS + 1 })
@@ -160,7 +160,8 @@ function Plan({ plan: { pattern, type, input, overlap, missed }, next, paused }:
 }
 
 function Runs({ type, id }: { type: string; id: string }) {
-  // A key is the id and a time. The first digits of the year tell `daily` from `daily-eu`.
+  // The key of a started actor is the schedule's id and a time. The year's first digits keep the actors of `daily-eu`
+  // out of the list for `daily`.
   const prefix = `${id}-20`
   return (
     <Card

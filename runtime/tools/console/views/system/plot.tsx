@@ -60,7 +60,8 @@ export function Plot(props: PlotProps) {
 }
 
 function optionsOf({ series, format }: PlotProps, element: HTMLElement): UPlot.Options {
-  // A canvas knows no tokens, and they change with the theme.
+  // A canvas cannot use CSS color tokens, so the browser resolves them here. That is done for each drawing, since they
+  // change with the theme.
   const colorOf = (token: string) => () => {
     element.style.outlineColor = `var(${token})`
     return getComputedStyle(element).outlineColor
@@ -113,7 +114,9 @@ function optionsOf({ series, format }: PlotProps, element: HTMLElement): UPlot.O
   }
 }
 
-/** A value between two gaps has no line, so it gets a point. */
+/**
+ * Returns the indexes of the values that are drawn as points. A value between two gaps has no line, so it gets a point.
+ */
 function isolated({ data }: UPlot, series: number): number[] {
   const values = [...data[series]!]
   return values.flatMap((value, at) =>

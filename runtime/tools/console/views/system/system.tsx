@@ -116,7 +116,10 @@ const VERDICTS = {
   good: { label: 'Passed', tone: 'success' },
 } as const
 
-/** The checks ask every server and member, so they run when the view is opened and on request. */
+/**
+ * Runs the checks of `doctor`. They ask every server and member, so they run only when the view is opened and on
+ * request.
+ */
 function useDoctor() {
   const [askedAt, setAskedAt] = useState(Date.now)
   const options = { everyMs: false, keepsPrevious: true } as const

@@ -123,7 +123,7 @@ export function Queues({ queues }: { queues: readonly QueueView[] }) {
       title="Queues and workers"
       columns={QUEUE_COLUMNS}
       rows={queues}
-      // Redacted queues have the same name.
+      // The rows are keyed by index, because redacted queues all have the same name.
       rowKey={(_, index) => index}
     >
       None. Give an activity a <code>queue</code> to run it on workers, or a <code>concurrency</code> to limit
@@ -166,7 +166,7 @@ const SCHEDULE_COLUMNS: readonly Column<ScheduleView>[] = [
   },
 ]
 
-/** A tick that is this late waits for a runtime. */
+/** A tick that is this late is shown as overdue, since it is waiting for a runtime. */
 const OVERDUE_MS = 60_000
 
 export function NextTick({
@@ -190,7 +190,7 @@ export function NextTick({
   )
 }
 
-/** In the schedule's time zone, if the browser knows it and the user has not chosen UTC. */
+/** Formats a tick in the schedule's time zone, if the browser knows that zone and the user has not chosen UTC. */
 function tickText(at: number, timeZone: string): string {
   if (isUtc.value) return formatTime(at)
   try {
@@ -246,7 +246,7 @@ const GROUP_COLUMNS: readonly Column<GroupView>[] = [
   { title: 'Dead letters', isNumber: true, isMinor: true, cell: row => count(row.deadLettered) },
 ]
 
-/** Younger events are simply on their way. */
+/** A group's lag is a warning once its oldest unread event has this age. Younger events are simply on their way. */
 const BEHIND_MS = 10_000
 
 function GroupLag({ lag }: GroupView) {

@@ -14,7 +14,7 @@ import { formatCount, formatDuration, Text } from '../../ui/text.js'
 import { Card, type Column, Table, View } from '../../ui/view.js'
 import { type Counts, countOf, STATUS_NAMES, statusColumns, Version, versionText } from './types.js'
 
-/** Undefined stands for all versions. */
+/** The actors that the view is about. An undefined version stands for all versions. */
 interface Scope {
   readonly type: string
   readonly version: string | undefined
@@ -24,7 +24,7 @@ export function TypeView({ type }: { type: string }) {
   const version = parameters.value.get('version') ?? undefined
   const ofChild = parameters.value.get('child') ?? undefined
   const scope = { type, version }
-  // A deploy changes the definition.
+  // The definition is polled, because a deploy changes it.
   const definition = useQuery('definition', { ...scope, ofChild }, { everyMs: 15_000 })
   const counts = useQuery('stats', {}).data?.actors.filter(count => count.type === type)
   const versions = [

@@ -105,7 +105,7 @@ export function TypesView() {
   )
 }
 
-/** `describe` does not tell an agent from a workflow. */
+/** Shows a type's kind. It asks for the definition, because `describe` does not tell an agent from a workflow. */
 function Kind({ type }: { type: string }) {
   const kind = useQuery('definition', { type }, { everyMs: false }).data?.kind
   return kind === undefined || kind === 'unknown' ? null : <Badge>{kind}</Badge>
