@@ -37,7 +37,7 @@ export interface DetectorOptions extends Pick<ShardOptions, 'journal' | 'limits'
 
 interface Progress {
   /** Number of commands still to be admitted with a mark. */
-  left: number
+  admissionsLeft: number
   /** Number of commands at the front of the pending list that must be stepped one by one. */
   suspects: number
   /**
@@ -55,7 +55,7 @@ export class PoisonDetector implements Extension, Chooser {
   readonly #letters: PoisonLetters
   #progress: Progress
   /** The progress to restore if the detector's last commit fails. No other commit is sent meanwhile. */
-  #before: Progress | undefined
+  #progressBefore: Progress | undefined
 
   /** Creates a detector if the previous process was killed, or left marked commands among `pending`. */
   static ifNeeded(
@@ -77,7 +77,7 @@ export class PoisonDetector implements Extension, Chooser {
     this.#lock = poisonLock
     this.#letters = letters
     this.#progress = {
-      left: limits.commitCommandsMax,
+      admissionsLeft: limits.commitCommandsMax,
       suspects: suspects.length,
       isMarked: false,
       deliveries: new Map(),
@@ -87,13 +87,13 @@ export class PoisonDetector implements Extension, Chooser {
   }
 
   get isActive(): boolean {
-    const { left, suspects, isMarked } = this.#progress
-    return left > 0 || suspects > 0 || isMarked
+    const { admissionsLeft, suspects, isMarked } = this.#progress
+    return admissionsLeft > 0 || suspects > 0 || isMarked
   }
 
   /** Unlike `isActive`, it also holds while the detector's last commit is being written. */
   get isUnfinished(): boolean {
-    return this.isActive || this.#before !== undefined
+    return this.isActive || this.#progressBefore !== undefined
   }
 
   /** Whether another shard holds the poison lock. If so, `wake` is called when it is released. */
@@ -104,22 +104,22 @@ export class PoisonDetector implements Extension, Chooser {
   /** Fills a new commit, which either marks commands or steps marked ones. It must be sent at once. */
   fill(stepper: Steps, sources: CommandSources): void {
     this.#lock.take(this)
-    this.#before = { ...this.#progress, deliveries: new Map(this.#progress.deliveries) }
+    this.#progressBefore = { ...this.#progress, deliveries: new Map(this.#progress.deliveries) }
     if (this.#progress.suspects > 0) this.#stepSuspect(stepper)
     else if (this.#progress.isMarked) this.#stepMarked(stepper)
     else this.#admit(stepper, sources)
   }
 
   committed(): void {
-    if (this.#before === undefined) return
-    if (this.#before.isMarked) this.#lock.endLastAttempt(this)
-    this.#before = undefined
+    if (this.#progressBefore === undefined) return
+    if (this.#progressBefore.isMarked) this.#lock.endLastAttempt(this)
+    this.#progressBefore = undefined
     if (this.#progress.suspects === 0 && !this.#progress.isMarked) this.#lock.over(this)
   }
 
   rolledBack(): void {
-    this.#progress = this.#before ?? this.#progress
-    this.#before = undefined
+    this.#progress = this.#progressBefore ?? this.#progress
+    this.#progressBefore = undefined
   }
 
   stop(): void {
@@ -129,7 +129,12 @@ export class PoisonDetector implements Extension, Chooser {
 
   /** Deliveries of admitted commands that have no reply yet. */
   get waiting(): readonly Delivery[] {
-    return [...new Set([...(this.#before?.deliveries.values() ?? []), ...this.#progress.deliveries.values()])]
+    return [
+      ...new Set([
+        ...(this.#progressBefore?.deliveries.values() ?? []),
+        ...this.#progress.deliveries.values(),
+      ]),
+    ]
   }
 
   /** Commits commands as pending, marked, before any of them is stepped. */
@@ -144,7 +149,7 @@ export class PoisonDetector implements Extension, Chooser {
       pending.push(next.command)
     }
     if (pending.size === 0) return
-    this.#progress.left -= pending.size
+    this.#progress.admissionsLeft -= pending.size
     clearPending(stepper)
     for (const { delivery } of taken) if (delivery !== undefined) open.consume(delivery)
     // Two kinds of commands need no mark yet. The event of a custom action is forwarded, and admitted with
