@@ -1,20 +1,27 @@
 /**
- * Finds commands whose step kills the process. After an unclean start, incoming commands are committed as pending
- * before any is stepped, each marked with one attempt for the crash that has just happened.
+ * Finds poison commands: commands whose step kills the process, for example by using up its memory. Without this
+ * module, such a command would be delivered again after each restart, and the shard would never get past it.
  *
- * If there are few, each is marked again and then stepped in its own commit. If that would take too long, they are
- * stepped together; should the process die again, the next one treats them as suspects and steps them one by one. A
- * command that has used up its attempts becomes a dead letter: after three crashes, or four if it arrived in a large
- * group.
+ * A process that dies cannot record why. So each try is counted before it begins: the command is **marked**, which
+ * means that it is committed as pending with a higher number in `attempts`. A **suspect** is a pending command that is
+ * stepped alone in its commit.
  *
- * A large group needs the fourth because a crash during a solo step may have an unrelated cause, and the log only shows
- * that nothing was committed. Two solo crashes count as proof, one does not. The first crash is never solo, so three
- * suffice only if the second is.
+ * Suppose the commands A, B and C arrive, B kills the process, and `poisonAttemptsMax` is 3:
+ * 1. The next process sees that it follows a kill. A, B and C arrive again, and `#admit` marks each for the crash that
+ *    has just happened. They are few, so they become suspects, and A is marked again for the coming try.
+ * 2. `#stepSuspect` steps A, and marks B in the same commit. The step of B kills the process a second time.
+ * 3. The third process finds B first among the pending commands. It marks B for the last time, steps it, and dies.
+ * 4. The fourth process finds that B has used up its attempts. B becomes a dead letter, and C is stepped.
+ *
+ * If more than `soloCommandsMax` commands arrive, a commit for each would take too long. `#stepMarked` then steps them
+ * together, and they become suspects only if the process dies again. That takes four crashes instead of three, because
+ * only two crashes during a command's own step count as proof. A single one may have an unrelated cause.
  *
  * Invariants:
  * - While suspects are stepped, only the first durable pending command can have begun its step.
- * - A command is abandoned only after `poisonAttemptsMax - 1` crashes in which it was that command in its shard, and
- *   from the second on in the whole process. No activity begins during its last attempt.
+ * - A command is abandoned only after `poisonAttemptsMax - 1` crashes in which it was the first pending command of its
+ *   shard. From the second of those on, it was the only one in the whole process (poison-lock.ts). No activity begins
+ *   during its last attempt.
  * - The commit that admits a command consumes its inbox offset. No later commit names that offset.
  */
 
@@ -36,7 +43,7 @@ export interface DetectorOptions extends Pick<ShardOptions, 'journal' | 'limits'
 }
 
 interface Progress {
-  /** Number of commands still to be admitted with a mark. */
+  /** How many more arrivals are marked before their step. After those, the shard runs normally. */
   admissionsLeft: number
   /** Number of commands at the front of the pending list that must be stepped one by one. */
   suspects: number
@@ -44,7 +51,7 @@ interface Progress {
    * Whether the next commands to step are marked: the first suspect, or without suspects all pending ones.
    */
   isMarked: boolean
-  /** Keyed by the marked command object, because two commands may share an id and both senders need a reply. */
+  /** The deliveries that wait for a reply. The key is the marked command, because two commands may share an id. */
   readonly deliveries: Map<Command, Delivery>
 }
 
@@ -83,7 +90,8 @@ export class PoisonDetector implements Extension, Chooser {
       deliveries: new Map(),
     }
     if (suspects.length > 0) poisonLock.suspect(this)
-    if (suspects[0]?.attempts === limits.poisonAttemptsMax - 1) poisonLock.beginLastAttempt(this)
+    const isLastAttemptNext = suspects[0]?.attempts === limits.poisonAttemptsMax - 1
+    if (isLastAttemptNext) poisonLock.beginLastAttempt(this)
   }
 
   get isActive(): boolean {
@@ -91,7 +99,7 @@ export class PoisonDetector implements Extension, Chooser {
     return admissionsLeft > 0 || suspects > 0 || isMarked
   }
 
-  /** Unlike `isActive`, it also holds while the detector's last commit is being written. */
+  /** Whether the detector is active, or its last commit is still being written. */
   get isUnfinished(): boolean {
     return this.isActive || this.#progressBefore !== undefined
   }
@@ -112,6 +120,7 @@ export class PoisonDetector implements Extension, Chooser {
 
   committed(): void {
     if (this.#progressBefore === undefined) return
+    // The commit has stepped marked commands, and the process has survived them.
     if (this.#progressBefore.isMarked) this.#lock.endLastAttempt(this)
     this.#progressBefore = undefined
     if (this.#progress.suspects === 0 && !this.#progress.isMarked) this.#lock.over(this)
@@ -157,6 +166,8 @@ export class PoisonDetector implements Extension, Chooser {
     const admitted = taken.filter(
       item => !stepper.forward(item) && !stepper.hold(item.command, item.delivery),
     )
+
+    // The commands that were pending before the crash may have caused it too.
     const commands = open.base.pending.map(command => this.#mark(command))
     for (const { command, delivery } of admitted) {
       if (delivery?.refusal !== undefined) continue
@@ -165,21 +176,30 @@ export class PoisonDetector implements Extension, Chooser {
       const timed = open.withStoredTime(stored, stepper.storedTime(command, delivery))
       commands.push(this.#mark(timed, delivery && withoutOffset(delivery)))
     }
+
     const [head] = commands
     if (head !== undefined && commands.length <= soloCommandsMax) {
+      // Few commands are stepped alone at once. The first gets its mark for that step in this commit.
       this.#progress.suspects = commands.length
       commands[0] = this.#mark(head)
     }
     this.#progress.isMarked = head !== undefined
     pending.replace([...commands, ...pending.toArray()])
-    // A refused command is never stepped, so it cannot crash. Refuse it now: the next process would not know why.
-    for (const { command, delivery } of admitted)
-      if (delivery?.refusal !== undefined) stepper.reject(delivery, delivery.refusal)
-      // Count losses now, so that a result still matches the record's attempt if it crashes the process.
-      else stepper.prepare(command)
+
+    for (const { command, delivery } of admitted) {
+      if (delivery?.refusal !== undefined) {
+        // A refused command is never stepped, so it cannot crash. Refuse it now: the next process would not know why.
+        stepper.reject(delivery, delivery.refusal)
+      } else {
+        // Count lost attempts now, so that a result still matches the record's attempt if it crashes the process.
+        stepper.prepare(command)
+      }
+    }
   }
 
-  /** Steps as many as fit in one commit. The rest stay pending and marked, ahead of newly sent commands. */
+  /**
+   * Steps the marked commands together. Those that do not fit into the commit stay pending, ahead of newly sent ones.
+   */
   #stepMarked(stepper: Steps): void {
     const { open } = stepper
     clearPending(stepper)
@@ -195,7 +215,7 @@ export class PoisonDetector implements Extension, Chooser {
     else open.pending.replace([...rest, ...open.pending.toArray()])
   }
 
-  /** Marks the first suspect; or steps or abandons it, and marks the next. */
+  /** Fills a commit that deals with the first suspect alone. */
   #stepSuspect(stepper: Steps): void {
     const { open } = stepper
     const progress = this.#progress
@@ -203,9 +223,11 @@ export class PoisonDetector implements Extension, Chooser {
     const [first, ...rest] = open.base.pending
     const head = required(first, 'suspects are pending')
     if (!progress.isMarked && !this.#isExhausted(head)) {
+      // The mark must be durable before the step begins, so this commit holds nothing else.
       progress.isMarked = true
       return open.pending.replace([this.#mark(head), ...rest])
     }
+
     // A step may take pending commands (commit/tree-timers.ts), but no other suspect.
     const others = rest.splice(0, progress.suspects - 1)
     open.pending.replace(rest)
@@ -214,18 +236,23 @@ export class PoisonDetector implements Extension, Chooser {
     const delivery = this.#takeDelivery(head)
     if (progress.isMarked) stepper.take(head, delivery)
     else {
+      // The suspect has used up its attempts.
       stepper.abandon(head, poisonError(head))
       this.#letters.forget()
     }
+
     // Commands that the actor has held are suspects too. No client waits for them.
     const suspects = collected.released.map((command): Command => ({ ...command, unheard: true }))
     if (collected.isPostponed) {
-      // The earlier crashes were not caused by the postponed message, so its count starts again.
+      // The suspect has only reopened its actor, and is stepped again after the held commands. One of those may have
+      // caused the earlier crashes, so the suspect's count starts again.
       const { attempts: _, ...postponed } = withoutDeployFields(head)
       suspects.push(postponed)
       if (delivery !== undefined) progress.deliveries.set(postponed, delivery)
     }
     progress.suspects += suspects.length - 1
+
+    // The same commit marks the next suspect, unless that one is to be abandoned.
     const pending = [...suspects, ...others, ...open.pending.toArray()]
     const [next] = pending
     progress.isMarked = progress.suspects > 0 && next !== undefined && !this.#isExhausted(next)
@@ -258,7 +285,9 @@ function clearPending({ open }: Steps): void {
   open.changesPending = true
 }
 
-/** The inbox is already consumed past this offset. Committing it again would rewind the next owner. */
+/**
+ * Removes the offset of a delivery that is consumed already. Committing it again would rewind the shard's next owner.
+ */
 function withoutOffset({ place: _, ...delivery }: Delivery): Delivery {
   return delivery
 }
