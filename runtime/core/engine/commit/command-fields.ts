@@ -11,8 +11,8 @@ export function withoutDeployFields(command: Command): Command {
 }
 
 /**
- * The command as it is held or queued. It is checked again when it is applied, but these parts of a condition change by
- * the wait itself.
+ * Returns the command as it is held or queued. Its condition is checked again when it is applied, but without the parts
+ * that the wait itself may change.
  */
 export function withLastingCondition(command: Command): Command {
   const { idleSince: _, quarantined: __, retrying: ___, ...onlyIf } = command.onlyIf ?? {}

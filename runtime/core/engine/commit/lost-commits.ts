@@ -45,7 +45,10 @@ export function failWithUnknownOutcome(deliveries: readonly Delivery[], reason: 
     respond({ ok: false, error: new OutcomeUnknownError(command.target, reason, command.commandId) })
 }
 
-/** @param areKept whether the commands will be committed once there is space; if not, they may be sent again later */
+/**
+ * Tells the senders that the journal is full.
+ * @param areKept whether the commands will be committed once there is space; if not, they may be sent again later
+ */
 export function replyJournalFull(deliveries: readonly Delivery[], reason: string, areKept: boolean): void {
   for (const { command, respond } of deliveries) {
     const error = new JournalFullError(command.target, reason, areKept ? command.commandId : undefined)

@@ -13,7 +13,10 @@ import type { OpenCommit } from './open-commit.js'
 /** How many entries after a call are searched for its reply. The search blocks the loop. */
 const ENTRIES_MAX = 10_000
 
-/** @param seq the entry that applied the call */
+/**
+ * Returns the outcome of a call that the workflow has applied before, or an error if that outcome cannot be found.
+ * @param seq the entry that applied the call
+ */
 export function earlierResult(open: OpenCommit, call: ActorCall, seq: number): Outcome {
   const { target, commandId } = call
   const lost = (cause?: unknown) => {

@@ -17,15 +17,21 @@ import type { Steps } from './extension.js'
 import type { OpenCommit } from './open-commit.js'
 import { ROUNDS_MAX, racesTimers } from './stored-time.js'
 
-/** No more of a tree is loaded. The nearest come first. */
+/** The most descendants that are loaded for one command. The nearest come first. */
 const DESCENDANTS_MAX = 1_000
-/** The steps before one command, since the actors of a tree may message each other endlessly. */
+/** The most steps that may come before one command, since the actors of a tree may message each other endlessly. */
 const STEPS_MAX = 4 * DESCENDANTS_MAX
 
-/** When a descendant's timer is due at the earliest, as of that many entries of the commit. It saves a walk of the tree for each command. */
+/**
+ * A cache that saves a walk of the tree for each command. For each commit and actor, it has the earliest time at which
+ * a descendant's timer may be due, and how many of the commit's entries that answer covers.
+ */
 const earliest = new WeakMap<OpenCommit, Map<Address, { readonly dueAt: number; readonly entries: number }>>()
 
-/** If a descendant has a timer that was due by `storedAt`, steps all such timers of the actor and its descendants in their order. */
+/**
+ * If a descendant has a timer that was due by `storedAt`, steps all such timers of the actor and its descendants in
+ * their order.
+ */
 export function fireEarlierTimersOfTree(command: Command, storedAt: number, steps: Steps): void {
   const { open } = steps
   const { target } = command
@@ -45,12 +51,12 @@ export function fireEarlierTimersOfTree(command: Command, storedAt: number, step
     }
     earliest.get(open)?.delete(target)
     if (open.position === position) break
-    // A timer without a delay that these steps have set is not earlier than the command.
+    // These steps may have set a timer without a delay. It is due now, and so is not earlier than the command.
     until = Math.min(storedAt, open.now - 1)
   }
 }
 
-/** False if no descendant has a timer that is due by then. */
+/** Whether a descendant of the actor may have a timer that is due by `until`. Only a false answer is certain. */
 export function mayHaveTimerBelow(address: Address, until: number, open: OpenCommit): boolean {
   if (!open.tryActor(address)?.record.children.length) return false
   const byActor = earliest.get(open) ?? new Map()
@@ -64,7 +70,10 @@ export function mayHaveTimerBelow(address: Address, until: number, open: OpenCom
   return dueAt <= until
 }
 
-/** The actor and its descendants, as far as their timers can fire. */
+/**
+ * Returns the actor and its descendants, except those whose timers cannot fire because they have ended or are
+ * quarantined.
+ */
 function treeOf(top: Address, open: OpenCommit): ActorInstance[] {
   const addresses = [top]
   const running: ActorInstance[] = []

@@ -1,6 +1,6 @@
 /**
- * Delays the start of attempts while a member's lease is overdue. Another member may own the shard then, but more often the lease is
- * renewed a little later.
+ * Delays the start of attempts while a member's lease is overdue. Another member may own the shard then, but more often
+ * the lease is renewed a little later.
  *
  * Invariant: once something waits, nothing begins before it.
  */
@@ -30,13 +30,13 @@ export class LeaseWait {
     this.#waiting.add(resume)
   }
 
-  /** What waits is left to the shard's next owner. */
+  /** Ends the wait without resuming anything. The shard's next owner begins those attempts. */
   close(): void {
     this.#isClosed = true
     this.#waiting.clear()
   }
 
-  /** Another thread renews the lease, and sends no notice. */
+  /** Polls for the renewal of the lease, since another thread renews it and sends no notice. */
   #checkLater(): void {
     const { clock, limits, isStillOwned } = this.#options
     clock.after(limits.clusterRetryMs, () => {

@@ -1,6 +1,6 @@
 /**
- * The slots for running attempts, and the bounded queues of attempts that wait for one. Users' activities share one pool,
- * and each built-in type has its own: a backlog in one pool delays nothing in another.
+ * The slots for running attempts, and the bounded queues of attempts that wait for one. Users' activities share one
+ * pool, and each built-in type has its own: a backlog in one pool delays nothing in another.
  */
 
 import type { Limits } from '#actors/limits/limits.js'
@@ -11,7 +11,7 @@ import { Queue } from '../../util/queue.js'
 import { nameOf, type PoolKind } from '../step/attempt-commands.js'
 import type { Attempt } from './attempt.js'
 
-/** A function that never returns must not take a place forever. */
+/** The longest time that a plain promise, or a function that has timed out, keeps its slot. It may never return. */
 export const KEPT_PLACE_MS = 60_000
 
 export class SlotPool {
@@ -107,7 +107,10 @@ export class SlotPools {
     if (source.policy.isErrorFinal) this.#freeLater(attempt)
   }
 
-  /** A plain promise may run for as long as its state lasts. A thousand such listeners would otherwise block every activity. */
+  /**
+   * Frees the slot of a plain promise after `KEPT_PLACE_MS`. Such a promise may run for as long as its state lasts, and
+   * a thousand of them would otherwise block every activity.
+   */
   #freeLater(attempt: Attempt): void {
     const cancelTimer = this.#clock.after(KEPT_PLACE_MS, () => {
       this.free(attempt)
@@ -125,7 +128,10 @@ export class SlotPools {
     this.of(token.actor).running--
   }
 
-  /** Counts an attempt that has timed out toward all limits until the returned function is called, at most for `KEPT_PLACE_MS`. */
+  /**
+   * Counts an attempt that has timed out toward all limits until the returned function is called, at most for
+   * `KEPT_PLACE_MS`.
+   */
   keepPlace(actor: Address, freeInQueue: () => void): () => void {
     const pool = this.of(actor)
     const free = (): void => {
@@ -145,7 +151,7 @@ export class SlotPools {
     for (const free of this.#keptPlaces) free()
   }
 
-  /** Requires `freeKeptPlaces`. */
+  /** Frees all slots. Call `freeKeptPlaces` first. */
   freeAll(): void {
     for (const attempt of this.#slotTimers.keys()) this.free(attempt)
     for (const pool of this.all()) pool.running = 0

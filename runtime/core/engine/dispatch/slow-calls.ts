@@ -1,4 +1,7 @@
-/** The longer time for the attempts of calls whose functions have returned after their default timeout. It is kept only in memory. */
+/**
+ * Gives more time to a call whose function has returned after its default timeout: later attempts get twice the time
+ * that it took, up to an hour. This is kept only in memory.
+ */
 import { BoundedMap } from '#actors/util/bounded-map.js'
 
 const CALLS_MAX = 10_000

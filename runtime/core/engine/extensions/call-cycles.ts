@@ -14,7 +14,7 @@ import type { ShardOptions } from '../ports/shard-options.js'
 
 const CALLERS_MAX = 100_000
 const CHECK_EVERY_MS = 60_000
-/** Few enough that one request can also follow their links. */
+/** The callers in one request to `whyEach`. They are few enough that the request can also follow their links. */
 const CALLERS_PER_REQUEST = 20
 const MESSAGE =
   "actors have waited for each other's replies for 15 minutes: cancel one of them. To prevent it, give 'calls' a timeoutMs, or use 'sends' in one direction"
@@ -23,7 +23,7 @@ export class CallCycles implements Extension {
   readonly #options: ShardOptions
   /** For each caller that is still to be checked, when its oldest open call began. */
   readonly #callers = new Map<Address, number>()
-  /** The same for those that were found in a cycle. */
+  /** For each caller that was reported as part of a cycle, when its oldest open call began. */
   readonly #reported = new BoundedMap<Address, number>(CALLERS_MAX)
   /** For each caller in a circle that was no deadlock, when it was checked last. */
   readonly #checkedAt = new Map<Address, number>()
@@ -33,7 +33,10 @@ export class CallCycles implements Extension {
     this.#options = options
   }
 
-  /** Call it for the invocations of a committed record, oldest first. */
+  /**
+   * Notes an actor that waits for a reply without a time limit. Call this for a committed record's invocations, oldest
+   * first.
+   */
   note(address: Address, invocation: Invocation): void {
     if (!isOpenCall(invocation) || this.#callers.has(address) || this.#callers.size >= CALLERS_MAX) return
     this.#callers.set(address, invocation.startedAt)
@@ -61,7 +64,9 @@ export class CallCycles implements Extension {
     this.#checkedAt.delete(address)
   }
 
-  /** A test's clock has no background timers, so it never skips to a check. Its `advance` checks instead. */
+  /**
+   * Schedules the next check. A test's clock has no background timers, so there its `advance` calls `check` instead.
+   */
   #scheduleCheck(): void {
     this.#cancelCheck ??= this.#options.clock.inBackground?.(CHECK_EVERY_MS, async () => {
       await this.check()
@@ -71,6 +76,8 @@ export class CallCycles implements Extension {
   }
 
   /**
+   * Asks why the callers that have waited long are waiting, and logs each deadlock.
+   *
    * A call outside any circle is checked once, since the call that closes a circle gets its own check. A circle that is
    * no deadlock yet is checked every 15 minutes, since its other waits and its timed calls may end without a reply.
    */

@@ -71,7 +71,9 @@ export class CatchUp implements Extension {
   readonly #givenUp = new Set<string>()
   #round: Round | undefined
   #endedAt = Number.NEGATIVE_INFINITY
-  /** Whether timers that have waited may be left. They fire a page at a time, and late commands must not pass the rest. */
+  /**
+   * Whether timers that have waited may be left. They fire a page at a time, and late commands must not pass the rest.
+   */
   #isFiring = false
   #cancelCheck: (() => void) | undefined
 
@@ -117,7 +119,10 @@ export class CatchUp implements Extension {
     return timer.dueAt <= this.#options.clock.now() && !round.punctual.has(address, timer)
   }
 
-  /** The latest waiting deadline that the delivery may fire. What other inputs stored before that time should be stepped first. */
+  /**
+   * The latest waiting deadline that the delivery may fire. What other inputs stored before that time should be stepped
+   * first.
+   */
   deadlineFiredBy(delivery: Delivery): number | undefined {
     if (!this.hasDelays || this.#host.isOver) return undefined
     const { clock, journal } = this.#options
@@ -233,8 +238,8 @@ export class CatchUp implements Extension {
   }
 
   /**
-   * Stored input is left unread during a pause, so a `receive` whose `until` has passed must wait then too. But no timer may fire:
-   * a command gets no time if it is late, or if it may release held commands.
+   * Stored input is left unread during a pause, so a `receive` whose `until` has passed must wait then too. But no
+   * timer may fire: a command gets no time if it is late, or if it may release held commands.
    */
   #storedTimeInPause(command: Command, delivery: Delivery | undefined, open: OpenCommit): number | undefined {
     const { limits, time } = this.#options

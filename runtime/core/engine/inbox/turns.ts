@@ -1,10 +1,14 @@
-/** Takes deliveries from several inputs in turn, so that the backlog of one cannot shut out another. Each input keeps its own order. */
+/**
+ * Takes deliveries from several inputs in turn, so that the backlog of one cannot shut out another. Each input keeps
+ * its own order.
+ */
 
 import type { Delivery, Inbox } from '#actors/ports/inbox.js'
 
 /**
- * A turn is one command, or this many messages from other shards. Those continue work that has begun, and a command from outside may cause
- * many of them: with equal shares they would pile up until asks time out. But actors may also message each other endlessly.
+ * An input's turn is one command from outside, or this many messages from other shards. Such messages continue work
+ * that has begun, and one command may cause many of them, so with equal shares they would pile up until asks time out.
+ * Their share is still limited, since actors may message each other endlessly.
  */
 const SENDS_PER_TURN = 32
 

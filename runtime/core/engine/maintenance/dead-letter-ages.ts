@@ -29,7 +29,10 @@ export class DeadLetterAges {
   readonly #ageMs: number
   /** When the journal was first opened with limits. */
   readonly #since: { readonly position: number; readonly at: number }
-  /** When letters were really made, oldest first. Only event time needs this, where `at` may be years ago. */
+  /**
+   * When letters were made by the real clock, oldest first. Only event time needs this, where a letter's `at` may be
+   * years ago.
+   */
   readonly #periods: Period[] | undefined
 
   /**
@@ -52,7 +55,7 @@ export class DeadLetterAges {
     this.#periods = runtime?.isEventTime ? [{ from: -1, began: now, ended: now }] : undefined
   }
 
-  /** Call when letters were committed, none of them before that position. */
+  /** Notes the real time of new letters, for event time. None of them has a position before `from`. */
   made(from: number, now: number): void {
     const periods = this.#periods
     if (periods === undefined) return
@@ -103,7 +106,10 @@ export function lettersExpireAt(journal: Journal, now: number): number | undefin
   return new DeadLetterAges(journal, now).expiresSoonAt(now)
 }
 
-/** A note cannot be changed, so each change of the limit adds one. */
+/**
+ * Returns the age limit that the journal noted last, and the number of notes. A note cannot be changed, so each change
+ * of the limit adds one.
+ */
 function notedAge(journal: Journal): { readonly ageMs: number; readonly count: number } {
   let ageMs: number = limits.deadLetterAgeMsMax
   for (let count = 0; ; count++) {

@@ -1,6 +1,6 @@
 /**
- * Throughput and commit latency of one shard over the last minutes, for the verb `system`. It has no timer: a commit adds to the
- * sample of its period, and periods without commits have none.
+ * Throughput and commit latency of one shard over the last minutes, for the verb `system`. It has no timer: a commit
+ * adds to the sample of its period, and periods without commits have none.
  */
 
 import type { LoadSample, LoadView } from '#actors/contract/system.js'

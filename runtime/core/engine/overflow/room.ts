@@ -5,15 +5,22 @@ import type { Limits } from '#actors/limits/limits.js'
 import type { ActorRecord } from '#actors/model/record.js'
 import { type ActorInstance, recordBytesOf } from '../step/actor-instance.js'
 
-/** Events may fill this share of a state or record. A mailbox that was refilled to the limit would fail the actor's next step. */
+/**
+ * Events may fill this share of a state or record. A mailbox that was refilled to the limit would fail the actor's next
+ * step.
+ */
 const EVENTS_SHARE = 7 / 8
 
-/** Less than a step allows (step/deferred-events.ts), since a schema may make an event larger. */
+/**
+ * The share of a record that queued events may fill as deferred events. It is less than a step allows
+ * (step/deferred-events.ts), since a schema may make an event larger.
+ */
 const DEFERRED_EVENTS_SHARE = 1 / 2
 
 /**
- * Whether that many more events fit into the hold of a stopped actor, into the mailbox of a workflow, or among the
- * deferred events of a machine. Other actors store none.
+ * Whether `count` more events of `bytes` in total fit into the actor. A quarantined or suspended actor stores them as
+ * held commands, a machine as deferred events, and a workflow in its mailbox. Other actors store none, and always have
+ * room.
  */
 export function hasRoom(actor: ActorInstance, count: number, bytes: number, limits: Limits): boolean {
   const { state, quarantine, earlyEvents } = actor.record
@@ -38,12 +45,15 @@ export function hasRoom(actor: ActorInstance, count: number, bytes: number, limi
   )
 }
 
-/** The weight is an upper bound, and costs nothing. */
+/** Whether the record has at most that many bytes. It is measured only if its `weight`, an upper bound, is too high. */
 function isRecordWithin({ weight, record }: ActorInstance, bytes: number): boolean {
   return weight <= bytes || recordBytesOf(record) <= bytes
 }
 
-/** False for a workflow that only waits for other events than those in its mailbox. */
+/**
+ * Whether anything but a new event could make the actor go on. A full workflow without timers, calls or children only
+ * waits for other events than those in its mailbox.
+ */
 export function mayMakeRoom({ quarantine, timers, invocations, children }: ActorRecord): boolean {
   return quarantine !== undefined || timers.length + invocations.length + children.length > 0
 }

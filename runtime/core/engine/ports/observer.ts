@@ -1,6 +1,7 @@
 /**
- * The interface through which the engine reports to metrics and traces. An observer influences nothing, except that it may add a trace
- * context to a command. Without an observer the engine reads no clock, allocates nothing and stores nothing for it.
+ * The interface through which the engine reports to metrics and traces. An observer influences nothing, except that it
+ * may add a trace context to a command. Without an observer the engine reads no clock, allocates nothing and stores
+ * nothing for it.
  *
  * Invariant: what is reported of an open commit counts only once it is `committed`; before that, nothing has happened.
  */

@@ -1,4 +1,7 @@
-/** Whether a runtime is paused. All its shards follow one switch, which is stored in its data directory or in its cluster. */
+/**
+ * Whether a runtime is paused. All its shards follow one switch, which is stored in its data directory or in its
+ * cluster.
+ */
 
 import type { Pause } from '#actors/contract/views.js'
 import type { HostLogger } from '../../util/default-logger.js'

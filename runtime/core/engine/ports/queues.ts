@@ -1,4 +1,6 @@
-/** What the engine needs of queues (runtime/features/queues), and what shards and the queue coordinator send each other. */
+/**
+ * What the engine needs of queues (runtime/features/queues), and what shards and the queue coordinator send each other.
+ */
 
 import type { LeasedTask, QueueOptions, Throttle } from '#actors/contract/queues.js'
 import type { QueueView } from '#actors/contract/system.js'
@@ -166,8 +168,8 @@ export interface Queues {
   /** Called when an attempt is offered. */
   activate(): void
   /**
-   * Takes the offers of the entries from index `from` on. Returns whether claims for them may be delivered before the next
-   * turn of the event loop, in which case the commit should wait for that turn.
+   * Takes the offers of the entries from index `from` on. Returns whether claims for them may be delivered before the
+   * next turn of the event loop, in which case the commit should wait for that turn.
    */
   afterSteps(steps: Steps, from: number): boolean
   /** Called when the entries after that position were discarded. */

@@ -1,18 +1,20 @@
 /**
  * Tracks the attempts that were lost in crashes, until each actor has counted them in its record.
  *
- * An entry for every affected actor would be too costly, so the shard commits one **mark** (`Loss`) that
- * covers a range of addresses. An actor counts its losses by the operation `recover`, which is applied before
- * its next command and makes an ordinary entry. Until then its attempts run as if it had been applied.
+ * Suppose a process dies at position 900 while the charges of 10,000 orders are running. Each charge must run again as
+ * its next attempt, but an entry for every order would be too costly:
+ * 1. The next process scans the orders by address (pending-work-scan.ts). It commits one **mark** (`Loss`), which says
+ *    that the attempts up to position 900 are lost, for all addresses up to the last one that the scan has read.
+ * 2. Once the mark is durable, those charges run again. `counted` shows each record as if it had counted its loss.
+ * 3. Before an order's next command, the operation `recover` counts the loss in its record, with an ordinary entry.
  *
  * Invariants:
- * - An attempt begins only after the loss of its predecessor is durable: the mark holds the last address
- * whose attempts may begin.
+ * - An attempt begins only after the loss of its predecessor is durable: the mark holds the last address whose attempts
+ *   may begin.
  * - A loss counts exactly once for each affected actor, however many crashes follow, and for no other actor.
  * - A record changes only by its entries, so a mark affects it only through `recover`.
- * - An orderly stop loses nothing. It is recorded as a mark that covers no actors, at the last position. The
- * next process must remove that mark before it begins an attempt. A paused shard writes it too
- * (shard-pause.ts).
+ * - An orderly stop loses nothing. It is recorded as a mark that covers no actors, at the last position. The next
+ *   process must remove that mark before it begins an attempt. A paused shard writes it too (shard-pause.ts).
  */
 
 import { limits } from '#actors/limits/limits.js'
@@ -75,7 +77,9 @@ export class LostAttempts implements Extension {
   readonly until: number
   /** Marks of earlier processes, oldest first. */
   #earlier: readonly Loss[]
-  /** This process's mark, as requested and as durable. Attempts may begin up to the durable address. */
+  /**
+   * The last address that this process's mark covers, as requested and as durable. Attempts may begin up to the latter.
+   */
   #wanted: Address | undefined
   #durable: Address | undefined
   /** The address up to which attempts have begun. */
@@ -92,7 +96,7 @@ export class LostAttempts implements Extension {
   #isArriving = false
   /** Results that an earlier process received but did not step. Their attempts are not lost. */
   readonly #inherited: ReadonlySet<string>
-  /** The attempts of these results. */
+  /** The names of the attempts that the inherited results have ended. */
   readonly #ended: ReadonlySet<string>
 
   /** Actors that have stepped an inherited result before counting their other losses. */
@@ -102,8 +106,8 @@ export class LostAttempts implements Extension {
   readonly #formats: Pick<FormatGate, 'mayUse'>
 
   /**
-   * @param wasStoppedCleanly whether the previous owner stopped in an orderly way, so that nothing was lost and its attempts
-   * continue there.
+   * @param wasStoppedCleanly whether the previous owner stopped in an orderly way, so that nothing was lost and its
+   * attempts continue there.
    */
   constructor({ journal, limits, wasStoppedCleanly, format = () => CURRENT_FORMAT }: LossesDeps) {
     this.#max = limits.lossesMax
@@ -178,6 +182,7 @@ export class LostAttempts implements Extension {
     return this.#passed.delete(address)
   }
 
+  /** Makes the operation `recover`, by which the actor counts all of its losses. */
   operation(record: ActorRecord): OperatorCommand {
     const { address } = record
     const position = firstPosition(record.invocations)
@@ -218,7 +223,10 @@ export class LostAttempts implements Extension {
     return { record: { ...record, invocations }, binding }
   }
 
-  /** An attempt with a pending result is not lost, and its successor must not begin before the result is stepped. */
+  /**
+   * Returns the actor with the tasks parked whose results are pending. Such an attempt is not lost, and its successor
+   * must not begin before the result is stepped.
+   */
   #withoutEnded({ record, binding }: ActorWork): ActorWork {
     if (this.#ended.size === 0) return { record, binding }
     const { address, incarnation } = record
@@ -273,7 +281,10 @@ export class LostAttempts implements Extension {
     return this.#isLeaving && this.#isCleanStop && this.#offered?.isCleanStop !== false
   }
 
-  /** Called before attempts begin. Returns whether they may: not while the journal contains the mark of an orderly stop. */
+  /**
+   * Returns whether attempts may begin. They may not while the journal has the mark of an orderly stop, so this also
+   * requests the commit that removes that mark.
+   */
   arrive(): boolean {
     this.#isArriving = true
     return !this.#isCleanStop && this.#offered?.isCleanStop !== true
@@ -284,7 +295,7 @@ export class LostAttempts implements Extension {
     return this.#durable
   }
 
-  /** Attempts begin up to this address. */
+  /** Notes that the scan has dispatched the actors up to this address, so that `counted` includes their attempts. */
   begin(to: Address): void {
     this.#begun = to
   }
@@ -298,7 +309,9 @@ export class LostAttempts implements Extension {
     return this.until > 0 && this.#earlier.length < this.#max
   }
 
-  /** Whether the invocation depends on the oldest mark, which must be removed to make space for that of the next start. */
+  /**
+   * Whether the invocation depends on the oldest mark, which must be removed to make space for that of the next start.
+   */
   needsOldest(record: ActorRecord, invocation: Invocation): boolean {
     if (this.#earlier.length + 1 < this.#max) return false
     return this.needed(record, invocation).includes(this.#earlier[0]!)
@@ -353,7 +366,9 @@ export class LostAttempts implements Extension {
     this.#dropping = undefined
   }
 
-  /** The commit failed: its marks are offered again, and removed ones are kept until their removal is requested again. */
+  /**
+   * The commit failed: its marks are offered again, and removed ones are kept until their removal is requested again.
+   */
   rolledBack(): void {
     if (this.#offered === undefined) return
     this.#offered = undefined

@@ -13,7 +13,10 @@ export class PoisonLock {
   readonly #delayed = new Set<() => void>()
   #holder: object | undefined
 
-  /** No activity begins until `endLastAttempt`: if it crashed the process, the command would get the blame. */
+  /**
+   * Delays all activities until `endLastAttempt`. If an activity crashed the process now, the command would get the
+   * blame.
+   */
   beginLastAttempt(shard: object): void {
     this.#atLastAttempt.add(shard)
   }
@@ -32,6 +35,7 @@ export class PoisonLock {
     return true
   }
 
+  /** Notes that the shard has suspects. From then on, the shards take turns. */
   suspect(shard: object): void {
     this.#suspicious.add(shard)
   }
@@ -48,7 +52,10 @@ export class PoisonLock {
     if (this.#suspicious.size > 0) this.#holder ??= shard
   }
 
-  /** Call when the shard has no marked commands left, or has stopped. */
+  /**
+   * Releases the lock, and wakes the shards that wait. Call this when the shard has no marked commands left, or has
+   * stopped.
+   */
   over(shard: object): void {
     this.endLastAttempt(shard)
     this.#suspicious.delete(shard)

@@ -1,8 +1,10 @@
 /**
- * The actors that wait for a workflow's replies to their `calls`. The workflow's record has their tokens, and its state has the calls.
+ * The actors that wait for a workflow's replies to their `calls`. The workflow's record has their tokens, and its state
+ * has the calls.
  *
- * Invariant: after every step, each caller in the record has a call that is pending. All others have got a result, however the call or
- * the workflow has ended. A reset or a fork brings back no caller, since they are no part of the state.
+ * Invariant: after every step, each caller in the record has a call that is pending. All others have got a result,
+ * however the call or the workflow has ended. A reset or a fork brings back no caller, since they are no part of the
+ * state.
  */
 
 import { toErrorValue } from '#actors/codec/codec.js'
@@ -24,7 +26,9 @@ export function isActorCall(command: Command): command is ActorCall {
   return command.kind === 'message' && command.isCall === true && command.ask !== undefined
 }
 
-/** A repeated call replaces its earlier token. */
+/**
+ * Registers the token under which an actor waits for the reply to its call. A repeated call replaces its earlier token.
+ */
 export function addCaller(draft: Draft, id: string, token: InvocationToken): void {
   const { callers = [] } = draft.record
   const caller = { id, token }
@@ -68,7 +72,10 @@ export function resultOfCall(outcome: CallOutcome): Outcome {
   return 'error' in outcome ? failure(outcome.error) : { status: 'done', output: outcome.reply }
 }
 
-/** A reply that is too large for a result fails its caller, and not the step of the workflow. */
+/**
+ * Converts a call's outcome to the result for its caller. A reply that is too large fails the caller, and not the step
+ * of the workflow.
+ */
 function sentResult(draft: Draft, outcome: CallOutcome): Outcome {
   try {
     return resultOfCall('error' in outcome ? outcome : { reply: draft.stored('its reply', outcome.reply) })

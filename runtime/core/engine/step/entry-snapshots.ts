@@ -1,6 +1,7 @@
 /**
- * The `upgrade` entry of an outdated actor holds the record that it leads to, because the code of the entries before it is gone. A stored
- * snapshot would not do: it has the record at the end of the commit, after the command that has caused the upgrade.
+ * The `upgrade` entry of an outdated actor holds the record that it leads to, because the code of the entries before it
+ * is gone. A stored snapshot would not do: it has the record at the end of the commit, after the command that has
+ * caused the upgrade.
  */
 
 import { decode, encode } from '#actors/codec/codec.js'
@@ -8,7 +9,7 @@ import type { JournalEntry } from '#actors/model/commit.js'
 import { type ActorRecord, plainRecord } from '#actors/model/record.js'
 import type { Applied } from './step-result.js'
 
-/** Leaves any step but an upgrade as it is. */
+/** Adds the resulting record to the entry of an upgrade. Any other step is returned as it is. */
 export function withSnapshot(step: Applied): Applied {
   const { command } = step.entry
   if (command.kind !== 'operator' || command.order.type !== 'upgrade') return step

@@ -1,6 +1,8 @@
 /**
- * Fails a call whose input is too large, if the result of another call has led to it. If the step failed instead, that
- * other call would get the error, and a charge that has succeeded would count as declined.
+ * Fails a call whose input is too large, if the result of another call has led to it.
+ *
+ * Suppose a charge succeeds, and the actor then calls `ship` with too large an input. If that failed the step, the
+ * charge would get the error, and would count as declined. So the step is kept, and only `ship` fails.
  *
  * A replay ignores limits. So the step adds the call to the record as a replay will, but sends nothing for it. The
  * error follows as the call's result, with an entry of its own, before an attempt can begin.
@@ -15,13 +17,14 @@ import { carried } from '#actors/model/trace-context.js'
 import { activeEventTypes, isStatechart, listsEvent } from '#machines/index.js'
 import { type Draft, log, tokenOf } from './draft.js'
 
-/** Ends the loop of an `onError` that makes the same call again. */
+/** The most such failures in a row. The limit ends the loop of an `onError` that makes the same call again. */
 const FAILURES_IN_A_ROW_MAX = 32
 /** The id of such a result ends with the number of failures in a row. */
 const FAILURE_COUNT = /\.large(\d+)$/
 const NOT_CALLED = 'a call has failed without an attempt, since its input is too large'
 
 /**
+ * Handles an error from applying an `invoke` or a `spawn`. If the call's input was too large, it fails only that call.
  * @param thrown by `apply`, which checks the input before it adds anything to the record
  * @throws that error if it has another cause, or an error that suspends the actor if the call cannot take it
  */
@@ -36,6 +39,7 @@ export function failIfInputIsLarge(
   const isOfInput = thrown instanceof TooLargeError && thrown.details?.what === `the input of '${id}'`
   if (!isOfInput || command.kind !== 'result' || deps.format < FORMAT_OF.failureHints) throw thrown
 
+  // Apply the effect again under limits that let this input pass, and then take back what it has sent.
   const bytes = Number(thrown.details?.bytes)
   const limits = { ...deps.limits, payloadBytesMax: bytes, stepSendsBytesMax: outgoingBytes + 2 * bytes }
   draft.deps = { ...deps, limits }
@@ -65,12 +69,15 @@ export function failIfInputIsLarge(
   log(draft, { level: 'warn', fields: { call: id, error }, message: NOT_CALLED })
 }
 
-/** Whether it is the result of such a call, which was never made. */
+/** Whether this is the error result of a call that was never made, because its input was too large. */
 export function isOfLargeInput(result: ResultCommand | undefined): boolean {
   return result !== undefined && FAILURE_COUNT.test(result.commandId)
 }
 
-/** In a workflow the call throws, so its compensations run even without a `catch`. */
+/**
+ * Whether the actor can take the call's error. A machine needs an `onError`. In a workflow the call throws, so its
+ * compensations run even without a `catch`.
+ */
 function handlesError({ binding: { logic }, state }: Draft, id: string): boolean {
   return !isStatechart(logic) || listsEvent(activeEventTypes(logic, state), `xstate.error.actor.${id}`)
 }

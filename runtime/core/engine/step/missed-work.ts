@@ -1,10 +1,16 @@
-/** Keeps the marks of a record (machines/statechart/migration/work-marks.ts), and warns of what an actor misses by an edit or an import. */
+/**
+ * Keeps the marks of a record, and warns of what an actor misses by an edit or an import. A mark names work of an
+ * active state that the machine has not begun (machines/statechart/migration/work-marks.ts).
+ */
 
 import { FORMAT_OF } from '#actors/model/formats.js'
 import { markNotes, marksAfter } from '#machines/index.js'
 import { type Draft, log } from './draft.js'
 
-/** Every step with marks ends with this, so no other code asks for their format. */
+/**
+ * Removes the marks that no longer apply. Every step with marks ends with this call, so no other code asks for their
+ * format.
+ */
 export function updateMarks(draft: Draft): void {
   const { record, binding, effects } = draft
   const marks =
@@ -19,7 +25,10 @@ export function missedWarning(cause: string): string {
   return `${cause}. 'perdure verify --waiting' names the actors`
 }
 
-/** @param unmarked causes that the record does not keep */
+/**
+ * Logs a warning for each thing that the actor misses.
+ * @param unmarked further causes, which the record does not keep as marks
+ */
 export function warnOfMissed(draft: Draft, unmarked: readonly string[] = []): void {
   const areKept = draft.deps.format >= FORMAT_OF.workMarks
   const marked = markNotes(draft.record.marks, areKept).map(cause => (areKept ? missedWarning(cause) : cause))

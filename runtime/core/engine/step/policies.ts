@@ -1,9 +1,12 @@
 /**
- * Retries and deadlines that have changed within a version. A replay must use the values that were in force at its step. The
- * journal keeps the **original** policies, with which the version first ran, and an entry holds the values that its step read and
- * that differ from those. So entries of an unchanged definition, and of earlier releases, hold none.
+ * Lets a replay use the retry policies and deadlines that were in force at its step, although they may change within a
+ * version.
  *
- * The originals are those of edition 1. For activities, an entry of edition 2 holds the values that differ from `EDITION_2_POLICY` instead.
+ * The journal keeps the **original** policies, with which the version first ran. An entry holds the values that its
+ * step read and that differ from those. So entries of an unchanged definition, and of earlier releases, hold none.
+ *
+ * That is the rule of edition 1. For activities, an entry of edition 2 holds the values that differ from
+ * `EDITION_2_POLICY` instead.
  */
 
 import { digest } from '#actors/codec/digest.js'
@@ -21,7 +24,10 @@ import {
 } from '#actors/model/logic.js'
 import type { Invocation } from '#actors/model/record.js'
 
-/** What an invocation runs. The source of an inline step has only its policy: `ActorLogic.inlineStep` gives its function. */
+/**
+ * What an invocation runs. The source of an inline step has only its policy: `ActorLogic.inlineStep` gives its
+ * function.
+ */
 export function sourceOf(logic: ActorLogic | undefined, { src, inline }: Invoked): Source | undefined {
   if (inline === undefined) return logic?.source(src)
   return Object.keys(inline).length === 0 ? INLINE : withValues(INLINE, inline)
@@ -41,7 +47,7 @@ export function taskSource(source: Source | undefined): TaskSource | undefined {
   return source.kind === 'each' ? source.of : source
 }
 
-/** Undefined if the invocation is no activity, or its code is missing. */
+/** Returns the activity that an invocation runs. Undefined if it runs something else, or its code is missing. */
 export function activityOf(logic: ActorLogic, invoked: Invoked): ActivitySource | undefined {
   const source = taskSource(sourceOf(logic, invoked))
   return source?.kind === 'activity' ? source : undefined

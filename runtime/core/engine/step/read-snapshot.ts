@@ -5,7 +5,8 @@ import { copiedSnapshot } from './actor-instance.js'
 import type { Draft } from './draft.js'
 
 /**
- * Decoding what the step has just encoded costs more than copying the few values that are read, so that is tried first.
+ * Calls `read` with a copy of the draft's snapshot. It first tries to copy only the values that are read, which costs
+ * less than decoding what the step has just encoded.
  * @param read may be called twice, and must not keep the snapshot
  */
 export function readSnapshot<Result extends object>(

@@ -1,8 +1,8 @@
 /**
  * Passes the stored input and events of an actor through the schemas of the version that it is upgraded to.
  *
- * Invariants: the entry holds what the schemas have changed, so a replay runs none. A stored value is what the old schema
- * returned, so a conversion that both schemas make, such as from euros to cents, is not made a second time.
+ * Invariants: the entry holds what the schemas have changed, so a replay runs none. A stored value is what the old
+ * schema returned, so a conversion that both schemas make, such as from euros to cents, is not made a second time.
  */
 
 import { digest } from '#actors/codec/digest.js'
@@ -23,7 +23,10 @@ export interface Reparser extends Conversion {
   readonly changed: ReparsedValues | undefined
 }
 
-/** Gives the values that the entry holds, if they are asked for in the same order. */
+/**
+ * Returns the reparser for a replay. It gives the values that the entry holds, so they must be asked for in the same
+ * order.
+ */
 export function recordedReparser(changed: ReparsedValues | undefined): Reparser {
   const values = new Map(changed)
   let count = 0
@@ -74,6 +77,7 @@ export class SchemaReparser implements Reparser {
     ) as ActorEvent
   }
 
+  /** Returns one stored value as the new version should get it, and notes it for the entry if it has changed. */
   #reparse(
     what: string,
     stored: unknown,

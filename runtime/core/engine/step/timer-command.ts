@@ -1,6 +1,6 @@
 /**
- * The command for a due timer. Its id contains the actor's incarnation, because a restarted child numbers its timers
- * from 1 again and must not accept a due timer of the previous child.
+ * Makes the command for a due timer. Its id contains the actor's incarnation, because a restarted child numbers its
+ * timers from 1 again and must not accept a due timer of the previous child.
  */
 import type { TimerCommand } from '#actors/model/command.js'
 import type { ActorRecord, Timer } from '#actors/model/record.js'

@@ -7,7 +7,10 @@ import { evenlySpaced, replayable } from './waiting-run.js'
 
 export type EarlierOwner = Pick<Api, 'get' | 'restorePoint' | 'history' | 'timeline'>
 
-/** `get` leaves out long recorded steps, and `restorePoint` serves only roots. So a child with a long history has no state here. */
+/**
+ * Reads a waiting run from an owner that lacks the verb `waitingRun`. `get` leaves out long recorded steps, and
+ * `restorePoint` serves only roots. So a child with a long history has no state here.
+ */
 export async function readOfEarlierRelease(
   owner: EarlierOwner,
   address: Address,
@@ -28,8 +31,8 @@ async function namesOfChild(owner: EarlierOwner, address: Address): Promise<read
 }
 
 /**
- * Whether a run is broken at such an owner: a step has failed already, or the owner's timeline reports that
- * its code does not reproduce the history.
+ * Whether a run is broken at an owner of an earlier release: a step has failed already, or the owner's timeline reports
+ * that its code does not reproduce the history.
  */
 export async function isBrokenAtEarlierRelease(owner: EarlierOwner, address: Address): Promise<boolean> {
   const view = await owner.get({ address })

@@ -21,7 +21,10 @@ export class ReplayCounts {
   }
 }
 
-/** New invocations and children raise `epoch`, new timers raise `timer`. All other effects are dispatched. */
+/**
+ * Whether the step had effects. New invocations and children raise `epoch`, new timers raise `timer`, and all other
+ * effects are dispatched.
+ */
 function hasEffects(
   { instance: { record }, sends, published, afterCommit }: Applied,
   before: ActorInstance | undefined,

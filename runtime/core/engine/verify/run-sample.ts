@@ -1,9 +1,9 @@
 /**
- * Chooses the active roots of one version on which changed code is tried. It asks their owner with the verbs for lists, which use
- * indexes, so time and memory do not grow with the number of actors.
+ * Chooses the active roots of one version on which changed code is tried. It asks their owner with the verbs for lists,
+ * which use indexes, so time and memory do not grow with the number of actors.
  *
- * If there are too many to try all, the sample has the oldest and newest at each waiting point, where a change is most likely to
- * show, and some from each period of start times, which stand for the rest.
+ * If there are too many to try all, the sample has the oldest and newest at each waiting point, where a change is most
+ * likely to show, and some from each period of start times, which stand for the rest.
  */
 
 import type { Api, Input } from '#actors/contract/contract.js'
@@ -76,7 +76,10 @@ async function* byPeriod(
   }
 }
 
-/** @param count the number of actors that the page stands for; default: only its own */
+/**
+ * Yields one page of a list as sampled runs.
+ * @param count the number of actors that the page stands for; default: only its own
+ */
 async function* listed(owner: RunLister, query: Input<'list'>, count?: number): AsyncGenerator<SampledRun> {
   const page = await filledList(request => owner.list(request), query)
   for (const { id } of page) yield { address: id, weight: (count ?? page.length) / page.length }
