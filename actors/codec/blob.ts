@@ -1,8 +1,10 @@
 /**
- * Large values. The bytes of a `Blob` or `File` are stored apart, under their SHA-256; what is encoded is a reference with hash, size and type.
- * It is decoded as a `StoredBlob`, which reads its bytes on demand from any runtime, client or worker of this process that has them.
+ * Encodes large values as references. The bytes of a `Blob` or `File` are stored apart, under their SHA-256, and only a
+ * reference with hash, size and type is encoded. That reference is decoded as a `StoredBlob`, which reads its bytes on
+ * demand from any runtime, client or worker of this process that has them.
  *
- * Hashing is asynchronous, so a blob that is not stored yet cannot be encoded. `withBlobs` carries it to where it is stored.
+ * Hashing is asynchronous, so a blob that is not stored yet cannot be encoded. `withBlobs` carries it to where it is
+ * stored.
  */
 
 import { createHash } from 'node:crypto'
@@ -19,7 +21,7 @@ export interface BlobSource {
   read(hash: string): AsyncIterable<Uint8Array>
 }
 
-/** The encoded form. The last two are those of a `File`. */
+/** The encoded form of a blob. Only a `File` has `name` and `lastModified`. */
 type BlobParts = readonly [hash: string, size: number, type: string, name?: string, lastModified?: number]
 
 const HASH_CHARS = 64
@@ -33,7 +35,7 @@ interface Registry {
   readonly sources: Set<BlobSource>
   /** For each blob that is stored: its hash, and the native blob whose memory it shares. */
   readonly stored: WeakMap<Blob, { readonly hash: string; readonly content?: Blob }>
-  /** Only for a copy of an earlier release, which looks for it here. */
+  /** Unused here. A copy of an earlier release in the same process looks for the lazy blobs in this field. */
   readonly lazy: WeakSet<Blob>
   areUsed: boolean
 }
@@ -55,7 +57,7 @@ export function addBlobSource(source: BlobSource): () => void {
   return () => void sources.delete(source)
 }
 
-/** Equal hashes mean equal bytes, so any source that has the blob will do. */
+/** Finds a source that has the blob. Equal hashes mean equal bytes, so any such source will do. */
 async function sourceOf(hash: string): Promise<BlobSource> {
   const all = [...sources]
   if (all.length === 1) return all[0]!
@@ -75,7 +77,7 @@ async function sourceOf(hash: string): Promise<BlobSource> {
   })
 }
 
-/** If the source is closed during the read, another one that has the blob supplies the rest. */
+/** Reads a blob from any source. If that source is closed during the read, another one supplies the rest. */
 async function* readFromAny(hash: string): AsyncGenerator<Uint8Array> {
   let interruption: unknown
   for (let delivered = 0; ; ) {
@@ -113,7 +115,7 @@ export async function* chunksOf(blob: Blob, bytes: number): AsyncGenerator<Uint8
     yield new Uint8Array(await blob.slice(at, at + bytes).arrayBuffer())
 }
 
-/** Undefined for a blob that did not come from a store. */
+/** Returns the hash under which a blob is stored, or undefined if the blob did not come from a store. */
 export function storedHashOf(blob: Blob): string | undefined {
   return stored.get(blob)?.hash
 }
@@ -146,7 +148,7 @@ export function asLoaded(blob: Blob, content: Blob): Blob {
   return loaded
 }
 
-/** Set within `withBlobs`. */
+/** The blobs that the running `withBlobs` has met. Each is encoded with its index here in place of its hash. */
 let carried: { readonly blobs: Blob[]; readonly replace: (blob: Blob) => Blob } | undefined
 const PLACEHOLDER = '?'.repeat(HASH_CHARS)
 
@@ -173,7 +175,10 @@ export function withBlobs<Result>(
 
 export const UNSTORED_BLOB = 'a new Blob (only one that is sent, or returned by an activity, is stored)'
 
-/** Undefined for a blob that is not stored. */
+/**
+ * Returns the parts by which a blob is encoded. Outside `withBlobs`, it returns undefined for a blob that is not
+ * stored.
+ */
 export function dismantleBlob(blob: Blob): BlobParts | undefined {
   registry.areUsed = true
   if (carried !== undefined)
@@ -182,7 +187,7 @@ export function dismantleBlob(blob: Blob): BlobParts | undefined {
   return hash === undefined ? undefined : partsOf(blob, hash)
 }
 
-/** @throws Error for an invalid reference, which may come from outside. */
+/** Restores a blob from its encoded parts. @throws Error for an invalid reference, which may come from outside. */
 export function assembleBlob(parts: unknown): Blob {
   registry.areUsed = true
   const [hash, size, type, name, lastModified] = parts as unknown[]

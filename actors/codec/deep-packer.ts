@@ -14,7 +14,7 @@ export function packDeep(packr: Packr, tree: unknown): Buffer {
   }
 }
 
-/** The bytes are those of msgpackr, since they are hashed and compared. */
+/** Packs a tree with a loop. The bytes must equal those of msgpackr, since they are hashed and compared. */
 function packWithoutRecursion(packr: Packr, tree: unknown): Buffer {
   const parts: Uint8Array[] = []
   const left = [tree]
@@ -31,7 +31,7 @@ function packWithoutRecursion(packr: Packr, tree: unknown): Buffer {
   return Buffer.concat(parts)
 }
 
-/** The number of items: within the first byte, or after a byte that gives its length. */
+/** Returns the header of a list or map. A small count fits in the type byte, and a larger one follows that byte. */
 function header(count: number, short: number, long: number): Uint8Array {
   if (count < 16) return Uint8Array.of(short | count)
   if (count <= 0xffff) return Uint8Array.of(long, count >> 8, count)

@@ -1,6 +1,7 @@
 /**
- * What an object of a large state held when it was encoded (incremental.ts), and whether it still does. Its identity does not show that,
- * since user code may have changed it in place. So all of its keys and values are compared, which is faster than encoding them.
+ * Remembers what each object of a large state held when it was encoded, so that incremental.ts can reuse the bytes of
+ * unchanged objects. An object's identity does not show that it is unchanged, since user code may have changed it in
+ * place. So all of its keys and values are compared, which is still faster than encoding them.
  */
 import { Reference } from '../model/address.js'
 import { NativeDate, prototypeHere } from '../util/objects.js'
@@ -20,7 +21,9 @@ const PART_HEAP_BYTES = 128
 /** Its slots, and a share for numbers that V8 allocates. */
 const ITEM_HEAP_BYTES = 32
 
-/** It is not changed once it is written, so successive states share it. */
+/**
+ * What one list, object or special value held when it was encoded. A finished part never changes, so states share it.
+ */
 export class Part {
   readonly kind: 'list' | 'object' | 'special'
   readonly source: unknown
@@ -55,14 +58,17 @@ export function flagsOf(kept: unknown): number {
   return typeof kept === 'number' && kept < 0 && (kept | 0) === kept ? HAS_NEGATIVE : 0
 }
 
-/** All that can change in a special value: a number for a date. Undefined if only encoding can tell. */
+/**
+ * Returns a stamp that changes whenever a special value does, such as the time of a date. Returns undefined for a value
+ * such as a Map, whose changes only encoding can show.
+ */
 export function stampOf(value: unknown): number | string | undefined {
   if (typeof value !== 'object' || value === null) return ''
   if (prototypeHere(value) === NativeDate.prototype) return (value as Date).getTime()
   return value instanceof Reference ? `${value.address} ${value.instance}` : undefined
 }
 
-/** Whether `value` has the bytes that were written for `kept`. Never for NaN, whose bits may differ. */
+/** Returns whether `value` would be encoded as `kept` was. NaN always counts as changed, since its bits may differ. */
 export function isUnchanged(kept: unknown, value: unknown): boolean {
   if (isPart(kept)) return kept.source === value && hasSameContents(kept, value)
   return kept === value && (kept !== 0 || Object.is(value, 0))

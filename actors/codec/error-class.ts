@@ -1,6 +1,7 @@
 /**
- * Errors of classes that `defineClass` names. Such an error is stored as any other, with its instance in the field `classInstance`. So
- * a process without the class sees its name, message and code, and passes the instance on.
+ * Stores and restores errors whose class is registered with `defineClass`. Such an error is stored like any other, and
+ * also has its encoded instance in the field `classInstance`. So a process without the class still sees the name,
+ * message and code, and passes the instance on.
  *
  * Invariant: a restored instance is stored in the same way again, so it keeps what its class's `encode` leaves out.
  */
@@ -9,7 +10,7 @@ import { hasLegacyValues } from './legacy.js'
 
 export const CLASS_INSTANCE = 'classInstance'
 
-/** On a restored instance: its `Origin`. */
+/** The key under which a restored instance keeps its `Origin`. */
 const RESTORED_FROM = Symbol.for('perdure.restoredFrom')
 
 const storedErrors = new WeakSet<Error>()
@@ -21,8 +22,9 @@ interface Origin {
 }
 
 /**
- * The instance in a restored error, with the error's name, message, causes and other fields; the error itself if it has none.
- * @param error nobody else may have its instance
+ * Turns a decoded error into the instance in its `classInstance`, and copies the error's name, message, causes and
+ * other fields to that instance. Returns the error itself if it has no instance.
+ * @param error is changed, so no other code may hold its instance
  */
 export function withDefinedClass(error: Error): Error {
   storedErrors.add(error)
@@ -51,7 +53,10 @@ export function isRestored(instance: object): boolean {
   return RESTORED_FROM in instance
 }
 
-/** The error that `withDefinedClass` has made this instance from, with what code has added, changed or deleted since. */
+/**
+ * Undoes `withDefinedClass`: returns the original error, with whatever code has since added to, changed in or deleted
+ * from the instance. Returns undefined for an object that `withDefinedClass` has not made.
+ */
 export function withoutDefinedClass(instance: object): Error | undefined {
   const origin: Origin | undefined = Reflect.get(instance, RESTORED_FROM)
   if (origin === undefined) return undefined

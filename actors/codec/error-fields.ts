@@ -1,8 +1,9 @@
 /**
- * Which parts of an error's fields are kept: all that can be stored, except credentials and what HTTP clients and drivers attach.
- * docs/reference/errors.md lists the same names.
+ * Decides which parts of an error's fields are stored. An error from an HTTP client or a database driver often has the
+ * whole request attached, with its headers and passwords. So everything storable is kept, except credentials and such
+ * attachments, which are called withheld. docs/reference/errors.md lists the same names.
  *
- * Invariant: what has passed once passes again unchanged.
+ * Invariant: filtering a value a second time changes nothing.
  */
 import { prototypeHere, setOwn } from '../util/objects.js'
 import { isOpaque, opaqueFormOf } from './classes.js'
@@ -14,17 +15,20 @@ const CREDENTIAL = [
   /(access|refresh|\bid|auth|api|bearer|session|security|private) ?tokens?\b/,
   /^((x|o|basic|http|proxy) ?)?auth(orization)?$|auth(orization)? ?header$/,
 ]
-/** What a client or a driver has sent or received. */
+/** Names of fields that hold what a client or a driver has sent or received. */
 const EXCHANGE =
   /^((request|response|req|res|raw|http) ?)?headers$|^(request|response) body|^(canonical request|string to sign|sql$|spawnargs$)/
-/** The same if it is an object: a text under such a name is usually the application's own. */
+/**
+ * Names that are withheld only if their value is an object. A string under such a name is usually the application's
+ * own.
+ */
 const EXCHANGE_OBJECT = /^(request|response|req|res|config|socket)$/
-/** The same if it has one of `REQUEST_FIELDS`. */
+/** Names that are withheld only if their value is an object with one of `REQUEST_FIELDS`. */
 const SETTINGS_OBJECT = /^(options|raw|agent|client|connection|command)$/
 const REQUEST_FIELDS = ['url', 'uri', 'baseURL', 'headers', 'host', 'hostname', 'connectionString', 'args']
-/** Credentials only in a client's error, since applications use these names too. */
+/** Names that count as credentials only in a client's error, since applications use these names too. */
 const CLIENT_CREDENTIAL = /^(token( \d+)?|header|parameters)$|signature/
-/** Credentials only in a URL, where few tokens are anything else. */
+/** Names that count as credentials only in the query of a URL, where few tokens are anything else. */
 const URL_CREDENTIAL =
   /^((app|auth|client|consumer|license|subscription|user) ?)?key$|^sig$|(?<!(page|next|continuation) ?)token$/
 
@@ -63,6 +67,7 @@ export function isOfClient(object: object): boolean {
   )
 }
 
+/** Returns whether a field must be left out, because it is a credential or a client has attached it. */
 export function isWithheld(name: string, value: unknown, isInClient: boolean): boolean {
   if (typeof value === 'number' || typeof value === 'boolean' || value === null) return false
   const words = wordsOf(name)
@@ -77,7 +82,9 @@ export function withoutUrlSecrets(text: string): string {
   return withoutSecretParameters(text.replace(URL_PASSWORD, '$1[redacted]@'), 0)
 }
 
-/** The value of a parameter may be a URL again, as in a redirect. */
+/**
+ * Hides the secret query parameters in a text. It recurses, since a parameter may hold another URL, as in a redirect.
+ */
 function withoutSecretParameters(text: string, depth: number): string {
   return text.replace(URL_PARAMETER, (_, separator: string, name: string, value: string) => {
     const words = wordsOf(name)
@@ -88,7 +95,7 @@ function withoutSecretParameters(text: string, depth: number): string {
 
 const FIELD_DEPTH_MAX = 16
 
-/** What a search through the fields of one error, with its causes, shares. */
+/** The state that is shared while the fields of one error and its causes are copied. */
 export interface FieldSearch {
   /** How many more values may be visited. */
   values: number
@@ -98,7 +105,10 @@ export interface FieldSearch {
   special(value: unknown): unknown
 }
 
-/** A copy without what is withheld or cannot be stored. Undefined if nothing remains, or if it has too many values. */
+/**
+ * Copies a value without the parts that are withheld or cannot be stored. Returns undefined if nothing remains, or if
+ * the value has too many parts.
+ */
 export function keptPart(value: unknown, search: FieldSearch): unknown {
   const kept = copyOf(value, search, [])
   return search.values < 0 ? undefined : kept
@@ -135,7 +145,9 @@ function isCollection(value: unknown): value is Collection {
   return Array.isArray(value) || prototype === Set.prototype || prototype === Map.prototype
 }
 
-/** An array keeps the positions of its items. The keys of a map count as names. */
+/**
+ * Copies the kept items of a collection. Array items keep their indexes, and a map's keys are checked like field names.
+ */
 function copyOfCollection(
   value: Collection,
   search: FieldSearch,

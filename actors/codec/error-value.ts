@@ -54,10 +54,11 @@ interface Budget {
   parts: number
   bytes: number
   readonly take: TakeValue
-  /** The errors around the present one; by the legacy rules, all so far. */
+  /** The errors that contain the one being converted, to detect cycles. By the legacy rules, all errors seen so far. */
   readonly visited: Set<unknown>
 }
 
+/** Returns the stored form of anything that was thrown. */
 export function errorValueOf(thrown: unknown, take: TakeValue): ErrorValue {
   const budget: Budget = {
     parts: ERROR_PARTS_MAX,
@@ -94,6 +95,7 @@ function storedForm(thrown: unknown, budget: Budget, depth: number): ErrorValue 
   }
 }
 
+/** Converts the fields that every release reads: name, message, code, details, cause and collected errors. */
 function standardFields(thrown: object, budget: Budget, depth: number): ErrorValue {
   const name = textOf(nameOf(thrown))
   const code = read(thrown, 'code')
@@ -116,7 +118,7 @@ function standardFields(thrown: object, budget: Budget, depth: number): ErrorVal
   return value
 }
 
-/** A `code` that is neither a text nor a number, and `errors` that are no list of errors. */
+/** Stores apart a `code` that is neither a string nor a number, and `errors` that are not a list of errors. */
 function irregularFields(thrown: object, value: ErrorValue, budget: Budget, depth: number): object {
   const fields = (['code', 'errors'] as const).flatMap(name => {
     const field = read(thrown, name) ?? irregularFieldsIn(thrown)[name]
@@ -142,13 +144,17 @@ export function withIrregularFields(error: ErrorValue): ErrorValue {
   return { ...fields, ...others }
 }
 
-/** A class that sets no name inherits 'Error', which says nothing. Any other name stays, since code compares it. */
+/**
+ * Returns an error's name. A class that sets no name inherits 'Error', which says nothing, so the name of the class is
+ * used then. Any other name stays, since code compares it.
+ */
 export function nameOf(thrown: object): unknown {
   const name = read(thrown, 'name')
   if (name !== 'Error' || Object.hasOwn(thrown, 'name') || hasLegacyValues()) return name
   return classesOf(thrown)[0] ?? name
 }
 
+/** Returns the fields to store besides the standard ones, such as a `status` or an application's own fields. */
 function ownFields(thrown: object, value: ErrorValue, budget: Budget, depth: number): object {
   if ([PerdureError, SetupError, UnserialisableError].some(errorClass => thrown instanceof errorClass)) {
     const added = otherFields(thrown).filter(([name]) => !PERDURE_FIELDS.includes(name))
@@ -162,6 +168,7 @@ function ownFields(thrown: object, value: ErrorValue, budget: Budget, depth: num
   return { ...statusesOf(thrown), ...storedFields(thrown, otherFields(thrown), budget, depth) }
 }
 
+/** Returns the extra fields of a real `Error`: its class name, HTTP status, own fields and `defineClass` instance. */
 function fieldsOfError(thrown: Error, name: string, budget: Budget, depth: number): object {
   const [className] = classesOf(thrown)
   const isNamed = className === undefined || className === name || isBuiltInError(className)
@@ -197,7 +204,10 @@ function otherFields(error: object): [string, unknown][] {
   )
 }
 
-/** Some HTTP clients have the status only in the response, which is not kept. The errors of Express and Koa inherit it from their class. */
+/**
+ * Finds an error's HTTP status. Some HTTP clients have it only in the response, which is not kept. The errors of
+ * Express and Koa inherit it from their class.
+ */
 function statusesOf(error: object): object {
   const response = Object(read(error, 'response'))
   const status = read(error, 'status') ?? read(response, 'status') ?? read(response, 'statusCode')
@@ -215,7 +225,9 @@ function definedInstance(error: object, budget: Budget): unknown {
   }
 }
 
-/** A field that cannot be stored, or is too large, is left out. */
+/**
+ * Returns the stored form of some fields of the object `of`. A field that cannot be stored or is too large is left out.
+ */
 function storedFields(
   of: object,
   fields: readonly [string, unknown][],
@@ -242,14 +254,19 @@ function fieldSearch(budget: Budget, depth: number, isInClient: boolean): FieldS
   return { values: FIELD_VALUES_MAX, isInClient, special }
 }
 
-/** Within a field, nothing reads an error but the user's code. */
+/**
+ * Restores the irregular `code` and `errors` of an error that lies within a field. Only the user's code reads it there.
+ */
 function plainError(error: ErrorValue): ErrorValue {
   const { cause, errors } = error
   const parts = defined({ cause: cause && plainError(cause), errors: errors?.map(plainError) })
   return withIrregularFields({ ...error, ...parts })
 }
 
-/** The value as it is restored; undefined if it exceeds the budget, or is nested too deeply. */
+/**
+ * Returns a value as it will be restored, and charges its size to the budget. Returns undefined if it exceeds the
+ * budget or cannot be stored.
+ */
 function within<Value>(value: Value, budget: Budget): Value | undefined {
   try {
     const taken = budget.take(value)
@@ -280,7 +297,10 @@ function storedDetails(details: unknown, budget: Budget, depth: number): unknown
   }
 }
 
-/** A value that can be stored stays as it is, except for the errors of clients. Of another, the parts are kept that a field would keep. */
+/**
+ * Returns a storable value whole, except for what is withheld from clients' errors in it. If the whole cannot be
+ * stored, it returns the parts that can.
+ */
 function storedWhole(value: unknown, budget: Budget, depth: number): unknown {
   if (value === undefined) return undefined
   const whole = within(value, budget)
@@ -295,7 +315,9 @@ function storedParts(value: unknown, budget: Budget, depth: number): unknown {
   return Object.keys(parts).length === 0 ? undefined : parts
 }
 
-/** An error within another; undefined when there is none, in a cycle, or when the budget is used up. */
+/**
+ * Converts a cause or a collected error. Returns undefined if there is none, in a cycle, or when the budget is used up.
+ */
 function part(thrown: unknown, budget: Budget, depth: number): ErrorValue | undefined {
   if (thrown === undefined || (thrown === null && hasLegacyValues()) || budget.visited.has(thrown))
     return undefined

@@ -1,7 +1,9 @@
 /**
- * Long lists of which each step changes one item, and whose items are never changed in place. They are plain arrays, but keep
- * the bytes of their items in groups, and pass them on to the lists that are made from them. So a writer encodes only the groups
- * that differ: 0.3 ms instead of 3.7 ms for 10,000 items. Never give such a list to user code.
+ * Speeds up the encoding of long lists in which each step replaces one item. Such a list is a plain array, but the
+ * encoded bytes of its items are cached in groups, and a list that is made from it inherits that cache. So a writer
+ * encodes only the groups that differ: 0.3 ms instead of 3.7 ms for 10,000 items.
+ *
+ * Invariant: the items are never changed in place. So never give such a list to user code.
  */
 
 export const GROUP_ITEMS = 64
@@ -14,7 +16,7 @@ export interface EncodedGroup {
   readonly levels: number
 }
 
-/** A writer fills in those that are missing. */
+/** The cached groups of a list. `PlainWriter` fills in a missing group when it writes the list. */
 type Groups = (EncodedGroup | undefined)[]
 
 const groupsByList = new WeakMap<readonly unknown[], Groups>()

@@ -9,8 +9,9 @@ export const lazyBlobs: WeakSet<Blob> =
 Reflect.defineProperty(globalThis, REGISTRY, { value: lazyBlobs })
 
 /**
- * The parent is a stand-in that has the prototype of `Blob` or `File` but not its internal bytes, which would be empty. Functions that would
- * copy those, such as `new Blob([part])`, then convert the object to a string, which throws.
+ * Makes the lazy subclass of `Blob` or `File`. It has the native prototype, but never calls the native constructor,
+ * whose internal bytes would be empty. So a function such as `new Blob([part])` cannot silently copy nothing. It
+ * converts the object to a string instead, which throws.
  */
 function lazyClassOf(Native: typeof Blob | typeof File) {
   class Parent {}
@@ -100,6 +101,7 @@ export function isLazy(blob: Blob): boolean {
   return lazyBlobs.has(blob)
 }
 
+/** Yields `size` bytes of a stream of chunks, beginning at the offset `from`. */
 export async function* range(
   chunks: AsyncIterable<Uint8Array>,
   from: number,

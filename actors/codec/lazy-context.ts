@@ -13,7 +13,10 @@ import type { Encoding } from './incremental.js'
 const LAZY_BYTES_MIN = 512
 const NULL = Uint8Array.of(0xc0)
 
-/** @param encoding of a list whose second item is the context, or of an object with the field `context` */
+/**
+ * Decodes a snapshot, with getters in place of the large fields of its context. The encoded state is either a list
+ * whose second item is the context, or an object with the field `context`.
+ */
 export function decodeLazily<Snapshot extends { readonly context: unknown }>(
   { bytes, root }: Encoding,
   decode: (bytes: Uint8Array) => Snapshot,
@@ -66,7 +69,7 @@ function lazyField(part: Part): PropertyDescriptor {
   }
 }
 
-/** @param kept has no special values but dates */
+/** Builds a new value from what a slot holds. The value must have no special parts other than dates. */
 function copyOf(kept: unknown): unknown {
   if (!isPart(kept)) return kept
   const { kind, slots } = kept

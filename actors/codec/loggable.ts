@@ -18,14 +18,14 @@ export function loggable(value: unknown): unknown {
   return converted(value, [], { valuesLeft: VALUES_MAX, hasError: false })
 }
 
-/** The value itself, unless it holds an error. */
+/** Converts a value as `loggable` does if it holds an error, and otherwise returns it unchanged. */
 export function withLoggableErrors(value: unknown): unknown {
   const search = { valuesLeft: VALUES_MAX, hasError: false }
   const safe = converted(value, [], search)
   return search.hasError ? safe : value
 }
 
-/** Also an error that only inherits from `Error`, as those of axios do. */
+/** Returns whether a value is an error, even one that only inherits from `Error`, as those of axios do. */
 export function isAnyError(value: unknown): value is Error {
   try {
     return typeof value === 'object' && value !== null && isError(value)

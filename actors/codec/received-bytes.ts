@@ -107,7 +107,10 @@ export class ReceivedBytes {
     }
   }
 
-  /** msgpackr would rename it to `__proto_`. Perdure itself sends such an object as a list of entries. */
+  /**
+   * Refuses the key `__proto__`, which msgpackr would rename to `__proto_`. Perdure itself sends an object with that
+   * key as a list of entries.
+   */
   #checkKey(): void {
     const key = PROTO_KEYS[this.#bytes[this.#at] ?? 0]
     if (key === undefined || this.#bytes[this.#at + key.length - 1] !== key.at(-1)) return
@@ -135,6 +138,7 @@ export class ReceivedBytes {
     this.#values(count - strings, depth)
   }
 
+  /** Checks a value that has an id, and notes its size for the references to it. */
   #identified(id: number, depth: number): void {
     const before = this.#treeBytes
     this.#sizes.delete(id)
@@ -155,6 +159,7 @@ export class ReceivedBytes {
       throw new Error(`references that stand for more than ${REPEATED_BYTES_MAX} bytes`)
   }
 
+  /** Checks the definition of a record, which lists its keys, and then the values of its first instance. */
   #record(idBytes: number, depth: number): void {
     const type = FIRST_RECORD | (this.#number(1) & 0x3f)
     const high = idBytes === 2 ? this.#number(1) : undefined
@@ -167,6 +172,7 @@ export class ReceivedBytes {
     this.#fields(record, depth)
   }
 
+  /** Handles a byte that begins another instance of a record if one has that id, and is otherwise a small integer. */
   #recordOrInteger(type: number, depth: number): void {
     const first = this.#records.get(type)
     if (first === undefined) return

@@ -24,6 +24,7 @@ export const LENGTH_BYTES: Readonly<Record<number, number>> = {
 const STRING_8 = 0xd9
 const STRING_32 = 0xdb
 
+/** Returns a function that decodes with `packr`. It works around the lost U+FEFF only if `packr` really drops one. */
 export function unpackerOf(packr: Packr): (bytes: Uint8Array) => unknown {
   const drops = (string: Uint8Array): boolean => {
     const text = packr.unpack(string) as string
@@ -37,7 +38,10 @@ export function unpackerOf(packr: Packr): (bytes: Uint8Array) => unknown {
   }
 }
 
-/** MessagePack is a flat sequence of headers and data, so nesting need not be followed. Damaged bytes are left to msgpackr. */
+/**
+ * Returns the bytes with a second U+FEFF before each string that would lose its first. MessagePack is a flat sequence
+ * of headers and data, so nesting need not be followed. Damaged bytes are left to msgpackr.
+ */
 function withDoubledMarks(bytes: Buffer, drops: (string: Uint8Array) => boolean): Buffer {
   const parts: Uint8Array[] = []
   let copied = 0

@@ -1,9 +1,15 @@
-/** For callers that need one whole page: an owner cuts each response at its own `pageRowsMax`, so only an empty one is the end. */
+/**
+ * Joins several responses into one full page. An owner cuts each response at its own `pageRowsMax`, so a short response
+ * does not mean that the list has ended.
+ */
 import { rowPositionOf } from '../model/list.js'
 import type { Api, Input } from './contract.js'
 import type { ListedView } from './views.js'
 
-/** Has fewer than `limit` rows only if there are no more. A row that moves back in the order between two requests is kept once. */
+/**
+ * Reads until it has `limit` rows or there are no more. A row that comes twice, because it has moved between two
+ * requests, is kept once.
+ */
 export async function filledPage<Request extends Pick<Input<'list'>, 'after' | 'limit'>, Row>(
   read: (request: Request) => Promise<readonly Row[]>,
   request: Request,

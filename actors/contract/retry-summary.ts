@@ -3,9 +3,9 @@
 import type { Address } from '../model/address.js'
 import type { RetryPreview } from './problems.js'
 
-/** Actors that are left for the same reason, apart from the numbers and addresses in it. */
+/** The actors that a retry would not resume, for one reason. Numbers and addresses in the reason may differ. */
 export interface LeftActors {
-  /** That of the example. */
+  /** The reason as it was given for `example`. */
   readonly reason: string
   readonly example: Address
   count: number
@@ -18,7 +18,7 @@ export interface RetrySummary {
   readonly reasons: readonly LeftActors[]
   /** By the type of an event: how many of the resumed actors have published it since their failure. */
   readonly published: readonly (readonly [type: string, count: number])[]
-  /** The steps for which actors are left, unless they are named as harmless. */
+  /** The steps that keep actors from being resumed, unless the retry names them as harmless. */
   readonly steps: readonly string[]
   /** Whether there are more actors than were looked at. */
   readonly isPartial: boolean

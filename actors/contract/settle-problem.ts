@@ -15,11 +15,14 @@ export interface Called {
 export interface SettleSummary {
   settled: number
   left: number
-  /** Why the first of those were left. */
+  /** The messages of the first refusals, which say why those calls were left unsettled. */
   readonly refusals: string[]
 }
 
-/** Visits each actor once, so that the next call of a loop is left alone, even if it fails alike. */
+/**
+ * Yields the actors of a problem with their calls, a page at a time. Each actor is visited once, so the next call of a
+ * loop is left alone, even if it fails in the same way.
+ */
 export async function* pagesOfCalls(
   id: string,
   members: Api['problemMembers'],
@@ -32,7 +35,7 @@ export async function* pagesOfCalls(
   }
 }
 
-/** @throws the first error that is not the refusal of one call */
+/** Settles each call, and counts those that are refused. @throws the first error that is not the refusal of one call */
 export async function settleAll(
   pages: AsyncIterable<readonly Called[]> | Iterable<readonly Called[]>,
   settle: (call: CallName & { readonly address: string }) => Promise<unknown>,

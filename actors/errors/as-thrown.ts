@@ -1,6 +1,9 @@
 /**
- * In edition 2, a machine's `onError` gets what was thrown, as in XState. The stored form of an error has a text as its code, no response,
- * and a name and a message even if no `Error` was thrown. Its field `asThrown` keeps what that loses.
+ * Lets a machine's `onError` get what was really thrown, as in XState. This applies in edition 2.
+ *
+ * The stored form of an error loses some of that: its code is always a string, it has no `response`, and it has a name
+ * and a message even if a plain value was thrown. `withThrownForm` keeps the lost parts in the field `asThrown`, and
+ * `thrownValueOf` puts them back.
  */
 
 import { takePayload } from '../codec/codec.js'
@@ -59,7 +62,10 @@ export function withThrownForm(
   }
 }
 
-/** Undefined for an `Error`, and for a value that cannot be stored or exceeds the budget. */
+/**
+ * Returns a thrown value that is not an `Error`, without its credentials and wrapped in a list. Returns undefined for
+ * an `Error`, and for a value that cannot be stored or exceeds the budget.
+ */
 function storableValue(thrown: unknown, budget: { bytes: number }): AsThrown['value'] {
   try {
     if (isError(Object(thrown))) return undefined
@@ -88,7 +94,7 @@ function withoutCredentials(value: unknown, isInClient: boolean): unknown {
   return { ...Object.fromEntries(fields), ...responseOf(value) }
 }
 
-/** Keeps only the status, since the headers and the body may hold credentials. */
+/** Returns an error's HTTP response with only its status, since the headers and the body may hold credentials. */
 function responseOf(error: object): Pick<AsThrown, 'response'> {
   const response = Object(read(error, 'response'))
   const statuses = ['status', 'statusCode']
@@ -102,6 +108,7 @@ export function thrownValueOf(stored: ErrorValue): unknown {
   return completed(errorOf(stored), stored)
 }
 
+/** Puts the contents of `asThrown` back into a restored error and the errors within it. */
 function completed(error: Error, stored: ErrorValue): unknown {
   const { value, code, response, hasIssues }: AsThrown = Object(read(stored, AS_THROWN))
   if (Array.isArray(value)) return value[0]

@@ -1,6 +1,7 @@
 /**
- * Errors within the result of an activity, such as those of `Promise.allSettled`. Each gets the name of its class. One to which an HTTP client
- * has attached its request, or that cannot be stored as it is, keeps what a thrown one would.
+ * Prepares for storage the errors within an activity's result, such as those of `Promise.allSettled`. Each error gets
+ * the name of its class. If an HTTP client has attached its request to an error, or the error cannot be stored as it
+ * is, it is reduced to what a thrown error would keep.
  */
 import { opaqueFormOf } from '../codec/classes.js'
 import { normalize } from '../codec/codec.js'
@@ -10,7 +11,9 @@ import { limits } from '../limits/limits.js'
 import { isError } from '../util/objects.js'
 import { errorOf, storedError } from './wire-error.js'
 
-/** The value itself if it has no errors in its objects and arrays. */
+/**
+ * Returns a copy of a value with storable errors in its objects and arrays, or the value itself if it has no errors.
+ */
 export function withStorableErrors(value: unknown): unknown {
   return replaced(value, new Map(), 0)
 }
@@ -46,7 +49,10 @@ function storable(error: Error): Error {
   return errorOf(storedError(error).error)
 }
 
-/** An application's own errors may have `options` or a `token`, which it expects to get back. */
+/**
+ * Returns whether a field holds a client's request or response. This is narrower than the test in error-fields.ts,
+ * since an application's own errors may have `options` or a `token`, which it expects to get back.
+ */
 function isAttached(name: string, field: unknown): boolean {
   return typeof field === 'object' && /^\$?(request|response)$|headers$|^\$metadata$/i.test(name)
 }

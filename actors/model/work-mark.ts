@@ -6,8 +6,12 @@ export interface WorkMark {
   readonly id: string
   /** The path of its state, as JSON. */
   readonly state: string
-  /** What it is recognized by in another state. */
+  /** The name by which the work is recognized if an edit moves it to another state. */
   readonly name: string
-  /** Only `unbegun` work may be begun. `removed` work had ended when an edit removed it, and `unclear` work may be such work that has come back. */
+  /**
+   * - `unbegun`: the work has never started. Only such work may be begun.
+   * - `removed`: the work had already ended when an edit removed it.
+   * - `unclear`: it may be removed work that a later edit has brought back.
+   */
   readonly status: 'unbegun' | 'removed' | 'unclear'
 }

@@ -61,7 +61,7 @@ export class OptionNames<Options> {
     if (problem !== undefined) throw new InvalidOptionError(actorId, problem.message, problem.details)
   }
 
-  /** Why the options must be refused, if so. Warns of the other unknown names. Known names cost one look-up each. */
+  /** Returns why the options must be refused, or undefined. It warns of unknown names that are not refused. */
   problem(options: unknown, logger?: WarningLogger): OptionProblem | undefined {
     if (options === undefined || options === null) return undefined
     if (typeof options !== 'object' || Array.isArray(options)) return this.#notAnObject(options)
@@ -99,6 +99,7 @@ export class OptionNames<Options> {
     return undefined
   }
 
+  /** Refuses an unknown name by returning a problem, or warns of it once, as the rules say. */
   #unknown(name: string, options: object, logger: WarningLogger | undefined): OptionProblem | undefined {
     const { others = 'warn', refused, ignored } = this.#rules
     const option = name.slice(0, NAME_CHARS_MAX)
@@ -306,13 +307,15 @@ const PEER_NAMES: Readonly<Record<string, string | Readonly<Record<string, strin
   activities: 'mocks stubs',
 }
 
-/** The options of `retry`, both in it and beside it. */
+/** Lists each option of `retry` twice: under its own name, and as the path `retry.<name>`. */
 function inRetry(names: Readonly<Record<string, string>>): Record<string, string> {
   const nested = Object.entries(names).map(([option, peers]) => [`retry.${option}`, peers])
   return { ...names, ...Object.fromEntries(nested) }
 }
 
-/** Words that a program may well have beside the option, as a label: they count only where the option is missing. */
+/**
+ * Names that a program may well pass as labels of its own. They count as a peer's name only if the option is missing.
+ */
 const LABELS = ['name', 'id']
 
 let optionsByPeer: Map<string, string[]> | undefined

@@ -117,6 +117,7 @@ export function shardIn(offset: string): number | undefined {
   return colon === -1 ? undefined : Number(offset.slice(colon + 1))
 }
 
+/** Returns whether an offset belongs to a cluster's stream `EVENTS`, whose offsets have more than two parts. */
 export function isOfStream(offset: string): boolean {
   return offset.split('.').length > 2
 }

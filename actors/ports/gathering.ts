@@ -8,7 +8,7 @@ import type { Clock } from './clock.js'
 const STALL_MS = 5_000
 
 interface Round {
-  /** Only those that ran when the round began, so that a steady flow of callers cannot prolong it. */
+  /** The preparations that the round still waits for. Later ones are not added, so a steady flow cannot prolong it. */
   readonly missing: Set<Promise<unknown>>
   readonly waiting: (() => void)[]
   cancelTimer?: () => void
@@ -41,7 +41,7 @@ export class Gathering {
   }
 
   #end({ missing, waiting }: Round): void {
-    // One that hangs delays no further round.
+    // Forget the preparations that hang, so that they delay no further round.
     for (const preparation of missing) this.#preparing.delete(preparation)
     this.#round = undefined
     for (const resume of waiting) resume()

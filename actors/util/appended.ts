@@ -1,6 +1,6 @@
 /**
- * Appends in place, except to an empty list, which may be a shared constant. Most lists of a step have one item, and a `push` to an empty
- * one makes room for 17.
+ * Appends an item in place and returns the list. For an empty list it returns a new one instead. That list may be a
+ * shared constant, and a `push` would make room for 17 items, while most lists of a step have one.
  */
 export function appended<Item>(list: readonly Item[], item: Item): readonly Item[] {
   if (list.length === 0) return [item]

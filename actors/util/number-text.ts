@@ -1,4 +1,7 @@
-/** Hashes as text. V8 leaves compiled code to format a number of more than 31 bits, and keeps decimal text in the old generation. */
+/**
+ * Formats numbers, such as hashes, faster than the built-in functions do. V8 leaves compiled code to format a number of
+ * more than 31 bits, and keeps decimal text in the old generation of its heap.
+ */
 
 const BASE_36 = '0123456789abcdefghijklmnopqrstuvwxyz'
 const THREE_DIGITS = Array.from({ length: 1000 }, (_, number) => String(number).padStart(3, '0'))

@@ -1,7 +1,10 @@
 /**
- * The prototypes and properties of objects, also of other realms. Jest and `vitest --pool=vmThreads` run each test file in a realm with its own built-in classes, while Node's own functions
- * (`response.json()`, `structuredClone()`) return objects of another realm. Such objects are treated like local ones,
- * and so are the dates of these runners' fake timers, which are instances of a subclass.
+ * Helpers for prototypes and properties that also work on the objects of another realm.
+ *
+ * Jest and `vitest --pool=vmThreads` run each test file in a realm with its own built-in classes. Node's own functions,
+ * such as `response.json()` and `structuredClone()`, then return objects of another realm, whose prototype is not this
+ * `Object.prototype`. Such objects are treated like local ones. So are the dates of these runners' fake timers, which
+ * are instances of a subclass.
  */
 
 /** The built-in class, also if fake timers have replaced the global. */
@@ -30,6 +33,7 @@ export function isError(value: object): value is Error {
   return false
 }
 
+/** Returns the prototype of the same built-in class in this realm, or the given one if its class is not built in. */
 function counterpartOf(prototype: object): object {
   const type: unknown = Object.getOwnPropertyDescriptor(prototype, 'constructor')?.value
   if (typeof type === 'function' && Reflect.get(type, 'isFake') === true && 'getTime' in prototype)

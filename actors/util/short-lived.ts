@@ -1,6 +1,10 @@
 /**
- * Plain objects and arrays for what a step or a request soon discards. After a burst of work, V8 allocates the values of a literal in the old generation,
- * where they keep all that they refer to alive until a full collection. It does not do so for constructors and rest parameters.
+ * Makes plain objects and arrays that V8 always allocates in its young generation, for values that a step or a request
+ * soon discards.
+ *
+ * After a burst of work, V8 begins to allocate the values of a literal in the old generation. There they keep
+ * everything that they refer to alive until a full collection. V8 does not do that for constructors and rest
+ * parameters, so these functions use those.
  */
 
 /** Makes a constructor of `assign`, which must set all required fields. Its objects are plain, so they can be stored and compared. */

@@ -56,7 +56,7 @@ export class VersionedMap<Key, Value> {
     this.#version = store.log.length
   }
 
-  /** Has no store of its own, so one can be shared by all users. */
+  /** Returns the empty map. Its first change makes a new store, so all users can share it. */
   static empty<Key, Value>(): VersionedMap<Key, Value> {
     return EMPTY as VersionedMap<Key, Value>
   }
@@ -164,17 +164,22 @@ export class VersionedMap<Key, Value> {
     return change?.index === REMOVED ? undefined : change
   }
 
+  /**
+   * Returns the change that gives the entry at an index of the store, or undefined if this version has no entry there.
+   */
   #at(index: number): Change<Value> | undefined {
     const change = this.#visible(this.#store.changes[index])
     return change?.index === index ? change : undefined
   }
 
+  /** Follows a key's changes back to the newest one that this version sees. */
   #visible(newest: Change<Value> | undefined): Change<Value> | undefined {
     let change = newest
     while (change !== undefined && change.version > this.#version) change = change.before
     return change
   }
 
+  /** Returns a store to which a change may be added: this version's own, or a copy (see the top of the file). */
   #writable(): Store<Key, Value> {
     const store = this.#store
     const isNewest = this.size > 0 && store.log.length === this.#version

@@ -36,9 +36,12 @@ import { type BackupJob, isBareJournal, readManifest } from './jobs.js'
 const BACKUP_STEP_PAGES = 256
 const BACKUP_SYNC_BYTES = 2 * 1024 * 1024
 
-/** Where a directory that cannot be replaced is filled. */
+/** The subdirectory in which a copy is built if its target directory cannot be replaced. */
 const INSIDE = '.unfinished'
-/** A directory with only these counts as empty for a restore. A new volume has the second, and a refused start with `ifHeld` leaves the third. */
+/**
+ * A directory with only these entries counts as empty for a restore. A new volume has `lost+found`, and a refused start
+ * with `ifHeld` leaves `election.db`.
+ */
 const WITHOUT_DATA = [INSIDE, 'lost+found', 'election.db']
 
 export interface CopyOptions {
@@ -158,7 +161,8 @@ export async function restoredDirectory<Filled>(
   try {
     const filled = await fill(unfinished)
     assertEmpty(target, WITHOUT_DATA)
-    // No runtime starts on a mark without its journal, so none starts on a part of the files.
+    // The high-water mark moves first and the journal last. No runtime starts on a mark without its journal, so none
+    // can start while only some of the files are there.
     const [first, last] = [basename(highWater), basename(journal)]
     const others = readdirSync(unfinished).filter(name => name !== first && name !== last)
     for (const name of [first, ...others, last]) {
@@ -173,6 +177,9 @@ export async function restoredDirectory<Filled>(
   }
 }
 
+/**
+ * Returns whether a directory cannot be replaced: its parent is not writable, it is a mount point, or it is not empty.
+ */
 function mustStay(target: string): boolean {
   const stat = statSync(target, { throwIfNoEntry: false })
   if (stat?.isDirectory() !== true) return false
@@ -184,9 +191,9 @@ function mustStay(target: string): boolean {
   return stat.dev !== statSync(dirname(target)).dev || readdirSync(target).length > 0
 }
 
-/** Does not throw, which would hide why the copy failed. */
+/** Removes an unfinished copy. It never throws, since that would hide why the copy failed. */
 function discard(unfinished: string): void {
-  // The first needs no file descriptor.
+  // `rmdirSync` comes first because it needs no file descriptor, and the process may have none left.
   for (const remove of [
     () => rmdirSync(unfinished),
     () => rmSync(unfinished, { recursive: true, force: true }),

@@ -130,7 +130,10 @@ function restore({ from, to }: BackupJob): BackedUp {
   return { position: manifest.position, bytes }
 }
 
-/** A file that Litestream has restored. It has no mark: whoever names it accepts that it ends where it does. */
+/**
+ * Restores from a single journal file, as Litestream restores one. Such a file has no high-water mark, so whoever names
+ * it accepts that it may lack the last commits.
+ */
 function restoreBare({ from, to }: BackupJob): BackedUp {
   const beside = journalFiles(dirname(from))
   if (fileBytes(`${from}-wal`) > 0 || (from === beside.journal && existsSync(beside.highWater)))
@@ -170,7 +173,7 @@ function restoreBare({ from, to }: BackupJob): BackedUp {
   }
 }
 
-/** Returns the SHA-256 of the file; undefined if there is none. */
+/** Copies the file of restored commands, and returns its SHA-256. Returns undefined if there is no such file. */
 function copyCommands(from: JournalFiles, to: JournalFiles): string | undefined {
   try {
     copyFileSync(from.commands, to.commands)

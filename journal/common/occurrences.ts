@@ -55,7 +55,7 @@ export function retriedTasks({ address, invocations, quarantine }: Work): Retrie
   )
 }
 
-/** For an actor that has not failed. */
+/** Returns the problems of an actor that has not failed: a suspension, retrying or paused calls, and a failed task. */
 export function runningOccurrences(record: Work, past: Past): CausedOccurrence[] {
   const { address, failedTask } = record
   const own = [...suspendedOccurrences(record), ...retryingOccurrences(record, past)]
@@ -69,7 +69,10 @@ function suspendedOccurrences({ address, quarantine }: Work): CausedOccurrence[]
   return [{ cause, address, letter: '', firstAt: quarantine.since, lastAt: quarantine.since, seq }]
 }
 
-/** Only an error that came as a result has an entry. */
+/**
+ * Returns the occurrence for a record's `failedTask`. Its `seq` is 0 unless the error came as the result of a call,
+ * since only then does an entry have it.
+ */
 function taskOccurrence(address: Address, failure: TaskFailure, past: Past): CausedOccurrence {
   const { at } = failure
   const source = isOfCompensation(failure) ? SAGA_COMPENSATION : BACKGROUND_TASK
@@ -92,7 +95,13 @@ function taskOccurrence(address: Address, failure: TaskFailure, past: Past): Cau
   return { cause, address, letter: '', firstAt: at, lastAt: at, seq }
 }
 
-/** An actor is one member of a family, with the message of its first task there. */
+/**
+ * Returns the occurrences for an actor's retrying and paused tasks. An actor counts once in each family of problems,
+ * with the message of its first task in that family.
+ *
+ * The record shows which problems the actor has, but not the entry in which each last failed. So each occurrence stays
+ * `open` until that entry is found in the recent entries, the known problems or the older entries.
+ */
 function retryingOccurrences(record: Work, past: Past): CausedOccurrence[] {
   const families = new Map<string, string>()
   const byTask = new Map<string, string>()
@@ -138,8 +147,9 @@ function retryingOccurrences(record: Work, past: Past): CausedOccurrence[] {
 const NOT_RECORDED = { name: 'Error', message: 'the history does not record the error' }
 
 /**
- * For an actor with the status `error`. The error of a child is its parent's to handle, but no parent can finish a child's compensation.
- * @param at of its last entry
+ * Returns the problem of an actor with the status `error`. A failed child has none, since its parent handles the error.
+ * The exception is a child's failed compensation, which no parent can finish.
+ * @param at the time of its last entry
  */
 export function failedOccurrences(address: Address, at: number, past: Past): CausedOccurrence[] {
   const occurrence = failedOccurrence(address, at, past)
@@ -178,7 +188,11 @@ export function failureIn(entries: Iterable<JournalEntry>): Failure {
   }
 }
 
-/** Before format 5 it has no error. Events after it are not handled. */
+/**
+ * Finds the entry that ended a failed actor, among entries that are newest first. It skips the later ones, such as
+ * events that were no longer handled. Before format 5 the ending entry has no error, so it is recognized by its
+ * command.
+ */
 function endingEntry(entries: Iterable<JournalEntry>): JournalEntry | undefined {
   for (const entry of entries) {
     const { outcome, error, command } = entry
@@ -189,7 +203,10 @@ function endingEntry(entries: Iterable<JournalEntry>): JournalEntry | undefined 
   return undefined
 }
 
-/** Without the number that a workflow adds from the second use on, or that a machine puts before a state's id. */
+/**
+ * Returns the id of the invocation whose error an entry took. It removes the number that a workflow appends from the
+ * second use on, or that a machine puts before a state's id.
+ */
 function failedInvocation({ command }: JournalEntry): string | undefined {
   if (command.kind !== 'result' || command.outcome.status !== 'error') return undefined
   return command.token.id.replace(/^\d+\.|\.\d+$/g, '')
@@ -202,7 +219,7 @@ export function errorOfEntry({ error, command }: JournalEntry): TracedErrorValue
   return { ...command.outcome.error, stack: command.outcome.stack }
 }
 
-/** None for a command that waits for its code. */
+/** Returns the problem of a dead letter. A letter that only waits for code or for room has none. */
 export function letterOccurrences({ id, at, command, error, heldFor }: StoredDeadLetter): CausedOccurrence[] {
   if (heldFor !== undefined) return []
   const address = command.target

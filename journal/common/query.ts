@@ -18,7 +18,8 @@ export function matches(query: ListFilter, actor: ListedActor): boolean {
   if (query.tag !== undefined && !actor.tags.includes(query.tag)) return false
   if (query.idleSince !== undefined && actor.at > query.idleSince) return false
   if (query.prefix !== undefined && !hasKeyPrefix(actor.address, query.prefix)) return false
-  // Both are false for an actor that is listed without its times.
+  // A comparison with undefined is false, so this passes if a bound is missing, or if the actor is listed without its
+  // times.
   if (actor.startedAt! < query.startedFrom! || actor.startedAt! > query.startedUntil!) return false
   if (query.where !== undefined && !matchesWhere(query.where, actor.attributes)) return false
   return query.state === undefined || statePaths(actor.value).includes(query.state)

@@ -19,7 +19,7 @@ import { BACKLOG_BYTES_MAX } from '../sqlite/writer/pacing.js'
 import { Writer } from '../sqlite/writer/writer.js'
 import { flushInSteps, type SyncedBytes } from './paced-io.js'
 
-/** Each covers what was committed during the one before, so all but the first are short. */
+/** WAL checkpoints in a row. Each covers what was committed during the one before, so all but the first are short. */
 const WAL_CHECKPOINTS = 3
 /** How often the copy catches up with the journal, and after how many of these passes both files get a WAL checkpoint. */
 const PASSES = 6
@@ -93,7 +93,10 @@ function nextRound(
   return { round, isLast: true }
 }
 
-/** The write-ahead log has grown during the copy. A WAL checkpoint in this thread spares commits the wait for it. */
+/**
+ * Makes WAL checkpoints of the live journal, whose log has grown during the copy. Doing that in this thread spares
+ * commits the wait.
+ */
 function checkpointWalBeside(source: Connection, descriptor: number): void {
   const db = openDatabase(source.name, { fileMustExist: true })
   // SQLite syncs the file only in a WAL checkpoint that reaches the last commit, which under load is the writer's.
@@ -145,7 +148,9 @@ export function replaceByCopy(source: Connection, directory: string, replaced: n
   replaced.push(old)
 }
 
-/** Windows replaces no file that is open, so it also refuses if a reader has come since. */
+/**
+ * Closes the journal and then renames the copy, as Windows requires. That fails if a reader has opened the file since.
+ */
 function replaceClosed(source: Connection, copy: string): void {
   source.close()
   try {
@@ -160,6 +165,7 @@ export function inUse(file: string): SetupError {
   return new SetupError('DirectoryHeld', message, { file })
 }
 
+/** Adds to the copy what it still lacks: the last commits, new blobs, the metadata and the fingerprints. */
 function completeCopy(source: Connection, file: string): void {
   const db = connect(file, { readOnly: false, durability: 'normal' })
   try {

@@ -88,7 +88,7 @@ export class Compaction {
     return this.#running !== undefined
   }
 
-  /** Starts one after an erasure, or when at least half of a large file is free. */
+  /** Starts a compaction after an erasure, or when at least half of a large file is free. */
   runIfDue(): void {
     if (this.#isStopped || this.#running !== undefined || this.#retry !== undefined) return
     const { bytes, freeBytes } = this.#deps.space()
@@ -177,7 +177,7 @@ export class Compaction {
     return { bytesBefore, bytesAfter: this.#deps.space().bytes }
   }
 
-  /** The writer's errors say how much space is needed; those of the copy get it here. */
+  /** Adds to a disk-full error of the copy how much space is needed. The writer's errors already say so. */
   #withSpaceNeeded(error: unknown): unknown {
     if (!isJournalFull(error) || error.details?.bytesToCompact !== undefined) return error
     const bytesToCompact = compactionBytes(this.#deps.space()) + 2 * this.#deps.limits.walBytesMax
@@ -185,6 +185,9 @@ export class Compaction {
     return new SetupError('JournalFull', message, { ...error.details, bytesToCompact }, error)
   }
 
+  /**
+   * Does step 1: waits until the writer has applied the removals up to a commit, and then deletes unreferenced blobs.
+   */
   async #clean(upTo: number): Promise<void> {
     this.#assertRunning()
     await new Promise<void>((resolve, reject) => {
@@ -210,13 +213,18 @@ export class Compaction {
     )
   }
 
-  /** Replication continues during the first `prepare`, which is the long one. */
+  /**
+   * Calls `prepare` and then `finish`, which rewrites the file, while no other thread or program uses the journal. With
+   * an `around` hook, `prepare` also runs once before the hook. That run is the long one, and replication continues
+   * during it.
+   */
   async #exclusively(prepare: () => Promise<void>, finish: () => void): Promise<void> {
     const around = this.#deps.around()
     const rewrite = () =>
       this.#afterReaders(prepare, () => {
         finish()
-        // As `litestream reset` does. They describe the old file, and may hold erased data.
+        // Delete Litestream's local files, as `litestream reset` does. They describe the old file, and may hold erased
+        // data.
         rmSync(this.#deps.files.litestreamPages, { recursive: true, force: true })
       })
     if (around === undefined) return rewrite()
@@ -242,7 +250,10 @@ export class Compaction {
       )
   }
 
-  /** Calls `finish` right after a `prepare` at whose end no thread reads the journal. Queries wait only from the second try on. */
+  /**
+   * Repeats `prepare` until no thread reads the journal at its end, and then calls `finish` at once. From the second
+   * try on, new queries must wait.
+   */
   async #afterReaders(prepare: () => Promise<void>, finish: () => void): Promise<void> {
     const { directory } = this.#deps.files
     const tryOnce = async () => {
@@ -315,7 +326,10 @@ export class Compaction {
   }
 }
 
-/** The thread writes two files: the copy, and the journal in WAL checkpoints. */
+/**
+ * Runs the copying thread, and keeps syncing the two files that it writes: the copy, and the journal in WAL
+ * checkpoints.
+ */
 async function copyInThread(job: Omit<CompactJob, 'synced'>): Promise<void> {
   const copy = openSync(journalFiles(job.to).journal, 'a')
   try {

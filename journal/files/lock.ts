@@ -97,8 +97,9 @@ function touch(files: JournalFiles, text: string): void {
 let abandoned: string | undefined
 
 /**
- * Call it before a directory is taken for stopped. It takes a few seconds if the last holder was killed on another host. The age of the
- * file would not do, since the clocks of hosts differ.
+ * Checks that no runtime on another host uses the directory, by watching whether `holder.json` is still being touched.
+ * Call it before you treat a directory as stopped. It takes a few seconds if the last holder was killed on another
+ * host. The age of the file would not do, since the clocks of hosts differ.
  * @throws SetupError `DirectoryHeld` if the lock is free here, but a holder on another host is running.
  */
 export async function assertNotHeldElsewhere(directory: string): Promise<void> {
@@ -136,7 +137,7 @@ export function lockedError(directory: string, advice = STOP_IT): SetupError | u
   return lock === undefined ? holderError(files, advice) : undefined
 }
 
-/** Returns a function that releases the lock; undefined if another runtime has it. */
+/** Takes the election lock, and returns a function that releases it. Returns undefined if another runtime has it. */
 export function tryLockElection(directory: string): (() => void) | undefined {
   const { election } = journalFiles(directory)
   if (!existsSync(election)) makeDirectory(directory)
@@ -177,7 +178,11 @@ function removeLockFile(file: string): void {
   }
 }
 
-/** A process that reads the lock's file loses the lock. It still has the file open, which Linux shows. */
+/**
+ * Takes the directory's lock, or returns undefined if another process holds it. A holder loses its lock if it reads the
+ * lock's file, as when it copies the directory. It then still has the file open, which Linux shows, so it still counts
+ * as the holder.
+ */
 function tryHold(files: JournalFiles): Database.Database | undefined {
   const lock = tryLock(files.lock)
   const pid = lock && readHolder(files.holder)?.pid
@@ -186,12 +191,15 @@ function tryHold(files: JournalFiles): Database.Database | undefined {
   return undefined
 }
 
-/** Threads have ids of the same kind. In a restarted container, one of them often gets that of the killed holder. */
+/**
+ * Returns whether an id is that of this process or of one of its threads. In a restarted container, a thread often gets
+ * the id that the killed holder had.
+ */
 function isThisProcess(pid: number): boolean {
   return pid === process.pid || unlessFails(() => statSync(`/proc/self/task/${pid}`)) !== undefined
 }
 
-/** False also if that cannot be seen. */
+/** Returns whether a process has a file open. It returns false if `/proc` does not show that. */
 function hasOpen(pid: number, file: string): boolean {
   const descriptors = `/proc/${pid}/fd`
   const isFile = (descriptor: string) => {
@@ -234,7 +242,7 @@ function readHolder(file: string): Holder | undefined {
   return unlessFails(() => JSON.parse(readFileSync(file, 'utf8')) as Holder)
 }
 
-/** Undefined if there is no holder. */
+/** Returns the contents of `holder.json`, or undefined if there is no such file. */
 export function holderText({ holder }: JournalFiles): string | undefined {
   try {
     return readFileSync(holder, 'utf8')

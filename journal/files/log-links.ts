@@ -19,7 +19,9 @@ function linkOf(journal: string, suffix: (typeof SUFFIXES)[number]): string {
   return join(dirname(journal), `${LINK_PREFIX}${inodeOf(journal)}${suffix}`)
 }
 
-/** Call it once a connection has read the journal, which creates the log. */
+/**
+ * Creates the links for the log and its index. Call it once a connection has read the journal, which creates the log.
+ */
 export function linkLog(journal: string): void {
   unlinkLog(journal)
   if (IS_WINDOWS) return
@@ -68,7 +70,7 @@ export function restoreLogAfterKill(journal: string): void {
   syncDirectory(journal)
 }
 
-/** Atomic, since two threads may do it at once. */
+/** Gives a linked file its name again. It does so atomically, since two threads may do it at once. */
 function restore(link: string, name: string): void {
   const temporary = `${link}.${threadId}`
   rmSync(temporary, { force: true })

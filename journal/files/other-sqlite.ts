@@ -37,8 +37,10 @@ let builtIn: Open | null | undefined
 const waiting = new Map<string, { readonly idle: IdleConnections; readonly timer: NodeJS.Timeout }>()
 
 /**
- * Call it once a connection has read the journal, which creates the index, and before the writer starts.
- * @param isBeingRead whether another thread uses the index. An addon's idle connection truncates it, which would kill that thread.
+ * Opens an idle connection to the journal in each other copy of SQLite. Call it once a connection has read the journal,
+ * which creates the index, and before the writer starts.
+ * @param isBeingRead whether another thread uses the index. An addon's idle connection truncates it, which would kill
+ * that thread.
  * @returns a function to call once the journal's own connections are closed.
  */
 export function restrictOtherSqlite(journal: string, isBeingRead: boolean): () => void {
@@ -60,7 +62,10 @@ export function restrictOtherSqlite(journal: string, isBeingRead: boolean): () =
   return () => closeWhenAlone(idle, journal)
 }
 
-/** Loaded in advance, since a host may import it and query at once, or do so in a worker thread. */
+/**
+ * Loads the SQLite of Node.js or Bun, or returns null if there is none. It is loaded in advance, since a host may
+ * import it and query at once, or do so in a worker thread.
+ */
 function loadBuiltIn(): Open | null {
   const { emitWarning } = process
   // Some versions warn that the module is experimental, which would puzzle a host that does not use it.
@@ -104,7 +109,10 @@ function otherAddons(): Map<string, Open> {
   return addons
 }
 
-/** Closing drops the locks of the process, which a backup or a query that outlasts the journal still needs. */
+/**
+ * Closes the idle connections once no other connection of this process uses the journal. Closing drops the locks of the
+ * whole process, and a backup or a query that outlasts the journal still needs them.
+ */
 function closeWhenAlone(idle: IdleConnections, journal: string): void {
   if (idle.size === 0 || descriptorsOf(`${journal}-shm`) <= idle.size) {
     for (const db of idle.values()) db.close()

@@ -88,7 +88,9 @@ export class ReplicaGuard {
     this.isPassed = true
   }
 
-  /** A note that is lost or out of date costs only a download. */
+  /**
+   * Notes the time at which this directory last wrote to the replica. A lost or outdated note costs only a download.
+   */
   async noteWrite(onError: (reason: string) => void): Promise<void> {
     const flag = constants.O_WRONLY | constants.O_CREAT
     if (!this.isPassed) return
@@ -102,6 +104,7 @@ export class ReplicaGuard {
     }
   }
 
+  /** Makes sure that replicating this journal loses no commit of the replica. It downloads the replica if in doubt. */
   async #compare(): Promise<void> {
     const { state, files } = await this.#litestream.replica()
     this.hasFoundGaps = state === 'incomplete'
@@ -130,8 +133,9 @@ export class ReplicaGuard {
   }
 
   /**
-   * The last uploads before a crash are later than the note, but Litestream's local files still have them. Another
-   * directory would have begun with a copy of its whole journal and a snapshot, and have the newest transaction.
+   * Returns whether this directory has written all files of the replica. A file is its own if it is not later than the
+   * note. The last uploads before a crash are later, but Litestream's local files still have them. Another directory
+   * would have begun with a copy of its whole journal and a snapshot, and would have the newest transaction.
    */
   #hasWrittenAll(files: readonly ReplicaFile[]): boolean {
     const notedAt = Number(readFileSync(this.#note, 'utf8'))

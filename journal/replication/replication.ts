@@ -47,6 +47,7 @@ const INCOMPLETE = 'files of the replica are missing, so it cannot be restored u
 const FOREIGN =
   'another process has written to the replica, so a new snapshot replaces its changes: give each directory its own replica'
 
+/** Waits for `work` for at most `GUARD_MS_MAX`. After that it resolves with undefined, while the work goes on. */
 function briefly<Result>(work: Promise<Result>): Promise<Result | undefined> {
   return Promise.race([work, delay(GUARD_MS_MAX, undefined, { ref: false })])
 }
@@ -80,7 +81,10 @@ export class Replication {
   #snapshotting: Promise<void> | undefined
   /** The snapshot on which this runtime's uploads build; 0 if unknown. Another directory begins with one of its own. */
   #baseSnapshot = 0
-  /** The other writer may have gone on after the repair, so the stop repeats it. */
+  /**
+   * Whether another process has written to the replica. It may have gone on after the repair, so the stop repairs
+   * again.
+   */
   #hadOtherWriter = false
   readonly #walPages: number
   #pin: Connection | undefined
@@ -146,7 +150,10 @@ export class Replication {
     }).catch(refuseStart)
   }
 
-  /** An unreachable replica does not keep the runtime from starting. One that may have later commits does. */
+  /**
+   * Checks the replica before the start. An unreachable replica does not keep the runtime from starting, but one that
+   * may have later commits does.
+   */
   async #checkAtStart(tries = 1): Promise<void> {
     const guard = this.#guard
     try {
@@ -225,7 +232,7 @@ export class Replication {
     return isKnown && this.#litestream.newestSnapshot !== base ? 'foreign' : 'intact'
   }
 
-  /** Uploads the whole journal during the stop. */
+  /** Starts and stops Litestream once more during the stop, which uploads the whole journal. */
   async #runOnce({ maySnapshot = false } = {}): Promise<void> {
     await briefly(this.#guard.check())
     if (!this.#guard.isPassed) throw new Error('the check of the replica has not ended')
@@ -234,7 +241,10 @@ export class Replication {
     await this.#start(maySnapshot).finally(() => this.#stop())
   }
 
-  /** Tells the next start what has been deleted. If the replica is unreachable, that start reports it. */
+  /**
+   * Lists the replica, so that the next start knows which files were deleted. That start reports an unreachable
+   * replica.
+   */
   async #listAfterStop(): Promise<void> {
     await briefly(this.#litestream.replica().catch(() => {}))
   }
@@ -266,6 +276,10 @@ export class Replication {
     await this.restartAround(() => this.#afterReaders(lock)).catch(() => {})
   }
 
+  /**
+   * Runs `work` once the threads that read the journal have ended, or after `READERS_MS_MAX`. New queries wait
+   * meanwhile.
+   */
   #afterReaders(work: () => Promise<void>): Promise<void> {
     const { directory } = this.#deps
     return withoutQueries(directory, async () => {
@@ -275,7 +289,10 @@ export class Replication {
     })
   }
 
-  /** An idle runtime makes no commit at which it would notice. */
+  /**
+   * Ends the replication if the runtime has lost its directory, and returns whether it did. An idle runtime makes no
+   * commit at which it would notice the loss itself.
+   */
   #endIfLost(): boolean {
     if (this.#deps.hasFiles()) return false
     this.#report('it was ended, since this runtime has lost its data directory')
@@ -367,6 +384,7 @@ export class Replication {
     this.#syncAfter(0)
   }
 
+  /** Runs `work` while the writer thread waits at a gate, so that nothing is committed meanwhile. */
   async #whileWriterWaits(work: () => void): Promise<void> {
     try {
       // This thread opens the gate if it needs the writer meanwhile.
@@ -420,7 +438,10 @@ export class Replication {
     }, ms)
   }
 
-  /** Litestream reports neither that it hangs, nor that files of its replica were deleted or written by another process. */
+  /**
+   * Checks the replica periodically. Litestream reports neither that it hangs, nor that files of its replica were
+   * deleted or written by another process.
+   */
   async #check(): Promise<void> {
     const hadFoundGaps = this.#hasFoundGaps
     // A snapshot deletes expired files, which a listing could take for a gap.
@@ -499,6 +520,9 @@ export class Replication {
     return isUpToDate && this.#schedule.isDue(this.#litestream.newestSnapshot)
   }
 
+  /**
+   * Makes Litestream read the log. If the log is long, a second sync follows without the pin, while the writer waits.
+   */
   async #sync(isCurrent: () => boolean): Promise<void> {
     const litestream = this.#litestream
     // A checkpoint copies up to the pin. So this sync does most of the copying, while commits continue.

@@ -42,7 +42,7 @@ const FULL_BYTES_PER_PATCH = 2 * 1024
 
 const frames = new FrameWriter()
 
-/** Precedes the two buffers. */
+/** The first part of a packed commit, which precedes the two buffers of its segment. */
 type Head = [first: number, at: number, taken: unknown[][] | undefined, losses?: [number, Address][]]
 
 /** The head, the entries and the records. */
@@ -71,7 +71,7 @@ export const commitForm = {
 
 /** Packs the commits of one shard, in order. */
 class CommitWriter {
-  /** Counts commits that later fail too, which only affects how soon a full state is written again. */
+  /** Also counts the patches of commits that later fail. That only affects how soon a full state is written again. */
   readonly #chains = new PatchChains()
 
   /** @throws UnserialisableError if a value in the commit cannot be serialized. */
@@ -103,6 +103,7 @@ class CommitWriter {
     return Buffer.concat([WITH_PATCHES, frames.finish()])
   }
 
+  /** Notes for each record whether it was written as a patch or in full. Returns the digests of the patches' bases. */
   #count(commit: Commit, packed: Buffer, bases: ReadonlyMap<Address, StateAt>): Digests {
     const digests: Digests = []
     commit.records.forEach(({ record }, index) => {
@@ -120,7 +121,10 @@ class CommitWriter {
   }
 }
 
-/** @throws Error if the bytes are not a commit. */
+/**
+ * Decodes a commit from the log, except for its records, which `whole` decodes. @throws Error if the bytes are no
+ * commit.
+ */
 function commitOf(stored: Buffer): LoggedCommit {
   const bytes = decompressed(stored, DECOMPRESSED_BYTES_MAX)
   if (bytes === undefined)

@@ -61,6 +61,7 @@ export function writeLiteralPatch(to: PlainWriter, state: StateBytes): void {
   to.writeBytes(joined(state))
 }
 
+/** Returns whether a patch has the form that `writeLiteralPatch` writes, and so contains the whole state. */
 function isLiteral(patch: Buffer): boolean {
   const length = patch.length - HEAD_BYTES - RUN_BYTES
   return (
@@ -70,6 +71,7 @@ function isLiteral(patch: Buffer): boolean {
   )
 }
 
+/** Makes the patch between two split states whose heads share a beginning. Only their tails are compared. */
 function splitPatchOf(before: SplitBytes, after: SplitBytes): Buffer {
   const shared = before.head.length
   const rest = Buffer.concat([after.head.bytes.subarray(shared), after.tail])
@@ -89,7 +91,10 @@ function viewOf({ buffer, byteOffset, length }: Uint8Array): Buffer {
   return Buffer.from(buffer, byteOffset, length)
 }
 
-/** @param rest the target without its first `skipped` bytes, which are in runs */
+/**
+ * Encodes runs as a patch.
+ * @param rest the target without its first `skipped` bytes, which the runs copy from the base
+ */
 function patchWith(runs: readonly Run[], rest: Buffer, skipped: number): Buffer {
   const targetLength = skipped + rest.length
   const newBytes = runs.reduce((sum, run) => sum - run.length, targetLength)
@@ -137,7 +142,10 @@ function sharedLength(patch: Buffer): number {
   return shared
 }
 
-/** Base and result are without their first `skipped` bytes, which are those of the first two runs. */
+/**
+ * Builds the target of a patch. Both `before` and the result lack their first `skipped` bytes, which are the shared
+ * head that the first two runs stand for.
+ */
 function applyRuns(before: Buffer, patch: Buffer, skipped: number): Buffer {
   const [length, runs] = [patch.readUInt32LE(0) - skipped, patch.readUInt32LE(4)]
   if (length > Math.min(runs, RUNS_MAX + 3) * before.length + patch.length)
@@ -157,7 +165,7 @@ function applyRuns(before: Buffer, patch: Buffer, skipped: number): Buffer {
   return after
 }
 
-/** Undefined when they have too little in common. */
+/** Finds the runs that `after` can copy from `before`. Returns undefined if they have too little in common. */
 function runsOf(before: Buffer, after: Buffer): Run[] | undefined {
   // When one of many similar items is added or removed, anchors match at wrong places. The common end does not.
   const end = before.length === after.length ? 0 : commonEndLength(before, after)
@@ -184,6 +192,9 @@ function commonEndLength(before: Buffer, after: Buffer): number {
   return length
 }
 
+/**
+ * Finds runs from the front, and after each mismatch looks for the next match. Returns undefined after `RUNS_MAX` runs.
+ */
 function anchoredRuns(before: Buffer, after: Buffer): Run[] | undefined {
   const runs: Run[] = []
   let from = 0

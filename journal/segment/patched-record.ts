@@ -53,7 +53,7 @@ const SECTION_HEAD_BYTES = 4
 const NO_LISTS: RecordLists = { invocations: [], children: [] }
 const seqBytes = Buffer.alloc(SEQ_BYTES)
 
-/** Writes the whole record unless it is similar enough to its base. */
+/** Writes a record as its difference from `base`, or in full if neither its state, its lists nor its ids allow that. */
 export function writePatchedRecord(to: PlainWriter, change: RecordChange, base: StateAt): void {
   const { record, before, idsBefore } = change
   const { state } = record
@@ -191,7 +191,9 @@ type Ids = readonly RecentCommand[]
 /** How many ids the base has, how many of its oldest are dropped, and the rows of those that are added. */
 type NewIds = readonly [count: number, dropped: number, added: readonly (readonly unknown[])[]]
 
-/** Undefined unless the newer ids begin with the end of the older ones. */
+/**
+ * Describes how the command ids have changed. Returns undefined unless the newer ids begin with the end of the older.
+ */
 function newIds(older: Ids, newer: Ids): NewIds | undefined {
   const dropped = droppedSince(older, newer)
   if (dropped === -1) return undefined
@@ -217,7 +219,7 @@ type ChangedLists = readonly [
 /** Changes are stored with the names of their fields, so whole lists are shorter unless they have that many items for each. */
 const ITEMS_PER_CHANGE_MIN = 4
 
-/** Undefined if too much has changed. */
+/** Returns the changes of the invocations and children, or undefined if the whole lists would be shorter. */
 function changedLists(older: RecordLists, newer: RecordLists): ChangedLists | undefined {
   const invocations = invocationChanges(older.invocations, newer.invocations)
   const children = itemChanges(older.children, newer.children)
@@ -239,7 +241,7 @@ function storedChange({ key, after, indexes }: InvocationChange): string | Invoc
   }
 }
 
-/** Undefined if the changes name an item that these lists lack. */
+/** Applies stored changes to the lists. Returns undefined if the changes name an item that the lists lack. */
 function withChanges(lists: RecordLists, changes: ChangedLists): RecordLists | undefined {
   let invocations: ById<Invocation> | undefined = lists.invocations
   let children: ById<Child> | undefined = lists.children

@@ -1,6 +1,7 @@
 /**
- * The places of queued attempts for which a shard's index has no space, by key and rank. They are kept in a database in memory, where
- * each takes about 180 bytes outside the heap. Nothing of it is stored: the index is rebuilt from the records.
+ * Keeps the queue positions of attempts that do not fit into a shard's index of queues, sorted by key and rank. They
+ * are kept in an in-memory SQLite database, where each takes about 180 bytes outside the heap. None of this is durable:
+ * the index is rebuilt from the records.
  */
 
 import type { InvocationToken } from '#actors/model/command.js'
@@ -34,7 +35,10 @@ export class OfferOverflow {
   /** Open only while it has rows. */
   #db: Connection | undefined
 
-  /** An attempt that is there already keeps its age. An upgrade may have changed its key and priority. */
+  /**
+   * Adds an attempt. One that is there already keeps its age, but gets the key and priority, which an upgrade may
+   * change.
+   */
   add({ key, priority, since, offeredIn, token }: Place): void {
     const { epoch, task, actor, incarnation, attempt } = token
     this.#db ??= create()

@@ -5,7 +5,10 @@ import { IS_WINDOWS } from '../files/directory.js'
 import type { JobResult } from './result.js'
 import { type ThreadData, threadSource } from './start-thread.js'
 
-/** Ends with its parent, however that ends. It ignores the signals that reach a whole service, since the parent may still need the result. */
+/**
+ * The child's program, which runs the job in a worker thread. It ends with its parent, however that ends. It ignores
+ * the signals that reach a whole service, since the parent may still need the result.
+ */
 const PROGRAM = `
 process.on('disconnect', () => process.kill(process.pid, 'SIGKILL')).on('SIGINT', () => {}).on('SIGTERM', () => {})
 process.on('message', ({ source, isText, data }) => {
@@ -16,8 +19,8 @@ process.on('message', ({ source, isText, data }) => {
 })`
 
 /**
- * Settles when the process has ended. There SQLite takes file names as URIs.
- * @returns undefined if no process can be started. An application that is a single executable would start itself.
+ * Runs a job in a child process, and settles when that process has ended. In it, SQLite takes file names as URIs.
+ * @returns undefined if no process can be started, as in a single-executable application, which would start itself.
  * @throws the signal's reason; Error if the process ends without a result
  */
 export async function inChildProcess<Done>(
@@ -54,7 +57,10 @@ export async function inChildProcess<Done>(
   }
 }
 
-/** Some failures are thrown, such as a lack of memory or of `--allow-child-process`. Others leave the child without a `pid`. */
+/**
+ * Starts the child. It returns undefined if `spawn` throws, as without memory or `--allow-child-process`. Other
+ * failures leave the child without a `pid`.
+ */
 function startProcess(): ChildProcess | undefined {
   // Without the host's preloads, debugger and watch mode.
   const inherited = Object.entries(process.env).filter(([name]) => !/^(NODE_(?!PATH)|BUN_|WATCH_)/.test(name))

@@ -19,7 +19,7 @@ const SLICE_ROWS = 512
 /** The same when each row is returned. */
 const SORTED_ROWS = 256
 
-/** For an index in address order. */
+/** Makes a source of an index that is in address order, so that each page takes one query. */
 export function addressesIn(next: AddressesAfter): AddressSource {
   // biome-ignore lint/correctness/useYield: one time slice
   return function* (after, length) {
@@ -89,6 +89,9 @@ export class SecondaryIndex {
     }
   }
 
+  /**
+   * Returns the lowest `length` addresses after `after` in the ranges. It reads all of the ranges, one slice at a time.
+   */
   *#first(ranges: readonly IndexRange[], after: Address, length: number): TimeSliced<AddressPage> {
     let first: Address[] = []
     for (const range of ranges)

@@ -13,8 +13,9 @@ import type { MemTables } from '../memtable/memtables.js'
 import { IS_RARE_LETTER } from '../tables/schema.js'
 
 /**
- * Those in the table, then those in the memtables. The table may be ahead of the writer's last report. So a row counts
- * only if it predates all memtables, and a removal in a memtable lowers the count only if the row still exists.
+ * Reads dead letters: first those in the table, then those in the memtables. The writer may already have written rows
+ * that it has not reported yet. So a row counts only if it predates all memtables, and a removal in a memtable lowers
+ * the count only if the row still exists.
  */
 export class Letters {
   readonly #db: Connection

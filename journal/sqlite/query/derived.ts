@@ -1,6 +1,7 @@
 /**
- * Derives what the tables `actor_time` and `problem_member` hold about an actor: from its entries in memtables, and where
- * those do not say, from its stored history. The writer and the readers derive the same.
+ * Derives an actor's times and problems, which the tables `actor_time` and `problem_member` hold. It looks first at the
+ * actor's entries in the memtables, and then at its stored history. The writer and the readers both use this code, so a
+ * list shows the same before and after materialization.
  */
 
 import type { Address } from '#actors/model/address.js'
@@ -32,7 +33,7 @@ type PageEntry = readonly [
 
 export const OCCURRENCE_COLUMNS = 'address, letter, first_at AS firstAt, last_at AS lastAt, seq'
 
-/** The times that these entries of an actor set. */
+/** Returns when the actor started and when it entered its state, as far as these entries show it. */
 export function timesIn(actor: MemTableActor, entries: readonly EntryLocation[]): Partial<ActorTimes> {
   const incarnation = incarnationIn(actor.storedBytes)
   let enteredAt: number | undefined
@@ -65,7 +66,11 @@ export class Derived {
     return !this.#isPartial
   }
 
-  /** Where the history is pruned or very long, the times of the oldest entries that were seen. @param at of its last entry */
+  /**
+   * Finds an actor's times in its stored history. If that is pruned or very long, its oldest kept entry stands in for
+   * the start.
+   * @param at the time of its last entry
+   */
   storedTimes(address: Address, at: number): ActorTimes & { readonly entriesRead: number } {
     let [oldestAt, entriesRead] = [at, 0]
     let enteredAt: number | undefined
@@ -83,7 +88,10 @@ export class Derived {
     return { startedAt: oldestAt, enteredAt: enteredAt ?? oldestAt, entriesRead }
   }
 
-  /** @param isNew whether the rows at its address are those of a removed actor */
+  /**
+   * Returns the problems of an actor in a memtable.
+   * @param isNew whether the rows at its address are those of a removed actor, and so must be ignored
+   */
   recentProblems(
     actor: MemTableActor,
     entries: () => readonly EntryLocation[],
@@ -114,7 +122,10 @@ export class Derived {
     )
   }
 
-  /** Newest first. Ends at a damaged page, which is reported when the history is read. */
+  /**
+   * Yields an actor's entries from its pages, newest first. It ends at a damaged page, which a read of the history
+   * reports.
+   */
   *#pageEntries(address: Address): Generator<PageEntry> {
     const sql = `SELECT seq, entries FROM page WHERE actor = (SELECT no FROM actor WHERE address = ?) AND seq < ?
        ORDER BY seq DESC LIMIT 1`
@@ -127,7 +138,7 @@ export class Derived {
     }
   }
 
-  /** Newest first. */
+  /** Yields an actor's last `ERROR_ENTRIES_MAX` materialized entries, decoded from their segments, newest first. */
   *storedEntries(address: Address): Generator<JournalEntry> {
     let count = 0
     for (const [, position] of this.#pageEntries(address)) {

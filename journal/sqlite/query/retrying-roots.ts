@@ -1,10 +1,13 @@
-/** The roots in whose trees an activity is retrying, as problems count them. An actor's own row only knows its own waiting attempts. */
+/**
+ * Finds the roots that have a retrying activity anywhere in their tree, from the table of problems. A root's own row
+ * would not do: it shows only the root's own attempts, and only while they wait.
+ */
 
 import { type Address, rootOf } from '#actors/model/address.js'
 import type { AddressPage, AddressSource } from './address-source.js'
 
 export interface RetryingRoots {
-  /** Those that are not in the tables yet. */
+  /** The retrying roots that are known from the memtables. */
   readonly recent: ReadonlySet<Address>
   has(root: Address): boolean
   /** Roots and children from the tables, in order. Some may be out of date. */
@@ -27,7 +30,11 @@ export function withRetrying(source: AddressSource, retrying: RetryingRoots): Ad
   }
 }
 
-/** Roots up to an address whose children come after it: `order/a` precedes `order/a-1`, but `order/a/pay` follows it. */
+/**
+ * Returns the possible roots that sort at or before an address, while their children may sort after it. For example,
+ * `order/a` precedes `order/a-1`, but `order/a/pay` follows it. A page that ends at `order/a-1` must still offer
+ * `order/a`.
+ */
 function passedRoots(address: Address): Address[] {
   return [...`${address}/`.matchAll(/[!-/]/g)].map(({ index }) => address.slice(0, index))
 }

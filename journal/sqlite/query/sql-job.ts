@@ -29,8 +29,12 @@ export function runSql(job: SqlJob): SqlResult {
 }
 
 /**
- * If the runtime's process has lost its locks, an ordinary reader would truncate the log's index, which ends that process with SIGBUS. This
- * one makes an index of its own then. The writer may restart the log under it, but only once while a transaction stays open.
+ * Runs the query while a runtime may be writing. If the runtime's process has lost its locks, an ordinary reader would
+ * truncate the index of the write-ahead log, which kills that process with SIGBUS. With `readonly_shm`, this reader
+ * builds a private index instead.
+ *
+ * The writer may then restart the log during the query, though only once while a transaction stays open. If it has, the
+ * query is repeated.
  */
 function besideWriter(journal: string, job: SqlJob): SqlResult {
   const before = generationOf(journal)

@@ -7,7 +7,7 @@ import type { Connection } from '../../files/database.js'
 import type { MemTables } from '../memtable/memtables.js'
 import type { ActorTable } from '../tables/actor-table.js'
 
-/** Follows all text that begins with what is before it. */
+/** The highest character. `prefix + LAST` is an upper bound for the strings that begin with the prefix. */
 const LAST = '\u{10ffff}'
 
 type Range = readonly [from: unknown, to: unknown]

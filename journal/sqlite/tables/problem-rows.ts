@@ -1,6 +1,9 @@
 /**
- * Causes as rows of the table `problem`. A release of schema 12 may get the journal back, and does not know details. So the key of a
- * detailed group is outside the ranges that it lists, and the JSON has the id that it would have given.
+ * Converts between causes and rows of the table `problem`.
+ *
+ * After a downgrade, a release of schema 12 may open the journal, and that release knows no detailed groups. So the key
+ * of a detailed group begins with `DETAILED`, which is outside the ranges that the release lists. The JSON has the id
+ * that this release would have given.
  */
 
 import { type Cause, isDetailed, messageGroupOf } from '#actors/model/problem.js'

@@ -36,7 +36,10 @@ export function chunked(record: Buffer): ChunkedRecord {
   return { list: Buffer.concat([CHUNKED_MARK, Buffer.from(names)]), chunks: new Map(chunks) }
 }
 
-/** At the first boundary; in uniform content that has none, at the lowest hash. */
+/**
+ * Returns where the chunk that begins at `from` ends: at the first byte whose rolling hash marks a boundary. If uniform
+ * content has no boundary, it ends at the byte with the lowest hash.
+ */
 function endOfChunk(record: Buffer, from: number): number {
   const first = from + CHUNK_BYTES_MIN
   const last = Math.min(record.length, from + CHUNK_BYTES_MAX)
@@ -51,7 +54,7 @@ function endOfChunk(record: Buffer, from: number): number {
   return last === record.length ? last : lowestAt
 }
 
-/** Also repairs a chunk that was damaged. */
+/** Writes the chunks that the table lacks, and repairs a stored chunk whose bytes differ. */
 export function writeChunks(db: Connection, actor: number, chunks: ChunkedRecord['chunks']): void {
   const sql = `INSERT INTO record_chunk (actor, hash, bytes) VALUES (?, ?, ?)
     ON CONFLICT DO UPDATE SET bytes = excluded.bytes WHERE bytes <> excluded.bytes`
@@ -62,7 +65,7 @@ export function isChunked(record: Buffer): boolean {
   return record.length > CHUNKED_MARK.length && record.readUInt32LE(0) === CHUNKED_MARK.readUInt32LE(0)
 }
 
-/** False while an earlier release may get the journal back. */
+/** Returns whether the table of chunks exists. It does not while a downgrade to a release without it is possible. */
 export function hasChunkTable(db: Connection, schema = 'main'): boolean {
   return db.has(`SELECT 1 FROM ${schema}.sqlite_schema WHERE name = 'record_chunk'`)
 }

@@ -56,7 +56,7 @@ export class CopyWriter extends ThreadWriter {
     this.#last = segment.number
     this.#isIdle = false
     const before = this.#buffer
-    // Before adding: the caller has only the earlier commits in its memtable yet.
+    // A full buffer is written before this commit is added, since the caller's memtable does not have this commit yet.
     if (before && (before.segments.length >= copyBufferCommitsMax || before.bytes >= copyBufferBytesMax))
       this.write()
     // The first interval is shortened by a different amount for each journal, which staggers the writes of one process.

@@ -69,7 +69,7 @@ export class SegmentCleaner {
 
   /** Returns whether the pass has ended. */
   #clean(pass: Pass, materialized: number): boolean {
-    // A compaction may have left them, with the entries that are removed here.
+    // A compaction may have kept the records of materialized segments. They must go with the entries removed here.
     this.#segments.dropRecordsUpTo(materialized)
     const emptied: number[] = []
     let isEnd = false

@@ -27,7 +27,7 @@ export interface ActorRow {
 export interface WrittenActor {
   readonly actor: MemTableActor
   readonly kind: number
-  /** Those that its entries in the memtable set. Undefined for a child. */
+  /** The times that the actor's entries in the memtable have set. Undefined for a child. */
   readonly times: Partial<ActorTimes> | undefined
 }
 
@@ -80,7 +80,7 @@ export class SummaryRows {
     this.#start.run([no, kind, status === 'active' ? 1 : 0, startedAt, enteredAt, address])
   }
 
-  /** Each is a member of its group and of the wider ones. */
+  /** Adds each occurrence as a member of its own group, of its message's group and of its family. */
   addProblems(occurrences: readonly CausedOccurrence[]): void {
     for (const { cause: own, address, letter, firstAt, lastAt, seq } of occurrences)
       for (const cause of [own, messageGroupOf(own), familyOf(own)]) {

@@ -36,7 +36,9 @@ export class WalCopier {
     this.#start = start
   }
 
-  /** For a log that is long. Returns whether the thread is copying it, so that the WAL checkpoint should wait. */
+  /**
+   * Asks the thread to copy a long log. Returns whether it is copying, in which case the WAL checkpoint should wait.
+   */
   copies(): boolean {
     const { state } = this.#job
     const before = Atomics.compareExchange(state, 0, READY, COPYING)
