@@ -27,7 +27,10 @@ export interface RunningInspector {
   close(): void
 }
 
-/** @throws SetupError `PortTaken` when it cannot listen. */
+/**
+ * Starts the server.
+ * @throws SetupError `PortTaken` when it cannot listen.
+ */
 export async function serveInspector(
   inspector: Inspector,
   { port = PORT, host = LOOPBACK, origins = [] }: InspectOptions,

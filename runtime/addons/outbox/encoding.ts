@@ -55,7 +55,10 @@ async function encodeWithBlobs(command: Command, blobs: readonly Blob[]): Promis
   return { command: encode(withBlobs(() => copyKnown(command), toReference).result), blobs: contents }
 }
 
-/** @throws Error for a row that `encodeCommand` has not written, or that has a class which is not defined here */
+/**
+ * Returns the command of a row, with its blobs.
+ * @throws Error for a row that `encodeCommand` has not written, or that has a class which is not defined here
+ */
 export function decodeCommand(row: OutboxRow): Command {
   const command = decodeReceived(row.command) as Command
   if (command.target !== row.address || typeof command.commandId !== 'string' || !isOfClient(command))

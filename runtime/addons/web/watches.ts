@@ -50,7 +50,7 @@ export class Watches {
     this.#close()
     for (const watch of this.#watches.values()) {
       watch.text = undefined
-      // With `PENDING` itself, a hook would show its `initialData` again.
+      // The watch gets a copy of `PENDING`, because `PENDING` itself would make a hook show its `initialData` again.
       update(watch, { ...PENDING })
     }
     this.#gather()

@@ -19,7 +19,10 @@ export interface WorkerUrl {
   readonly headers?: Readonly<Record<string, string>>
 }
 
-/** @throws SetupError `InvalidDefinition` for anything but an HTTP URL. */
+/**
+ * Returns an API whose verbs are sent to the URL.
+ * @throws SetupError `InvalidDefinition` for anything but an HTTP URL.
+ */
 export function urlApi(
   { url, headers }: WorkerUrl,
   clock: Clock,

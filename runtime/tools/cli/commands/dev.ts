@@ -150,7 +150,10 @@ class SourceWatch {
     this.#folders.clear()
   }
 
-  /** @param name name of the changed file; some systems do not provide it. */
+  /**
+   * Reports a change in a folder after a short delay, if it concerns a watched file.
+   * @param name the name of the changed file, which some systems do not provide
+   */
   #receive(folder: string, name: string | null): void {
     const file = [...this.#files].find(
       file => dirname(file) === folder && (name === null || basename(file) === name),

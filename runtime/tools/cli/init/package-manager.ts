@@ -11,8 +11,8 @@ const MANAGERS = [
 export type PackageManager = (typeof MANAGERS)[number]
 
 /**
- * Without a declaration, the nearest lock file decides, since a workspace has it at its root. If a folder has several,
- * the newest one does.
+ * Returns the package manager that the project declares. Without a declaration, the nearest lock file decides, since a
+ * workspace has its lock file at its root. If a folder has several, the newest one decides.
  * @param declared the field `packageManager` of the project's manifest
  */
 export function findPackageManager(directory: string, declared?: string): PackageManager {

@@ -19,7 +19,10 @@ export interface Manifest {
   allowScripts?: Record<string, boolean>
 }
 
-/** The package has these without their dot, since npm would obey a `.gitignore` instead of packing it. */
+/**
+ * The names of a project's dotfiles as the package has them, without their dot. npm would obey a `.gitignore` instead
+ * of packing it.
+ */
 const DOTFILES = ['dockerignore', 'env.example', 'gitignore']
 
 export function nameInProject(name: string): string {
@@ -34,7 +37,7 @@ export function addPerdure(project: Files, own: Files): Files {
   return project.set(tarball, pack(own)).set('package.json', formatManifest(manifest))
 }
 
-/** Like npm, it accepts a byte order mark. */
+/** Parses a `package.json`. Like npm, it accepts a byte order mark. */
 export function parseManifest(data: Buffer): Manifest {
   return JSON.parse(new TextDecoder().decode(data))
 }
@@ -43,7 +46,10 @@ export function formatManifest(manifest: object): Buffer {
   return Buffer.from(`${JSON.stringify(manifest, undefined, 2)}\n`)
 }
 
-/** @throws SetupError `DirectoryNotEmpty` or `DirectoryUnwritable`, before anything is written */
+/**
+ * Writes the files of a new project into the directory.
+ * @throws SetupError `DirectoryNotEmpty` or `DirectoryUnwritable`, before anything is written
+ */
 export function writeProject(directory: string, files: Files): void {
   if (statSync(directory, { throwIfNoEntry: false })?.isFile())
     throw new SetupError('DirectoryUnwritable', `'${directory}' is a file: name a new directory`)

@@ -45,7 +45,10 @@ async function eventsOf(api: Api, actor: Address): Promise<TypeView['events']> {
   return Object.keys(events ?? {}).some(type => type.includes('*')) ? undefined : events
 }
 
-/** @throws InvalidEventError about `actor` if the runtime does not have the type */
+/**
+ * Checks that the runtime has an actor type.
+ * @throws InvalidEventError about `actor` if the runtime does not have the type
+ */
 export async function assertKnownType(api: Api, actor: Address, type: string): Promise<void> {
   const types = (await typesOf(api)).map(type => type.type)
   if (!types.includes(type)) throw new InvalidEventError(actor, `a type of ${types.join(', ')}`, `'${type}'`)

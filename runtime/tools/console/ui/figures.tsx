@@ -6,7 +6,7 @@ interface Figure {
   readonly label: string
   readonly value: string
   readonly href?: string
-  /** Only for a number that needs attention. */
+  /** The figure's color. Give one only to a number that needs attention. */
   readonly tone?: Tone | undefined
 }
 
