@@ -1,8 +1,12 @@
 /**
- * Reads the messages in the command stream, which any client may have published. What cannot be read is refused with what was
- * expected and found; its bytes are kept with the refusal, as a dead letter.
+ * Reads a message of the command stream as a command. Any client may have published the message, so each part is
+ * checked: the subject, the headers and the body (docs/reference/wire-protocol.md).
  *
- * Invariants: never throws; every command it returns can be stored, refused or not.
+ * Suppose that a client publishes a body that is not JSON. The message is already in the stream, and the shard must get
+ * past it. So the result is a placeholder command that holds the message's bytes, together with a **refusal**, which is
+ * the error that says what was expected and what was found. The shard stores both as a dead letter.
+ *
+ * Invariants: `readCommand` never throws, and every command that it returns can be stored, refused or not.
  */
 
 import {
@@ -36,13 +40,13 @@ export interface StoredMessage {
 export interface ReadDeps {
   /** Name of the cluster. */
   readonly name: string
-  /** Identifies the stream. Part of the ids given to commands without one. */
+  /** Identifies the stream. It becomes part of the id of a command whose sender has given none. */
   readonly identity: string
   readonly limits: Limits
 }
 
 export interface ReadCommand {
-  /** If refused, it only holds what was sent. */
+  /** If the message is refused, this is a placeholder whose event holds what was sent. */
   readonly command: Command
   readonly refusal?: PerdureError
   /** Subject for the reply; absent: no reply is expected. */
@@ -51,6 +55,7 @@ export interface ReadCommand {
   readonly until?: string
   /** Whether the reply may hold only value, tags and status of the state. */
   readonly isCompact?: boolean
+  /** Whether an actor that has failed keeps the event. */
   readonly holdIfFailed?: boolean
 }
 
@@ -62,6 +67,9 @@ type Envelope = Pick<Command, 'commandId' | 'target'>
 type ReplyOptions = Omit<ReadCommand, 'command' | 'refusal'>
 
 const NO_REPLY: ReplyOptions = {}
+
+/** What follows `<name>.r.` in the subject for a reply: two or three tokens, without wildcards. */
+const REPLY_TOKENS = /^[^\s.*>]+(\.[^\s.*>]+){1,2}$/
 
 /** Type of the event that holds what could not be read. No actor accepts it. */
 const UNREADABLE = '$unreadable'
@@ -76,14 +84,16 @@ export function readCommand(message: StoredMessage, deps: ReadDeps): ReadCommand
   const replyOptions =
     isRefusal(replyTo) || replyTo === undefined ? NO_REPLY : replyOptionsOf(replyTo, until, fields)
   const commandId = isRefusal(id) ? mintedId(message, deps) : id
+  // The body is read only if the subject and the headers are valid.
   const refusal = firstRefusal(target, id, replyTo, until) ?? headersRefusal(address, message)
-  const command = refusal ?? commandOf(message.body, fields, { commandId, target: address }, deps)
-  if (!isRefusal(command)) {
-    const dated = fields.storedAt === undefined ? command : withStoredTime(command, fields.storedAt)
-    return {
-      command: traced(versioned(attributed(conditional(dated, fields), fields), fields), fields),
-      ...replyOptions,
-    }
+  const outcome = refusal ?? commandOf(message.body, fields, { commandId, target: address }, deps)
+  if (!isRefusal(outcome)) {
+    let command = fields.storedAt === undefined ? outcome : withStoredTime(outcome, fields.storedAt)
+    command = conditional(command, fields)
+    command = attributed(command, fields)
+    command = versioned(command, fields)
+    command = traced(command, fields)
+    return { command, ...replyOptions }
   }
   const placeholder: Command = {
     kind: 'message',
@@ -91,7 +101,7 @@ export function readCommand(message: StoredMessage, deps: ReadDeps): ReadCommand
     target: address,
     event: unreadableEvent(message),
   }
-  return { command: traced(placeholder, fields), refusal: command, ...replyOptions }
+  return { command: traced(placeholder, fields), refusal: outcome, ...replyOptions }
 }
 
 function isRefusal(part: unknown): part is PerdureError {
@@ -106,6 +116,7 @@ function versioned(command: Command, { version }: HeaderFields): Command {
   return version === undefined ? command : { callerVersion: textOf(version) ?? version, ...command }
 }
 
+/** Adds the time at which the command was first stored, which a restore sets. A malformed time is ignored. */
 function withStoredTime(command: Command, header: string): Command {
   return /^\d{1,15}$/.test(header) ? { storedAt: Number(header), ...command } : command
 }
@@ -124,7 +135,10 @@ function traced(command: Command, fields: HeaderFields): Command {
   return trace === undefined ? command : { trace, ...command }
 }
 
-/** Subject: `<name>.shard.<number>.<type>.<key>`. */
+/**
+ * Returns the address that a message is for. The subject `<name>.shard.<number>.<type>.<key>` names the root actor, and
+ * the header `Perdure-Child` may name a descendant of it.
+ */
 export function targetOf(
   subject: string,
   { child }: HeaderFields,
@@ -133,20 +147,22 @@ export function targetOf(
   const parts = subject.split('.')
   const [, , , type = '', key = ''] = parts
   const isRoot = child === undefined && parts.length === 5
-  // Fast path: most commands have nothing else. `join` gives a flat string, which is faster to hash and to encode.
+  // Fast path: most commands are for a root actor with a valid address. `join` gives a flat string, which is faster to
+  // hash and to encode.
   if (isRoot && isToken(type) && isToken(key)) return [type, key].join('/')
   const path = child === undefined ? [] : child.split('/')
   const tokens = [type, key, ...path]
-  const wrong = tokens.find(token => !isToken(token))
-  if (wrong === undefined && parts.length <= 5 && path.length <= limits.childDepthMax) return tokens.join('/')
-  const what =
-    wrong === undefined ? 'address' : wrong === type ? 'type' : wrong === key ? 'key' : 'Perdure-Child'
-  const expected =
-    wrong === undefined
-      ? `a type, a key and at most ${limits.childDepthMax} levels of children`
-      : `A–Z a–z 0–9 _ - ~ : and all else percent-encoded, at most ${ADDRESS_TOKEN_BYTES_MAX} bytes`
-  const found = wrong === undefined ? `'${subject}' with child '${child ?? ''}'` : `'${wrong}'`
-  return new InvalidKeyError(what, expected, found, placeholderAddress(subject))
+  const invalidToken = tokens.find(token => !isToken(token))
+  if (invalidToken !== undefined) {
+    const what = invalidToken === type ? 'type' : invalidToken === key ? 'key' : 'Perdure-Child'
+    const expected = `A–Z a–z 0–9 _ - ~ : and all else percent-encoded, at most ${ADDRESS_TOKEN_BYTES_MAX} bytes`
+    return new InvalidKeyError(what, expected, `'${invalidToken}'`, placeholderAddress(subject))
+  }
+  if (parts.length <= 5 && path.length <= limits.childDepthMax) return tokens.join('/')
+  // Each token is valid, but there are too many of them.
+  const expected = `a type, a key and at most ${limits.childDepthMax} levels of children`
+  const found = `'${subject}' with child '${child ?? ''}'`
+  return new InvalidKeyError('address', expected, found, placeholderAddress(subject))
 }
 
 /** Whether the token is the one valid encoding of its text. */
@@ -160,7 +176,7 @@ function isToken(token: string): boolean {
   }
 }
 
-/** The address named by a subject. For an invalid subject, an address that shows it and that no actor can have. */
+/** Returns the address under which a message with an invalid target is refused. It shows the subject's type and key. */
 function placeholderAddress(subject: string): Address {
   const [type = '', ...key] = subject.split('.').slice(3)
   return [type, key.join('.')]
@@ -168,6 +184,7 @@ function placeholderAddress(subject: string): Address {
     .join('/')
 }
 
+/** Returns the refusal for a misspelled header or for headers that cannot be parsed, if the message has either. */
 function headersRefusal(
   address: Address,
   { headersError: found, fields }: StoredMessage,
@@ -178,12 +195,17 @@ function headersRefusal(
   return found === undefined ? undefined : new InvalidEventError(address, 'valid NATS headers', found)
 }
 
+/**
+ * Returns the command's id: the header `Perdure-Command-Id`, or else the message's `Nats-Msg-Id`, or else an id that is
+ * made from the message's place in the stream.
+ */
 function commandIdOf(
   address: Address,
   { commandId, messageId }: HeaderFields,
   message: StoredMessage,
   deps: ReadDeps,
 ): Part<string> {
+  // A message id must be unique among all actors, so it may begin with the address. That is no part of the command's id.
   const raw =
     commandId ?? (messageId?.startsWith(`${address}/`) ? messageId.slice(address.length + 1) : messageId)
   if (raw === undefined) return mintedId(message, deps)
@@ -195,18 +217,19 @@ function commandIdOf(
   return new InvalidKeyError('command id', expected, found, address)
 }
 
+/** Makes an id from the message's place in the stream, so that every reading of the message gives the same id. */
 function mintedId({ sequence, item }: StoredMessage, { identity }: ReadDeps): string {
   return item === undefined ? `${identity}.${sequence}` : `${identity}.${sequence}.${item}`
 }
 
-/** Accepts only subjects for replies: otherwise a client could make a member publish where the client itself may not. */
+/**
+ * Returns the subject for the reply, if the sender wants one. Only the cluster's subjects for replies are accepted.
+ * Otherwise a client could make a member publish to a subject that the client itself may not use.
+ */
 function replyToOf(address: Address, { reply }: HeaderFields, { name }: ReadDeps): Part<string | undefined> {
+  if (reply === undefined) return undefined
   const prefix = `${name}.r.`
-  if (
-    reply === undefined ||
-    (reply.startsWith(prefix) && /^[^\s.*>]+(\.[^\s.*>]+){1,2}$/.test(reply.slice(prefix.length)))
-  )
-    return reply
+  if (reply.startsWith(prefix) && REPLY_TOKENS.test(reply.slice(prefix.length))) return reply
   return new InvalidEventError(address, `a Perdure-Reply of ${prefix}<client>.<token>`, `'${reply}'`)
 }
 
@@ -232,6 +255,7 @@ function replyOptionsOf(
   }
 }
 
+/** Reads the body as a command. An event type that begins with `$` asks for a start, a call or the actor's end. */
 function commandOf(
   body: Uint8Array,
   fields: HeaderFields,
@@ -250,17 +274,18 @@ function commandOf(
       "an event: an object with a non-empty string as its 'type'",
       shape(value),
     )
-  const isOwn = !value.type.startsWith('$')
-  // Fast path: most commands have nothing else.
-  if (isOwn && fields.delay === undefined && fields.start === undefined)
+  const isApplicationEvent = !value.type.startsWith('$')
+  // Fast path: most commands are an event of the application, without a delay and without a start.
+  if (isApplicationEvent && fields.delay === undefined && fields.start === undefined)
     return { kind: 'message', commandId, target, event: value }
   const delay = delayOf(target, fields)
   if (isRefusal(delay)) return delay
   const start = startOf(target, fields, deps)
   if (isRefusal(start)) return start
   const extras = { ...start, ...delay }
-  if (isOwn) return { kind: 'message', commandId, target, event: value, ...extras }
+  if (isApplicationEvent) return { kind: 'message', commandId, target, event: value, ...extras }
   if (value.type === '$start') return startCommandOf(value, envelope, extras, fields)
+  // The remaining commands take neither `Perdure-Delay` nor `Perdure-Start`.
   if (Object.keys(extras).length > 0)
     return new InvalidEventError(target, `no delay and no start with '${value.type}'`, 'one')
   if (value.type === '$terminate') return endCommandOf('terminate', value, envelope)
@@ -275,7 +300,10 @@ function commandOf(
 
 const START_KEYS: readonly string[] = ['type', 'input', 'event']
 
-/** `{ type: '$start', input }`; with `event`, a message that creates the actor first if necessary. */
+/**
+ * Reads `{ type: '$start', input }`, which starts the actor. If the body also has an `event`, the command is a message
+ * that creates the actor first if necessary.
+ */
 function startCommandOf(
   body: ActorEvent,
   { commandId, target }: Envelope,
@@ -298,7 +326,7 @@ function startCommandOf(
   return { kind: 'start', commandId, target, input }
 }
 
-/** `{ type: '$call', event }`; with `start: { input }` it creates the actor first if necessary. */
+/** Reads `{ type: '$call', event }`. With `start: { input }`, the call creates the actor first if necessary. */
 function callCommandOf({ type, event, start, ...more }: ActorEvent, envelope: Envelope): Part<Command> {
   const refused = (expected: string, found: string) => new InvalidEventError(envelope.target, expected, found)
   const [unknown] = Object.keys(more)
@@ -312,6 +340,7 @@ function callCommandOf({ type, event, start, ...more }: ActorEvent, envelope: En
   return { ...call, start: { input: (start as { input?: unknown }).input } }
 }
 
+/** Reads `{ type: '$terminate', reason }` or `{ type: '$cancel', reason }`. */
 function endCommandOf(
   operation: 'terminate' | 'cancel',
   { type, reason, ...more }: ActorEvent,
@@ -334,6 +363,7 @@ function delayOf(target: Address, { delay }: HeaderFields): Part<{ delayMs?: num
   return new InvalidEventError(target, expected, `'${delay}'`)
 }
 
+/** Reads the header `Perdure-Start`, which has the input for creating the actor if it does not exist. */
 function startOf(
   target: Address,
   { start, contentType = JSON_TYPE }: HeaderFields,
@@ -348,7 +378,7 @@ function startOf(
   return new ValueTooLargeError(target, 'Perdure-Start', read.bytes, limits.payloadBytesMax)
 }
 
-/** What was sent, for whoever inspects the dead letter. */
+/** Wraps what was sent in an event, for whoever inspects the dead letter. */
 function unreadableEvent({ subject, sequence, fields, body }: StoredMessage): ActorEvent {
   const headers = Object.fromEntries(
     Object.entries(fields).map(([field, value]) => [field, value.toWellFormed()]),
@@ -361,6 +391,7 @@ function isEvent(value: unknown): value is ActorEvent {
   return typeof value === 'object' && !Array.isArray(value) && typeof type === 'string' && type !== ''
 }
 
+/** Describes a value that is not what was expected, for the text of a refusal. */
 function shape(value: unknown): string {
   if (Array.isArray(value)) return 'an array'
   if (typeof value !== 'object' || value === null)
