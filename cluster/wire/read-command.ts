@@ -78,21 +78,21 @@ export function readCommand(message: StoredMessage, deps: ReadDeps): ReadCommand
   const { fields } = message
   const target = targetOf(message.subject, fields, deps)
   const address = isRefusal(target) ? placeholderAddress(message.subject) : target
-  const id = commandIdOf(address, fields, message, deps)
-  const replyTo = replyToOf(address, fields, deps)
-  const until = untilOf(address, fields)
+  const id = readCommandId(address, fields, message, deps)
+  const replyTo = readReplyHeader(address, fields, deps)
+  const until = readUntilHeader(address, fields)
   const replyOptions =
     isRefusal(replyTo) || replyTo === undefined ? NO_REPLY : replyOptionsOf(replyTo, until, fields)
-  const commandId = isRefusal(id) ? mintedId(message, deps) : id
+  const commandId = isRefusal(id) ? idFromSequence(message, deps) : id
   // The body is read only if the subject and the headers are valid.
   const refusal = firstRefusal(target, id, replyTo, until) ?? headersRefusal(address, message)
-  const outcome = refusal ?? commandOf(message.body, fields, { commandId, target: address }, deps)
+  const outcome = refusal ?? readBodyAsCommand(message.body, fields, { commandId, target: address }, deps)
   if (!isRefusal(outcome)) {
     let command = fields.storedAt === undefined ? outcome : withStoredTime(outcome, fields.storedAt)
-    command = conditional(command, fields)
-    command = attributed(command, fields)
-    command = versioned(command, fields)
-    command = traced(command, fields)
+    command = withIfActive(command, fields)
+    command = withCaller(command, fields)
+    command = withCallerVersion(command, fields)
+    command = withTrace(command, fields)
     return { command, ...replyOptions }
   }
   const placeholder: Command = {
@@ -101,7 +101,7 @@ export function readCommand(message: StoredMessage, deps: ReadDeps): ReadCommand
     target: address,
     event: unreadableEvent(message),
   }
-  return { command: traced(placeholder, fields), refusal: outcome, ...replyOptions }
+  return { command: withTrace(placeholder, fields), refusal: outcome, ...replyOptions }
 }
 
 function isRefusal(part: unknown): part is PerdureError {
@@ -112,7 +112,7 @@ function firstRefusal(...parts: readonly unknown[]): PerdureError | undefined {
   return parts.find(isRefusal)
 }
 
-function versioned(command: Command, { version }: HeaderFields): Command {
+function withCallerVersion(command: Command, { version }: HeaderFields): Command {
   return version === undefined ? command : { callerVersion: textOf(version) ?? version, ...command }
 }
 
@@ -121,16 +121,16 @@ function withStoredTime(command: Command, header: string): Command {
   return /^\d{1,15}$/.test(header) ? { storedAt: Number(header), ...command } : command
 }
 
-function conditional(command: Command, { ifActive }: HeaderFields): Command {
+function withIfActive(command: Command, { ifActive }: HeaderFields): Command {
   return ifActive === undefined || command.kind !== 'message' ? command : { onlyIf: IF_ACTIVE, ...command }
 }
 
-function attributed(command: Command, fields: HeaderFields): Command {
+function withCaller(command: Command, fields: HeaderFields): Command {
   const caller = callerIn(fields.caller)
   return caller === undefined ? command : { caller, ...command }
 }
 
-function traced(command: Command, fields: HeaderFields): Command {
+function withTrace(command: Command, fields: HeaderFields): Command {
   const trace = joinTrace(fields)
   return trace === undefined ? command : { trace, ...command }
 }
@@ -199,7 +199,7 @@ function headersRefusal(
  * Returns the command's id: the header `Perdure-Command-Id`, or else the message's `Nats-Msg-Id`, or else an id that is
  * made from the message's place in the stream.
  */
-function commandIdOf(
+function readCommandId(
   address: Address,
   { commandId, messageId }: HeaderFields,
   message: StoredMessage,
@@ -208,7 +208,7 @@ function commandIdOf(
   // A message id must be unique among all actors, so it may begin with the address. That is no part of the command's id.
   const raw =
     commandId ?? (messageId?.startsWith(`${address}/`) ? messageId.slice(address.length + 1) : messageId)
-  if (raw === undefined) return mintedId(message, deps)
+  if (raw === undefined) return idFromSequence(message, deps)
   const id = textOf(raw)
   const max = COMMAND_ID_CHARS_MAX
   if (id !== undefined && id !== '' && id.length <= max) return id
@@ -218,7 +218,7 @@ function commandIdOf(
 }
 
 /** Makes an id from the message's place in the stream, so that every reading of the message gives the same id. */
-function mintedId({ sequence, item }: StoredMessage, { identity }: ReadDeps): string {
+function idFromSequence({ sequence, item }: StoredMessage, { identity }: ReadDeps): string {
   return item === undefined ? `${identity}.${sequence}` : `${identity}.${sequence}.${item}`
 }
 
@@ -226,14 +226,18 @@ function mintedId({ sequence, item }: StoredMessage, { identity }: ReadDeps): st
  * Returns the subject for the reply, if the sender wants one. Only the cluster's subjects for replies are accepted.
  * Otherwise a client could make a member publish to a subject that the client itself may not use.
  */
-function replyToOf(address: Address, { reply }: HeaderFields, { name }: ReadDeps): Part<string | undefined> {
+function readReplyHeader(
+  address: Address,
+  { reply }: HeaderFields,
+  { name }: ReadDeps,
+): Part<string | undefined> {
   if (reply === undefined) return undefined
   const prefix = `${name}.r.`
   if (reply.startsWith(prefix) && REPLY_TOKENS.test(reply.slice(prefix.length))) return reply
   return new InvalidEventError(address, `a Perdure-Reply of ${prefix}<client>.<token>`, `'${reply}'`)
 }
 
-function untilOf(address: Address, { until }: HeaderFields): Part<string | undefined> {
+function readUntilHeader(address: Address, { until }: HeaderFields): Part<string | undefined> {
   if (until === undefined) return undefined
   const text = textOf(until)
   if (text !== undefined && text !== '#') return text
@@ -256,7 +260,7 @@ function replyOptionsOf(
 }
 
 /** Reads the body as a command. An event type that begins with `$` asks for a start, a call or the actor's end. */
-function commandOf(
+function readBodyAsCommand(
   body: Uint8Array,
   fields: HeaderFields,
   envelope: Envelope,
@@ -272,25 +276,25 @@ function commandOf(
     return new InvalidEventError(
       target,
       "an event: an object with a non-empty string as its 'type'",
-      shape(value),
+      describeValue(value),
     )
   const isApplicationEvent = !value.type.startsWith('$')
   // Fast path: most commands are an event of the application, without a delay and without a start.
   if (isApplicationEvent && fields.delay === undefined && fields.start === undefined)
     return { kind: 'message', commandId, target, event: value }
-  const delay = delayOf(target, fields)
+  const delay = readDelayHeader(target, fields)
   if (isRefusal(delay)) return delay
-  const start = startOf(target, fields, deps)
+  const start = readStartHeader(target, fields, deps)
   if (isRefusal(start)) return start
   const extras = { ...start, ...delay }
   if (isApplicationEvent) return { kind: 'message', commandId, target, event: value, ...extras }
-  if (value.type === '$start') return startCommandOf(value, envelope, extras, fields)
+  if (value.type === '$start') return readStartCommand(value, envelope, extras, fields)
   // The remaining commands take neither `Perdure-Delay` nor `Perdure-Start`.
   if (Object.keys(extras).length > 0)
     return new InvalidEventError(target, `no delay and no start with '${value.type}'`, 'one')
-  if (value.type === '$terminate') return endCommandOf('terminate', value, envelope)
-  if (value.type === '$cancel') return endCommandOf('cancel', value, envelope)
-  if (value.type === '$call') return callCommandOf(value, envelope)
+  if (value.type === '$terminate') return readEndCommand('terminate', value, envelope)
+  if (value.type === '$cancel') return readEndCommand('cancel', value, envelope)
+  if (value.type === '$call') return readCallCommand(value, envelope)
   return new InvalidEventError(
     target,
     "an event type of the machine's own, '$start', '$call', '$cancel' or '$terminate'",
@@ -304,7 +308,7 @@ const START_KEYS: readonly string[] = ['type', 'input', 'event']
  * Reads `{ type: '$start', input }`, which starts the actor. If the body also has an `event`, the command is a message
  * that creates the actor first if necessary.
  */
-function startCommandOf(
+function readStartCommand(
   body: ActorEvent,
   { commandId, target }: Envelope,
   { start, delayMs }: { start?: unknown; delayMs?: number },
@@ -317,7 +321,7 @@ function startCommandOf(
   if (start !== undefined) return refused(`one input with '${type}'`, 'another in Perdure-Start')
   if (event !== undefined) {
     if (!isEvent(event) || event.type.startsWith('$'))
-      return refused(`an event of the machine's own as the 'event' of '${type}'`, shape(event))
+      return refused(`an event of the machine's own as the 'event' of '${type}'`, describeValue(event))
     const delay = delayMs === undefined ? {} : { delayMs }
     return { kind: 'message', commandId, target, event, start: { input }, ...delay }
   }
@@ -327,21 +331,21 @@ function startCommandOf(
 }
 
 /** Reads `{ type: '$call', event }`. With `start: { input }`, the call creates the actor first if necessary. */
-function callCommandOf({ type, event, start, ...more }: ActorEvent, envelope: Envelope): Part<Command> {
+function readCallCommand({ type, event, start, ...more }: ActorEvent, envelope: Envelope): Part<Command> {
   const refused = (expected: string, found: string) => new InvalidEventError(envelope.target, expected, found)
   const [unknown] = Object.keys(more)
   if (unknown !== undefined) return refused(`'event' and 'start' with '${type}'`, `'${unknown}'`)
   if (!isEvent(event) || event.type.startsWith('$'))
-    return refused(`an event of the workflow's own as the 'event' of '${type}'`, shape(event))
+    return refused(`an event of the workflow's own as the 'event' of '${type}'`, describeValue(event))
   const call = { ...envelope, kind: 'message', event, isCall: true } as const
   if (start === undefined) return call
   if (typeof start !== 'object' || start === null || Object.keys(start).some(key => key !== 'input'))
-    return refused(`{ input } as the 'start' of '${type}'`, shape(start))
+    return refused(`{ input } as the 'start' of '${type}'`, describeValue(start))
   return { ...call, start: { input: (start as { input?: unknown }).input } }
 }
 
 /** Reads `{ type: '$terminate', reason }` or `{ type: '$cancel', reason }`. */
-function endCommandOf(
+function readEndCommand(
   operation: 'terminate' | 'cancel',
   { type, reason, ...more }: ActorEvent,
   envelope: Envelope,
@@ -349,13 +353,13 @@ function endCommandOf(
   const [unknown] = Object.keys(more)
   if (typeof reason === 'string' && reason.trim() !== '' && unknown === undefined)
     return { ...envelope, kind: 'operator', order: { type: operation, reason } as Operation }
-  const found = unknown === undefined ? shape(reason) : `'${unknown}'`
+  const found = unknown === undefined ? describeValue(reason) : `'${unknown}'`
   return new InvalidEventError(envelope.target, `a non-empty string as the 'reason' of '${type}'`, found)
 }
 
 const NOTHING = {}
 
-function delayOf(target: Address, { delay }: HeaderFields): Part<{ delayMs?: number }> {
+function readDelayHeader(target: Address, { delay }: HeaderFields): Part<{ delayMs?: number }> {
   if (delay === undefined) return NOTHING
   const delayMs = Number(toMs(delay))
   if (delay.trim() !== '' && delayMs >= 0 && delayMs <= DELAY_MS_MAX) return { delayMs }
@@ -364,7 +368,7 @@ function delayOf(target: Address, { delay }: HeaderFields): Part<{ delayMs?: num
 }
 
 /** Reads the header `Perdure-Start`, which has the input for creating the actor if it does not exist. */
-function startOf(
+function readStartHeader(
   target: Address,
   { start, contentType = JSON_TYPE }: HeaderFields,
   { limits }: ReadDeps,
@@ -392,7 +396,7 @@ function isEvent(value: unknown): value is ActorEvent {
 }
 
 /** Describes a value that is not what was expected, for the text of a refusal. */
-function shape(value: unknown): string {
+function describeValue(value: unknown): string {
   if (Array.isArray(value)) return 'an array'
   if (typeof value !== 'object' || value === null)
     return typeof value === 'string' ? 'a string' : String(value).slice(0, 40)
