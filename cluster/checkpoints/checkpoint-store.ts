@@ -1,9 +1,13 @@
 /**
- * Stores checkpoints of shards in a stream of their own: chunks first, then a manifest that completes the checkpoint.
+ * Stores the checkpoints of shards in a stream of their own. A **checkpoint** is a packed copy of a shard's journal,
+ * from which a member can start the shard once the beginning of the log has been purged. Its chunks are written first,
+ * and then a **manifest**, which completes it.
  *
- * Invariants: a manifest is written only if no other was written since its journal was packed, so of two members that make
- * a checkpoint at once one gives up, and a newer checkpoint never holds an older state; only checkpoints older than those kept are
- * dropped; the hash of every chunk is checked when it is read.
+ * Invariants:
+ * - A manifest is written only if no other was written since its journal was packed. So if two members make a
+ *   checkpoint at once, one of them gives up, and a newer checkpoint never holds an older state.
+ * - Only checkpoints older than those kept are dropped.
+ * - The hash of every chunk is checked when it is read.
  */
 
 import { createHash } from 'node:crypto'
@@ -70,7 +74,7 @@ export class CheckpointStore {
     return checkpoints
   }
 
-  /** Those of the checkpoints whose chunks are all there. */
+  /** Returns those of the given checkpoints whose chunks are all in the stream. */
   async complete(
     shard: number,
     checkpoints: readonly StoredCheckpoint[],
@@ -265,7 +269,10 @@ export interface StoredCheckpoint extends CheckpointManifest {
   readonly sequence: number
 }
 
-/** The id begins with the sequence of the manifest before it, which tells whether chunks without a manifest are left over. */
+/**
+ * Makes a checkpoint's id. It begins with the sequence of the previous manifest. That tells whether chunks without a
+ * manifest belong to a checkpoint in progress, or were left by a killed member.
+ */
 export function checkpointId(before: number, unique: string): string {
   return `${before}-${unique}`
 }

@@ -1,13 +1,15 @@
 /**
- * Waits for the reply to one command, which may be sent several times.
+ * Waits for the reply to one command, of which the client may send several copies (cluster-client.ts).
  *
- * A wait ends with a reply; when the timeout expires that begins once a copy is stored; when a copy cannot be stored; when the
- * connection is lost; or when a new owner begins that finds this copy already processed: the previous owner's reply has
- * arrived by then, or is lost.
+ * The wait for a copy ends in one of these ways:
+ * - A reply arrives.
+ * - The timeout expires, which begins once the copy is stored.
+ * - The copy cannot be stored, or the connection is lost.
+ * - A new owner of the shard announces that the copy was read before it took over. The previous owner's reply has
+ *   arrived by then, or is lost.
  *
- * The first copy has a reply subject of its own, since only its reply says whether the id was used before.
- *
- * One object implements all the listeners, since there is one for each command in progress.
+ * The first copy has a reply subject of its own, since only its reply says whether the id was used before. There is one
+ * `CommandReply` for each command in progress, so it implements all the listeners itself, and needs no closures.
  */
 import type { Clock } from '#actors/ports/clock.js'
 import type { Slot } from '#actors/util/listeners.js'
@@ -22,11 +24,11 @@ export interface CommandReplyDeps {
   readonly clock: Clock
 }
 
-/** A command's place among those of its client to its actor. */
+/** A command's place in the order of the commands that its client sends to the same actor. */
 export interface CommandPlace {
-  /** Whether an earlier one may not be stored yet. */
+  /** Whether an earlier command to that actor may not be stored yet. */
   readonly follows: boolean
-  /** The stream has the command, so no later one can overtake it. */
+  /** Called once the stream has the command, so that no later command can overtake it. */
   stored(): void
 }
 
@@ -42,14 +44,15 @@ export class CommandReply implements FeedListener, StoreListener, OwnershipListe
   readonly #place: CommandPlace | undefined
   readonly #slot: Slot<OwnershipListener>
   #feed: Feed | undefined
-  /** That of the first copy, once `#feed` is for the later ones. */
+  /** The feed of the first copy, once `#feed` has become that of the later copies. */
   #firstFeed: Feed | undefined
   #copies = 0
   /** Whether the last reply was to the first copy. */
   isOfFirstCopy = false
   #received: Uint8Array | undefined
-  /** Sequence of the copy in the stream once it is stored; `#readTo`: how far the owners before the current one have read. */
+  /** The sequence of the current copy in the stream, once it is stored. */
   #sequence: number | undefined
+  /** The sequence up to which the shard's earlier owners have read the stream. */
   #readTo = 0
   #withinMs = 0
   #cancelTimer = noop
@@ -69,7 +72,11 @@ export class CommandReply implements FeedListener, StoreListener, OwnershipListe
     return this.#place?.follows === true
   }
 
-  /** Where the reply to the next copy is to be sent. Earlier subjects stay open until a reply came, so that none is missed. @throws OverloadedError */
+  /**
+   * Returns the subject for the reply to the next copy. Earlier subjects stay open until a reply has come, so that no
+   * reply is missed.
+   * @throws OverloadedError
+   */
   subject(): string {
     this.#sequence = undefined
     this.#feed = ++this.#copies === 1 ? this.#deps.requests.listen(this.#what, this) : this.#laterFeed()
@@ -132,7 +139,10 @@ export class CommandReply implements FeedListener, StoreListener, OwnershipListe
     this.#finish()
   }
 
-  /** Whether the copy is in the stream is not known yet. */
+  /**
+   * Called when no reply can arrive any more. If it is not known yet whether the copy was stored, the wait goes on
+   * until that is known.
+   */
   lost(): void {
     this.#endFeeds()
     if (this.#isOver) this.#finish()
@@ -152,6 +162,7 @@ export class CommandReply implements FeedListener, StoreListener, OwnershipListe
     this.#firstFeed = undefined
   }
 
+  /** Whether there is nothing to wait for: a reply has come, or the copy is stored and its reply is lost. */
   get #isOver(): boolean {
     if (this.#received !== undefined || this.#sequence === undefined) return this.#received !== undefined
     return this.#feed === undefined || this.#sequence <= this.#readTo

@@ -1,9 +1,10 @@
 /**
- * Reads the part of a shard's event log that no journal has from the stream `EVENTS`. The events get the offsets that they had in the
- * journal, and so the same idempotency keys.
+ * Reads a shard's early events from the stream `EVENTS`, when the shard's journal begins too late to have them. The
+ * events get the offsets that they had in the journal, and so the same idempotency keys.
  *
- * The stream drops its oldest messages first. So nothing after an offset has expired if it still has an event of the shard up to that
- * offset, or has dropped nothing. Without such proof, the page reports a gap.
+ * The stream drops its oldest messages first. So no event after the reader's offset has expired if the stream still has
+ * an event of the shard at or before that offset, or has never dropped anything. Without such proof, the page reports a
+ * gap.
  */
 
 import type { JsMsg, StreamInfo } from '@nats-io/jetstream'
@@ -24,6 +25,7 @@ const CURSORS_MAX = 256
 /** A stream that is younger than the log by more than this was recreated. */
 const SETUP_MS_MAX = 60_000
 
+/** A request for the events of a type that lie after a reader's offset, and before the beginning of the journal. */
 export interface MissingEvents {
   readonly type: string
   readonly after: string
@@ -52,7 +54,10 @@ interface Cursor {
 export class ExportedEvents {
   readonly #shard: number
   readonly #deps: VerifyDeps
-  /** By stream, type and the offset of a recent page. */
+  /**
+   * Where the reading of recent pages has ended, so that the next page needs no search. The keys are made of the
+   * stream's time of creation, the type and the page's offset.
+   */
   readonly #cursors = new Map<string, Readonly<Cursor>>()
 
   constructor(shard: number, deps: VerifyDeps) {
@@ -60,7 +65,11 @@ export class ExportedEvents {
     this.#deps = deps
   }
 
-  /** The last page has the offset at which the journal begins. Earlier ones may be empty. @throws UnavailableError */
+  /**
+   * Returns the next page of the missing events. The last page has the offset at which the journal begins, and earlier
+   * pages may be empty.
+   * @throws UnavailableError
+   */
   page(request: MissingEvents): Promise<EventPage> {
     return this.#page(request).catch((error: unknown) => {
       throw asUnavailable(`stream ${this.#deps.layout.names.eventsStream}`, error)
@@ -89,7 +98,9 @@ export class ExportedEvents {
     return { events, offset, gap: true, lostUntil: events[0]?.at ?? until.at }
   }
 
-  /** Bisects the stream for a late event of the shard that precedes the offset. */
+  /**
+   * Finds where to begin reading. It bisects the stream for an event of the shard shortly before the reader's offset.
+   */
   async #seek({ type, after }: MissingEvents, { state, created }: StreamInfo): Promise<Cursor> {
     const { connection, layout } = this.#deps
     await untilEventsCopied(this.#deps, await lastEventToCopy(connection, layout.names))
@@ -144,7 +155,8 @@ export class ExportedEvents {
   }
 
   /**
-   * Undefined for a notice, another shard's event, and a second copy. Also for an event from before a restore or a loss of the log, whose
+   * Returns the place of a message's event in the shard's journal. It is undefined for a notice, for another shard's
+   * event, and for a second copy. It is also undefined for an event from before a restore or a loss of the log, whose
    * position may belong to another entry now.
    */
   #placeOf({ headers }: JsMsg, last: Place | undefined): Place | undefined {

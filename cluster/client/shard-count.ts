@@ -23,7 +23,7 @@ export class ShardCount {
   #trustedUntil: number
   #reading: Promise<void> | undefined
 
-  /** It follows the cluster until the connection is closed. */
+  /** Follows the cluster's number of shards until the connection is closed. */
   constructor(deps: ShardCountDeps) {
     const { connection, layout, clock, limits } = deps
     this.#deps = deps
@@ -45,7 +45,9 @@ export class ShardCount {
     return this.#reading
   }
 
-  /** For a failure that a deleted stream would explain. */
+  /**
+   * Makes the next call of `recent` read the number again. Call it after a failure that a deleted stream would explain.
+   */
   distrust(): void {
     this.#trustedUntil = Number.NEGATIVE_INFINITY
   }
@@ -57,7 +59,10 @@ export class ShardCount {
     this.#reading = reading
   }
 
-  /** Without a response the known number holds: streams may store messages while the servers answer no such request. */
+  /**
+   * Reads the number of shards. If the servers do not respond, the known number stays, because streams may store
+   * messages while the servers answer no such request.
+   */
   readonly #read = coalesced(async () => {
     const { connection, layout, clock, limits } = this.#deps
     const info = await streamInfo(connection, layout.names.commandsStream).catch(() => undefined)

@@ -1,7 +1,11 @@
 /**
- * The event log of a cluster, read from the stream `EVENTS`. An offset has four parts. Incarnation and sequence in the commit log give the order, and
- * identify an event that the servers copied twice. The sequence in `EVENTS` says where to continue reading; it is valid for the stream that was created in the
- * second named last. Another stream is read from its beginning.
+ * Reads the event log of a cluster from the stream `EVENTS`, into which the servers copy the events from the commit
+ * log. An offset in this event log has four parts:
+ * 1. The incarnation of the commit log.
+ * 2. The event's sequence in the commit log. These two give the order, and identify an event that was copied twice.
+ * 3. The event's sequence in `EVENTS`, which says where to continue reading.
+ * 4. The second in which `EVENTS` was created. The third part is valid only for that stream, so a recreated stream is
+ *    read from its beginning.
  */
 
 import { DeliverPolicy, type JsMsg, type StreamInfo } from '@nats-io/jetstream'
@@ -73,7 +77,7 @@ async function* pages(request: Input<'eventLog'>, deps: Deps): AsyncGenerator<Ev
   }
 }
 
-/** A notice follows its commit in the log, so no event is at this place. */
+/** Returns the place in the log just before an omission notice. A notice follows its commit, so no event is there. */
 function placeBefore({ headers }: JsMsg): string {
   const { incarnation, sequence } = required(headers && sourceOf(headers), 'a notice was copied from the log')
   return `${incarnation}.${sequence - 1}`
@@ -150,7 +154,10 @@ function consumerAfter(sequence: number, type: string, { connection, layout: { n
   })
 }
 
-/** For an offset of another stream. No event after it is lost if this stream has copied the log again from before the offset. */
+/**
+ * Returns whether events after an offset may be missing, when the offset is from an earlier stream `EVENTS`. None is
+ * missing if the present stream has copied the log again from before that offset.
+ */
 async function mayBeLost(
   offset: string,
   { config, state }: StreamInfo,
@@ -165,7 +172,10 @@ async function mayBeLost(
   return !source || isAfter(`${source.incarnation}.${source.sequence}`, offset)
 }
 
-/** `EVENTS` lags behind the commit log, so the log says which events are old. */
+/**
+ * Returns the offset after all events that are committed now. `EVENTS` lags behind the commit log, so the place in the
+ * order is taken from the log.
+ */
 export async function endOffset(deps: Deps): Promise<string> {
   const events = await infoOf(deps, deps.layout.names.eventsStream)
   const { incarnation, sequence } = await endOfLog(deps)
@@ -178,7 +188,10 @@ export async function endOfLog(deps: Deps): Promise<{ incarnation: number; seque
   return { incarnation, sequence: (await infoOf(deps, names.journalStream)).state.last_seq }
 }
 
-/** Begins with an empty list if there are none yet. Ends when the signal aborts or too many messages wait. */
+/**
+ * Yields a type's messages after a sequence, in batches. The first batch is empty if there are no messages yet. It ends
+ * when the signal aborts, or when too many messages wait for the reader.
+ */
 async function* messagesAfter(
   sequence: number,
   { type, signal }: Input<'eventLog'>,

@@ -22,7 +22,7 @@ export function describeCause(cause: unknown): string {
   return messageOf(cause).replace(/; if the root CA is installed locally.*/, '')
 }
 
-/** Follows a connection until it is closed. */
+/** Collects the errors of a connection's dials, until the connection is closed. */
 export class DialFailures {
   /** For each server, why its last dial in this outage has failed. */
   readonly #failures = new Map<string, string>()
@@ -40,7 +40,9 @@ export class DialFailures {
     return [...this.#failures.values()].sort().join('; ') || undefined
   }
 
-  /** Calls the listener while the connection stays down, whenever a server fails in a way that it has not yet heard of. */
+  /**
+   * Adds a listener for outages that last. It is called whenever a server fails in a way that is new in this outage.
+   */
   onLastingOutage(listener: (cause: string) => void): void {
     this.#listeners.push(listener)
   }

@@ -2,7 +2,9 @@
 
 import type { NatsConnection } from '@nats-io/transport-node'
 
-/** Without effect once the connection takes no more messages. A draining one takes them for a while. */
+/**
+ * Publishes a message, or does nothing if the connection takes no more. A draining connection takes them for a while.
+ */
 export function publishIfOpen(nc: NatsConnection, ...message: Parameters<NatsConnection['publish']>): void {
   if (nc.isClosed()) return
   try {

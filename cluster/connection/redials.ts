@@ -6,7 +6,10 @@ import { lookup } from 'node:dns/promises'
 import { createConnection, type Socket } from 'node:net'
 import type { NatsConnection, Server } from '@nats-io/transport-node'
 
-/** The timeout of a probe, in terms of the last handshake, and its bounds. */
+/**
+ * A probe opens a socket to find out whether a server is alive. Its timeout is this many times the duration of the last
+ * handshake, within the two bounds below.
+ */
 const PROBE_HANDSHAKES = 3
 const PROBE_MS_MIN = 1_000
 const PROBE_MS_MAX = 5_000
@@ -41,7 +44,7 @@ export class Redials {
     this.noteConnected()
   }
 
-  /** A socket that is still connecting keeps the process alive, in spite of `unref`. So the probes end here. */
+  /** Ends the probes, because a socket that is still connecting keeps the process alive, in spite of `unref`. */
   noteClosed(): void {
     for (const socket of this.#probeSockets) socket.destroy()
   }
@@ -70,7 +73,8 @@ export class Redials {
   }
 
   /**
-   * One at a time, since a lookup may block a thread that files need too. A name that fails keeps its last addresses.
+   * Looks up the addresses of the listed servers. It resolves one name at a time, since a lookup may block a thread
+   * that files need too. A name that cannot be resolved keeps its last addresses.
    */
   async #resolveNames(): Promise<void> {
     for (const { listen, hostname, port } of this.#nc.getServers()) {
@@ -81,6 +85,7 @@ export class Redials {
     }
   }
 
+  /** Reconnects, after probing the other servers for one that is alive, which is then dialed first. */
   async leave(): Promise<void> {
     if (this.#isProbing) return
     const connected = this.#connected
@@ -102,6 +107,7 @@ export class Redials {
     await this.#nc.reconnect()
   }
 
+  /** Returns the server to dial next. The NATS library calls it before each dial. */
   chooseFrom(listed: readonly Server[]): Server | null {
     const pool = this.#withoutHidden(listed)
     const failed = this.#dialedInRound.at(-1)
@@ -165,7 +171,10 @@ export class Redials {
     return servers.toSorted((a, b) => this.#lastUseOf(a) - this.#lastUseOf(b))
   }
 
-  /** A name may stand for several servers, so the advertised address comes last. */
+  /**
+   * Returns all addresses of the server that was connected last. A name may stand for several servers, so the address
+   * that the server advertises comes last.
+   */
   #connectedAddresses(): string[] {
     const connected = this.#connected
     return connected === undefined ? [] : [...this.#addressesOf(connected), ...connected.advertised]

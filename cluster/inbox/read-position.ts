@@ -59,7 +59,11 @@ export class ReadPosition implements InboxPosition {
     return new PositionWithin(this, index)
   }
 
-  /** Computes the hash now, for messages whose bytes are handed to others. @param index number of commands read of it */
+  /**
+   * Returns the position as plain data, with its hash computed now. That is for a message whose bytes are handed to
+   * other code.
+   * @param index how many of the message's commands have been read, unless that is all of them
+   */
   fixed(index?: number): InboxPosition {
     const { inbox, sequence, hash } = this
     return index === undefined ? { inbox, sequence, hash } : { inbox, sequence, hash, index }
@@ -94,7 +98,10 @@ function messageIdOf(headers: RawHeaders | undefined): string {
   return ''
 }
 
-/** Headers are parsed on first access, and any client may have written them. */
+/**
+ * Gets a message's headers, or the reason why they cannot be parsed. The NATS client parses them at the first access,
+ * and any client may have written them.
+ */
 export function readHeaders(read: () => RawHeaders | undefined): {
   readonly headers: RawHeaders | undefined
   readonly headersError?: string
@@ -160,7 +167,10 @@ export async function positionsAfterNewLog(
   return [{ inbox: 'sends', sequence: 0, hash: '' }, ...(await commandsFromStart(taken, deps))]
 }
 
-/** The beginning of the command stream if the position in it no longer holds, else nothing. */
+/**
+ * Checks a shard's position in the command stream. Returns the stream's beginning as the new position if the stream no
+ * longer holds the old one, and otherwise an empty list.
+ */
 export async function commandsFromStart(
   taken: readonly InboxPosition[],
   { connection, layout, shard }: PositionDeps,

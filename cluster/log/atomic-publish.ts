@@ -47,7 +47,10 @@ const REFUSED_CODES: readonly number[] = [10071, 10164]
 /** Error codes for what the server never accepts: too large, atomic publishes not allowed, unknown header, sealed stream. */
 const IMPOSSIBLE_CODES: readonly number[] = [10054, 10097, 10109, 10174, 10177, 10199]
 
-/** Only the first message would be told that too many are open. The last is told that its atomic publish is incomplete. */
+/**
+ * Error codes for a stream that has too many open atomic publishes. Only the first message of a publish would be told
+ * so, and it asks for no reply. The last message is then told that its atomic publish is incomplete.
+ */
 const BUSY_CODES: readonly number[] = [10176, 10210]
 
 export interface PublishDeps {

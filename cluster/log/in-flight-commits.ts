@@ -1,7 +1,8 @@
 /**
- * Appends commits of many shards to the log. Appends that arrive while others are in flight are gathered into one atomic publish,
- * bounded in messages and bytes. A shard has one append at a time, so atomic publishes never depend on each other. In a log with one
- * replica, appends of a single message are sent on their own, which costs such a server less than an atomic publish.
+ * Appends the commits of a member's shards to the log. Appends that arrive while others are in flight are gathered into
+ * one atomic publish, which is bounded in messages and bytes. A shard has one append at a time, so atomic publishes
+ * never depend on each other. If the log has one replica, appends of a single message are sent on their own, which
+ * costs such a server less than an atomic publish.
  *
  * Invariants: an append ends only with a known outcome, or when nobody waits for it any more. Until then the identical messages
  * are sent again. If they were written before, they are found by their commit id, and the repetition is refused because its
@@ -20,15 +21,16 @@ import type { StoredLogMessage } from './log-message.js'
 import { type LogDeps, logState, messageAfter, messageAt } from './stream-reads.js'
 import { whyMissing } from './verify-position.js'
 
-/** Bytes of one atomic publish, and atomic publishes in flight. */
+/** The limits on the bytes of one atomic publish, and on this member's atomic publishes in flight. */
 const PUBLISH_BYTES_MAX = 8 * 1024 * 1024
 const PUBLISHES_IN_FLIGHT_MAX = 2
-/** The default of NATS for one stream, which all members share. */
+/** How many atomic publishes NATS allows to be open on one stream, by default. All members share that number. */
 const OPEN_PUBLISHES_MAX = 50
 /**
- * Single-message appends in flight separately; more are sent as an atomic publish. A server without replicas stages an atomic publish in
- * files: 3–5 ms of CPU, as much as sixteen messages that it syncs one by one. With replicas an atomic publish is staged in memory,
- * and sixteen separate messages cost half as much again.
+ * Up to this many appends of a single message are sent separately, and more are sent as an atomic publish. A server
+ * without replicas stages an atomic publish in files. That takes 3–5 ms of CPU, as much as sixteen messages that it
+ * syncs one by one. With replicas, an atomic publish is staged in memory, and sixteen separate messages cost half as
+ * much again.
  */
 const SEPARATE_APPENDS_MAX = 16
 
@@ -37,6 +39,7 @@ export type AppendOutcome =
   | { readonly kind: 'written'; readonly sequence: number }
   | { readonly kind: 'lost'; readonly to: StoredLogMessage }
 
+/** The last message on a shard's commit subject, which the next append must follow. */
 export interface Followed {
   readonly sequence: number
   readonly commitId: string
@@ -141,7 +144,10 @@ export class InFlightCommits {
     return this.#sending < Math.min(PUBLISHES_IN_FLIGHT_MAX, share)
   }
 
-  /** Sends appends of one message separately. There are never more than shards, since each has one append at a time. */
+  /**
+   * Sends the waiting appends of a single message separately, if that is cheaper. There are never more of them than
+   * shards, since each shard has one append at a time.
+   */
   #sendAlone(): void {
     if (this.#deps.layout.durability.replicas > 1) return
     const singles = this.#waiting.filter(({ prepared }) => prepared.messages.length === 1)
@@ -187,10 +193,11 @@ export class InFlightCommits {
         open = await this.#waitForTurn(open, 2 ** refusals++)
         continue
       }
+      // An earlier try may have been written although its reply was lost, or another member may have claimed a shard.
       const left = await this.#lookUpOutcomes(open)
       if (outcome.kind === 'full') {
         await this.#waitForSpace(left, outcome.why)
-        // Separately, since a smaller one may still fit.
+        // From now on each append is sent separately, since a smaller one may still fit.
         if (left.length > 1) return void (await Promise.all(left.map(commit => this.#send([commit]))))
         open = left
         continue
@@ -202,7 +209,10 @@ export class InFlightCommits {
     }
   }
 
-  /** Appends of one message need no atomic publish, and are sent at once. Returns the others. */
+  /**
+   * Waits while the stream has too many open atomic publishes, and returns the appends to send again. Appends of one
+   * message need no atomic publish, so they are sent at once instead.
+   */
   async #waitForTurn(appends: readonly InFlightCommit[], ms: number): Promise<readonly InFlightCommit[]> {
     for (const append of appends) if (append.prepared.messages.length === 1) void this.#send([append])
     await sleep(this.#deps.clock, ms)
@@ -284,8 +294,9 @@ export class InFlightCommits {
   }
 
   /**
-   * For appends that were refused although nothing has taken their place: the stream may have been replaced or truncated. Fails
-   * those for which that stays so for `clusterLagMsMax`, since a new leader may not have applied all it holds. Returns the rest.
+   * Handles appends that have failed although no other message has taken their place. The stream may then have been
+   * replaced or truncated. An append fails once that finding has lasted for `clusterLagMsMax`, since a new leader may
+   * not have applied all that it holds. Returns the appends that stay open.
    */
   async #failMismatched(
     appends: readonly InFlightCommit[],

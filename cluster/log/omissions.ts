@@ -1,6 +1,8 @@
 /**
- * The events of a type with `exportEvents: false` are only inside their commits. An **omission notice** stands for them among the
- * type's subjects, so that readers of the stream `EVENTS` fail there. Its body is not JSON, which also stops readers that know no notices.
+ * Marks where the stream `EVENTS` lacks events. The events of a type with `exportEvents: false` are stored only inside
+ * their commits. In their place, an **omission notice** is written among the type's subjects, so that a reader of
+ * `EVENTS` fails there instead of missing them silently. The notice's body is not JSON, which also stops readers that
+ * know no notices.
  *
  * Invariant: an owner writes a notice atomically with the first commit in which it omits events of a type.
  */
@@ -16,7 +18,7 @@ import type { LogDeps } from './stream-reads.js'
 
 /** Notices expire like events, so they are repeated. */
 const REPEAT_MS = 10 * 60_000
-/** Short enough for the error of a JSON parser to quote it. */
+/** The body of a notice. It is short enough for the error of a JSON parser to quote it. */
 const BODY = Buffer.from('exportEvents: false')
 
 /** What one commit omits. */
@@ -34,11 +36,11 @@ export interface OmissionDeps {
   isExported?(type: string): boolean
 }
 
-/** Decides for the commits of one shard since a claim. */
+/** Decides which events an owner's commits omit, and when a notice is due. There is one for each claim of a shard. */
 export class Omissions {
   readonly #deps: OmissionDeps
   readonly #shard: number
-  /** By type, on the steady clock. */
+  /** By type, when its next notice is due, on the monotonic clock. */
   readonly #nextNoticeAt = new Map<string, number>()
 
   constructor(deps: OmissionDeps, shard: number) {
@@ -75,7 +77,10 @@ export class Omissions {
   }
 }
 
-/** The positions and shards of a backup's notices mean nothing after a restore, so `firstOmitted` does not find this one. */
+/**
+ * Returns the message for a notice from a backup. Its position and shard mean nothing after a restore, so it has
+ * neither, and `firstOmitted` does not find it.
+ */
 export function restoredNotice({ names, incarnation }: ClusterLayout, address: string): LogMessage {
   return {
     subject: names.published(incarnation, 0, address, 'restored'),
@@ -87,7 +92,7 @@ export function restoredNotice({ names, incarnation }: ClusterLayout, address: s
   }
 }
 
-/** No key is encoded as `%`. */
+/** Returns the address under which a type's notices are published. No actor has it, since no key is encoded as `%`. */
 function noticeAddress(type: string): string {
   return `${encodeToken(type)}/%`
 }

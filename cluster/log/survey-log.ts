@@ -21,7 +21,10 @@ export interface LogSurvey {
   readonly agreed: number
 }
 
-/** A commit as a journal keeps it, perhaps without some entries. Two with the same first position and the same millisecond are taken for the same. */
+/**
+ * A commit as a journal keeps it, perhaps without some of its entries. Two commits count as the same if they have the
+ * same first position and the same time.
+ */
 type KeptCommit = Pick<Commit, 'first' | 'at' | 'entries'>
 
 /**
@@ -60,6 +63,7 @@ export async function assertLogNotReplaced(deps: ReaderDeps, shard: number): Pro
     )
 }
 
+/** Takes the log's commits in order, and compares them with the journal's, to find how far the two agree. */
 class Comparison implements LogSurvey {
   first: number | undefined
   last = 0
@@ -74,7 +78,8 @@ class Comparison implements LogSurvey {
   }
 
   add({ first, at, entries }: KeptCommit): void {
-    // A commit without entries shows only where the log begins, as after it was continued from a journal.
+    // A commit without entries counts only if it is the log's first and begins late, as after the log was continued
+    // from a journal. It then shows where the log begins.
     if (entries.length === 0 && (first === 1 || this.first !== undefined)) return
     if (this.first === undefined) {
       this.first = first
@@ -83,7 +88,7 @@ class Comparison implements LogSurvey {
     }
     this.last = first + entries.length - 1
     if (entries.length === 0 || !this.#agrees || this.#next === undefined) return
-    // Nor those that the journal has pruned.
+    // A commit that the journal has pruned cannot be compared either.
     if (this.#next.first > this.last) return
     this.#agrees =
       this.#next.first === first && this.#next.at === at && this.#next.entries.length <= entries.length
@@ -113,6 +118,7 @@ export function isLongerJournal(a: JournalLength, b: JournalLength): boolean {
   return (a.end.incarnation - b.end.incarnation || a.end.sequence - b.end.sequence) > 0
 }
 
+/** A note that a member's journal holds entries of a shard that the log has lost. */
 export interface LostTail extends JournalLength {
   /** The member that has the lost part. */
   readonly member: string

@@ -10,7 +10,10 @@
  */
 import type { Limits } from '#actors/limits/limits.js'
 
-/** The main connection may dial two silent addresses before it finds a server. */
+/**
+ * The limit allows time for this many dials, since the main connection may dial two silent addresses before it finds a
+ * server.
+ */
 const DIALS = 2
 
 export class CutOffTime {

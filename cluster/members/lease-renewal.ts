@@ -36,7 +36,7 @@ export interface RenewalDeps {
 }
 
 const STALE_READS_MAX = 3
-/** A lease in terms of `replyTimeoutMs`, which is also the interval of heartbeats. */
+/** How many heartbeats fit in a lease. Their interval is `replyTimeoutMs`. */
 const BEATS_PER_LEASE = 3
 
 export class LeaseRenewal {
@@ -93,7 +93,11 @@ export class LeaseRenewal {
     return true
   }
 
-  /** Taking the key back from a live process would go on for ever. A heartbeat that is not renewed within a lease is overwritten. */
+  /**
+   * Returns whether this member must leave its key to another process with the same id. If both took the key back each
+   * time, that would never end. So this member waits for one lease, and gives up for good if the other process renews
+   * the key meanwhile. Otherwise it overwrites the key.
+   */
   #yieldsTo(found: KvEntry | null): boolean {
     const record = found?.operation === 'PUT' ? readMember(found.key, found.value) : undefined
     if (found === null || record === undefined || this.#isMine(record)) return false
@@ -118,7 +122,11 @@ export class LeaseRenewal {
     })
   }
 
-  /** The key has another revision: after a write of this member whose reply was lost, or because another process wrote or removed it. */
+  /**
+   * Handles a heartbeat that was refused because the key has another revision. If that revision is an earlier write of
+   * this member whose reply was lost, the session goes on. If another process has written or removed the key, the lease
+   * is lost.
+   */
   async #conflict(): Promise<void> {
     const found = await this.#deps.kv.get(this.#about.id)
     // The reply may come from a replica that lags, so it is read again a few times. In a truncated stream it stays behind.

@@ -14,7 +14,7 @@ import type { ClusterConnection } from '../connection/connection.js'
 import type { Names } from '../connection/names.js'
 import { ClusterNotes, openBucket, updateKey } from './buckets.js'
 
-/** No member can have these ids. */
+/** The keys of the two settings in the members bucket. No member can have them as its id. */
 export const PAUSE_KEY = STORED_NAME.clusterPause
 export const WRITTEN_FORMAT = 'format.written'
 export const SETTING_KEYS: readonly string[] = [PAUSE_KEY, WRITTEN_FORMAT]
@@ -22,7 +22,10 @@ export const SETTING_KEYS: readonly string[] = [PAUSE_KEY, WRITTEN_FORMAT]
 export interface Setting {
   /** When an operator last changed it, in ms since 1970. It grows with each change, whatever the clocks say. */
   readonly changedAt?: number | undefined
-  /** A format that has been written cannot be taken back, so it counts before the time. */
+  /**
+   * For the format hold, the written format. A format cannot be taken back, so the value with the higher format is the
+   * newer one, whatever `changedAt` says.
+   */
   readonly written?: number
 }
 
@@ -86,7 +89,10 @@ export class OperatorSettings {
     return value
   }
 
-  /** Call it before joining: buckets may have been lost while no member ran. */
+  /**
+   * Writes the newest value of each setting to all its copies. Call it before joining, since buckets may have been lost
+   * while no member ran.
+   */
   async restore(replicas: number): Promise<void> {
     const { connection, names } = this.#deps
     const kv = await openBucket(connection.nc, names.membersBucket, replicas)

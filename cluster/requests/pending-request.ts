@@ -34,7 +34,7 @@ export interface Feed {
 
 const noop = () => {}
 
-/** Requests are frequent, so what all have in common is in the class and not in closures. */
+/** A request that waits for replies. Requests are frequent, so this is a class and not a set of closures. */
 export class PendingRequest implements Feed {
   readonly what: string
   readonly token: string

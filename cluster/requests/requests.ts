@@ -69,7 +69,10 @@ interface LocalServer {
 
 export class Requests {
   readonly #deps: RequestsDeps
-  /** By the number a token begins with. A map with that many changes leaves garbage that lives long (see `ListenerList`). */
+  /**
+   * The open requests, by the slot number with which their tokens begin. A map that changes so often would leave
+   * garbage that lives long (see `ListenerList`).
+   */
   readonly #waiting: (PendingRequest | undefined)[] = []
   readonly #freeSlots: number[] = []
   readonly #subscription: Subscription
@@ -162,14 +165,14 @@ export class Requests {
     const { nc } = this.#deps
     const options = reply === undefined ? undefined : { reply }
     if (local?.isSole() !== true || body.length > this.#bytesMax) return nc.publish(subject, body, options)
-    // Later, since the caller may be in the middle of a turn of the shard that it asks.
+    // The request is handled later, since the caller may be in the middle of a turn of the shard that it asks.
     this.#deps.clock.soon(() => {
       if (this.#local.get(local.subject) === local) local.receive(subject, body, reply ?? '')
       else if (!nc.isClosed() && !nc.isDraining()) nc.publish(subject, body, options)
     })
   }
 
-  /** For a subject that is served with one or two wildcards at its end. */
+  /** Finds the server in this process for a subject. Such a server's subject has one or two wildcards at its end. */
   #localFor(subject: string) {
     const parent = subject.slice(0, subject.lastIndexOf('.'))
     return (
@@ -328,7 +331,10 @@ function lost(what: string, error: unknown): UnavailableError {
 
 const PART = 'Perdure-Part'
 const PARTS = 'Perdure-Parts'
-/** First character of the tokens of clients that read groups; alone it is the token for a group. */
+/**
+ * The first character of the tokens of clients that can read grouped replies. On its own, it is the token to which a
+ * group is sent.
+ */
 const GROUP_TOKEN = '+'
 /** Bytes of a message that are left for its headers. */
 const HEADROOM_BYTES = 4_096

@@ -2,7 +2,9 @@
 
 import type { StreamConfig } from '@nats-io/jetstream'
 
-/** A stream that copies or renames messages may have any subject. */
+/**
+ * Returns the subjects that a stream's messages can have. If it copies or renames messages, they may have any subject.
+ */
 export function storedSubjects({ subjects, sources, subject_transform }: StreamConfig): readonly string[] {
   return subjects === undefined || sources?.length || subject_transform ? ['>'] : subjects
 }

@@ -36,7 +36,9 @@ const unanswered = new WeakSet<Error>()
 /** Code of servers that have no leader at present. */
 const NO_LEADER_CODE = 10008
 
-/** Lets `isUnanswered` see through an error that describes one of the NATS client. */
+/**
+ * Returns `error`, which describes the NATS client's error `cause`. `isUnanswered` then gives the same result for both.
+ */
 export function causedBy(cause: unknown, error: UnavailableError): UnavailableError {
   if (isUnanswered(cause)) unanswered.add(error)
   return error
@@ -123,7 +125,10 @@ export async function accountUse(connection: ClusterConnection, replicas: number
   return { bytes, bytesMax: max, isFull: max - bytes < FREE_BYTES_MIN }
 }
 
-/** Whether the log has used a third of the space that it can get. A purge takes two checkpoints, and commits go on meanwhile. */
+/**
+ * Whether the log has used a third of the space that it can get. The mark is so low because the log can be purged only
+ * after two checkpoints, and commits go on meanwhile.
+ */
 export async function isLogShortOfSpace(
   connection: ClusterConnection,
   { names, durability }: ClusterLayout,

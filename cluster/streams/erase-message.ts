@@ -2,7 +2,7 @@
 
 import type { StreamAPI } from '@nats-io/jetstream'
 
-/** Has the servers overwrite it. Another erasure or a sweep may have done so first, which is no error. */
+/** Has the servers overwrite the message. Another erasure or a sweep may have done so first, which is no error. */
 export async function eraseMessage(streams: StreamAPI, stream: string, seq: number): Promise<void> {
   try {
     await streams.deleteMessage(stream, seq, true)

@@ -8,7 +8,7 @@ import type { StreamInfo } from '@nats-io/jetstream'
 import type { ClusterConnection } from '../connection/connection.js'
 import type { Names } from '../connection/names.js'
 
-/** A token of the other subjects. Earlier releases print it when they refuse the stream. */
+/** A token of the subjects on which a closed stream listens. Earlier releases print it when they refuse the stream. */
 const RETIRED = 'retired'
 const RUN_KEY = 'perdure.retiredBy'
 
@@ -56,7 +56,7 @@ export class StreamGates {
     return this.#updateCommands(RETIRED, runId)
   }
 
-  /** The closed log still takes the cut of a backup. */
+  /** Makes the log refuse all commits. It still takes the message that marks the cut of a backup. */
   async closeLog(): Promise<void> {
     const { name, journalStream } = this.#names
     await this.#streams.update(journalStream, { subjects: [`${name}.j.${RETIRED}`, `${name}.j.*.*.cut`] })

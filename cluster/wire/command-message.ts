@@ -93,7 +93,8 @@ function bodyOf(command: Command): unknown {
   if (command.kind !== 'message' || command.ask !== undefined)
     throw new InvalidEventError(command.target, 'a command from outside', `one of kind '${command.kind}'`)
   const { event, start } = command
-  // Clients refuse these already. If one did not, whoever may send an event could start or end any actor.
+  // Clients already refuse these event types. If a client did not, whoever may send an event could start or end any
+  // actor.
   if (COMMAND_TYPES.has(event.type))
     throw new InvalidEventError(
       command.target,
@@ -101,7 +102,7 @@ function bodyOf(command: Command): unknown {
       `'${event.type}', which is reserved`,
     )
   if (command.isCall === true) return { type: '$call', event, ...(start && { start }) }
-  // In the body, since headers have little space.
+  // The input for the start goes into the body, since headers have little space.
   return start === undefined ? event : { type: '$start', input: start.input, event }
 }
 

@@ -91,7 +91,10 @@ function put(fields: Fields, name: string, value: string): void {
 const PREFIX = 'perdure-'
 const OWN_HEADERS = Object.values(HEADER).filter(name => name.toLowerCase().startsWith(PREFIX))
 
-/** The header that `Perdure-…` is a near miss of. Only what follows the prefix is compared. */
+/**
+ * Returns the known header that a name beginning with `Perdure-` is a near miss of, if any. Only what follows the
+ * prefix is compared.
+ */
 export function intendedHeader(name: string, known: readonly string[] = OWN_HEADERS): string | undefined {
   if (!/^perdure[-_].{1,64}$/i.test(name)) return undefined
   const rest = (header: string) => header.slice(PREFIX.length).toLowerCase().replaceAll('-', '_')
@@ -100,11 +103,12 @@ export function intendedHeader(name: string, known: readonly string[] = OWN_HEAD
   return meant === undefined ? undefined : known[names.indexOf(meant)]
 }
 
+/** Percent-encodes a text for use as a header's value. */
 export function headerText(text: string): string {
   return /[^!-$&-~]/.test(text) ? text.replace(/[^!-$&-~]+/g, encodeURIComponent) : text
 }
 
-/** Undefined when it is not well encoded. */
+/** Decodes a header's value. Returns undefined if its percent-encoding is invalid. */
 export function textOf(header: string): string | undefined {
   if (!header.includes('%')) return header
   try {

@@ -205,7 +205,7 @@ function readCommandId(
   message: StoredMessage,
   deps: ReadDeps,
 ): Part<string> {
-  // A message id must be unique among all actors, so it may begin with the address. That is no part of the command's id.
+  // A message id must be unique among all actors, so it may begin with the address. That prefix is dropped.
   const raw =
     commandId ?? (messageId?.startsWith(`${address}/`) ? messageId.slice(address.length + 1) : messageId)
   if (raw === undefined) return idFromSequence(message, deps)

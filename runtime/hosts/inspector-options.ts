@@ -58,7 +58,11 @@ export interface Inspection {
   readonly sanitizeEvent: (event: ActorEvent, address: Address) => ActorEvent
 }
 
-/** XState's option of that name takes an observer. @throws SetupError `InvalidDefinition` */
+/**
+ * Checks the option `inspect`. XState's option of that name takes an observer, so an observer gets an error that
+ * explains the difference.
+ * @throws SetupError `InvalidDefinition`
+ */
 export function assertInspectOptions(inspect: unknown): void {
   if (!inspect || Array.isArray(Object(inspect).actors)) return
   const isObserver = typeof inspect === 'function' || 'next' in Object(inspect)

@@ -22,7 +22,9 @@ import type { LaterErasures } from './later-erasures.js'
 import { unappliedCommands } from './restored-commands.js'
 import { assertChecksum, readValues } from './value-file.js'
 
-/** SQLite's cache for all journals that are read, and again for all that are written. */
+/**
+ * The size of SQLite's cache for all journals that are read together. The journals that are written get as much again.
+ */
 const CACHE_KIB = 64 * 1024
 
 export function cacheKibEach(journals: number): number {
@@ -49,6 +51,7 @@ export interface RestoreDeps {
 }
 
 /**
+ * Checks a backup, copies its journals, repeats any later erasures in the copies, and passes the contents to `use`.
  * @param work a directory for copies of the backup's journals.
  * @throws SetupError `JournalMissing`, `JournalCorrupt`, `JournalTooNew`, `JournalFull`; the signal's reason
  */

@@ -1,6 +1,8 @@
 /**
- * The events of a backup in one order. Those of a cluster are in its journals, in its stream `EVENTS`, or in both: the stream expires, and
- * journals lose the events of removed actors. They keep the order of the stream and that of each journal.
+ * Lists the events of a backup in one order, for a restore. In a cluster's backup, an event may be in its shard's
+ * journal, in the stream `EVENTS`, or in both. That is because events expire from the stream, and journals lose the
+ * events of removed actors. The two sources are merged so that the order of the stream and that of each journal are
+ * kept.
  */
 import { toReplyJson } from '#actors/codec/codec.js'
 import type { PublishedEvent } from '#actors/model/commit.js'
@@ -10,7 +12,7 @@ import { type EventInLog, type NoticeInLog, shardOf } from '#cluster/index.js'
 import type { JournalSource } from '#journal/index.js'
 import type { OldEvent } from '#runtime/features/consumer-groups/offset-translation.js'
 
-/** Its position is the location of its entry in the journal of its shard. */
+/** An event of a backup. Its `position` is that of its entry in the journal of its former shard. */
 export type BackupEvent = OldEvent & Pick<EventInLog, 'json'>
 
 export function* embeddedEvents(journal: JournalSource): Generator<BackupEvent> {
@@ -18,6 +20,10 @@ export function* embeddedEvents(journal: JournalSource): Generator<BackupEvent> 
     for (const { inJournal, ...event } of events) yield { ...event, inLog: inJournal }
 }
 
+/**
+ * Yields the events of the stream, and before each the earlier events of its shard that only the journal has. The
+ * journals' remaining events come last.
+ */
 export function* clusterEvents(
   journals: readonly JournalSource[],
   stream: Iterable<EventInLog | NoticeInLog>,
@@ -65,7 +71,11 @@ export function* clusterEvents(
   }
 }
 
-/** The stream may have lost the first events of an entry. Without its id in the journal, an event is known by its contents. */
+/**
+ * Finds an event of the stream among the journal's events of one entry, and returns its index or -1. They cannot be
+ * matched by counting, since the stream may have lost the entry's first events. If the event's id in the journal is not
+ * known, it is recognized by its contents.
+ */
 function indexIn(
   events: readonly BackupEvent[],
   { address, seq, position, event, json }: Omit<EventInLog, 'id'>,
@@ -82,6 +92,7 @@ function indexIn(
   return equal === -1 ? events.findIndex(isAlike) : equal
 }
 
+/** Yields a journal's events, grouped by their entry. */
 function* byPosition(journal: JournalSource, shard: number | undefined): Generator<BackupEvent[], undefined> {
   let events: BackupEvent[] = []
   for (const event of journal.events()) {

@@ -25,7 +25,10 @@ export class BlobFiles implements BlobSource {
     return createReadStream(this.#fileOf(hash), { highWaterMark: CHUNK_BYTES })
   }
 
-  /** Copies a blob and checks its hash. `known`: an earlier call has saved it, or is doing so. */
+  /**
+   * Copies a blob into the backup, and checks its hash. The result is `known` if an earlier call has saved the blob, or
+   * is doing so.
+   */
   async save(hash: string, source: BlobSource, signal: AbortSignal): Promise<'saved' | 'known' | 'missing'> {
     const file = this.#fileOf(hash)
     if (this.#saving.has(hash) || existsSync(file)) return 'known'
@@ -44,7 +47,7 @@ export class BlobFiles implements BlobSource {
     }
   }
 
-  /** Spread over 256 directories. */
+  /** Returns a blob's path. The files are spread over 256 directories. */
   #fileOf(hash: string): string {
     return join(this.#directory, hash.slice(0, 2), hash)
   }

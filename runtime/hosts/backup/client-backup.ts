@@ -1,4 +1,7 @@
-/** `backup` of a cluster's clients and members. It has a connection of its own, so that it delays no command. */
+/**
+ * The method `backup` of a cluster's clients and members. It opens a connection of its own, so that it delays no
+ * command.
+ */
 
 import { toErrorValue } from '#actors/codec/codec.js'
 import type { Limits } from '#actors/limits/limits.js'

@@ -30,7 +30,7 @@ interface ErasureDeps {
 const CACHE_KIB = 8 * 1024
 
 export class LaterErasures {
-  /** Those of which the backup held anything. */
+  /** The erased root actors of which the backup held anything. */
   readonly roots = new Set<Address>()
   readonly #due: Map<string, AuditRecord>
   readonly #deps: ErasureDeps
@@ -50,7 +50,8 @@ export class LaterErasures {
     const roots = [...this.roots]
     const shards = new Map(roots.map(root => [auditKeyOf(root), shardOf(root, directories.length)]))
     for (const [shard, path] of directories.entries()) {
-      // Also those of actors that began after the backup: the next restore may be of another backup.
+      // The audit log also gets the erasures of actors that began after this backup, and so are not in it. The next
+      // restore may be of another backup.
       const audit = [...this.#due.values()].filter(({ actor }) => (shards.get(actor) ?? 0) === shard)
       // With a thread, a large journal is not compacted in memory.
       const journal = openJournal({ ...this.#deps, path, ownThread: true })
@@ -64,7 +65,10 @@ export class LaterErasures {
     }
   }
 
-  /** For what a backup holds beside its journals. Call this and the following after `applyTo`. */
+  /**
+   * Leaves out the events of erased actors. This and the next two methods filter what a backup holds beside its
+   * journals, and must be called after `applyTo`.
+   */
   *keptEvents<Event extends { readonly address: Address }>(events: Iterable<Event>): Generator<Event> {
     for (const event of events) if (!this.#isErased(event.address)) yield event
   }
@@ -76,7 +80,10 @@ export class LaterErasures {
     }
   }
 
-  /** @param commands all that the backup holds beside its journals. */
+  /**
+   * Leaves out the blobs that only erased actors refer to.
+   * @param commands all commands that the backup holds beside its journals.
+   */
   *keptBlobs(
     hashes: Iterable<string>,
     journals: readonly JournalSource[],
@@ -100,7 +107,7 @@ export class LaterErasures {
     }
   }
 
-  /** After an erasure that came before the backup, the key may belong to a new actor. */
+  /** Drops the erasures that were made before the backup. After such an erasure, the key may belong to a new actor. */
   #skipEarlier(journal: JournalSource): void {
     const timeOf = (actor: string) => this.#due.get(actor)?.at ?? Number.POSITIVE_INFINITY
     for (const { operation, actor, at } of journal.audit())
@@ -118,7 +125,7 @@ export class LaterErasures {
       if (this.#isOfErased(command)) for (const hash of blobHashesIn(encode(command))) this.#blobs.add(hash)
     }
     for (const { row } of journal.actors()) this.#isErased(row.address)
-    // These outlive an actor that retention has removed.
+    // Events and audit records outlive an actor that retention has removed.
     for (const { address } of journal.events()) this.#isErased(address)
     for (const { address } of journal.audit()) this.#isErased(address)
     for (const { command } of journal.deadLetters()) note(command)
@@ -132,7 +139,7 @@ export class LaterErasures {
     return this.#isErased(command.target) || (isToGroup && this.#isErased(publisherOf(command.event)))
   }
 
-  /** Adds its root to `roots` if so. */
+  /** Returns whether the actor's root was erased after the backup. It also adds such a root to `roots`. */
   #isErased(address: Address | undefined): boolean {
     if (address === undefined || !this.#due.has(auditKeyOf(address))) return false
     this.roots.add(rootOf(address))

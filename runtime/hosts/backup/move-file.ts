@@ -1,4 +1,7 @@
-/** `move.json`, which marks a backup as the last of its original, and has what `restore --move` needs to know. */
+/**
+ * Reads and writes `move.json`. That file marks a backup as the last one of a retired data directory or cluster, and
+ * has what `restore --move` needs to know.
+ */
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Pause } from '#actors/contract/views.js'
@@ -10,7 +13,10 @@ const FILE = 'move.json'
 export interface Move {
   /** The run of `backup --retire` that has made the backup. */
   readonly runId: string
-  /** The sources that did not wait for an operator after an earlier restore. */
+  /**
+   * The sources that go on by themselves after the move. A source that still waits for an operator after an earlier
+   * restore is not among them.
+   */
   readonly sources: readonly string[]
   /** A pause that an operator had begun before. */
   readonly pause?: Pause | undefined
@@ -27,7 +33,7 @@ export function removeMove(backup: string): void {
   rmSync(join(backup, FILE))
 }
 
-/** Undefined for any other backup. @throws SetupError `JournalCorrupt` */
+/** Returns undefined for an ordinary backup, which has no such file. @throws SetupError `JournalCorrupt` */
 export function readMove(backup: string): Move | undefined {
   const file = join(backup, FILE)
   if (!existsSync(file)) return undefined

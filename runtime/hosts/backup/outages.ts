@@ -17,9 +17,9 @@ interface OutagesDeps {
 }
 
 export class Outages {
-  /** For readers of the log, which retry by themselves. */
+  /** Readers of the log retry by themselves, and report their failures here. */
   readonly stalls: Stalls
-  /** Also aborts when an outage has lasted too long. */
+  /** Aborts with the backup's signal, and also when an outage has lasted too long. */
   readonly signal: AbortSignal
   readonly #deps: OutagesDeps
   readonly #givingUp = new AbortController()

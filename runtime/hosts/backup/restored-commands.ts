@@ -17,7 +17,9 @@ import { readValues } from './value-file.js'
 const COMMANDS_AT_ONCE = 1_000
 const BYTES_AT_ONCE = 8 * 1024 * 1024
 
-/** Those after the position up to which a journal has applied them, numbered from 1. */
+/**
+ * Yields the restored commands that a journal has not applied yet, with their numbers in the file, which begin at 1.
+ */
 export function* unappliedCommands(
   directory: string,
   taken: readonly InboxPosition[],
@@ -29,7 +31,7 @@ export function* unappliedCommands(
   for (const saved of readValues<SavedCommand>(file)) if (++sequence > applied) yield { ...saved, sequence }
 }
 
-/** Deletes the file afterwards. @throws UnavailableError when a commit fails */
+/** Applies the restored commands, and then deletes their file. @throws UnavailableError when a commit fails */
 export async function applyRestoredCommands(
   directory: string,
   { shard: { host, journal }, bindings }: Pick<EmbeddedRuntime, 'shard' | 'bindings'>,

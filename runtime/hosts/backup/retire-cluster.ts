@@ -44,7 +44,7 @@ export function retireCluster(to: string, deps: ClusterRetireDeps): Promise<Move
   })
 }
 
-/** Returns whether it was retired. It is then paused. */
+/** Opens a retired cluster again, and leaves it paused. Returns false if it was not retired. */
 export function unretireCluster(deps: BackupDeps): Promise<boolean> {
   const { connection, layout, clock } = deps
   const gates = new StreamGates(connection, layout.names)
@@ -103,7 +103,7 @@ class RetiringCluster implements Original {
     return isRetired ? runId : undefined
   }
 
-  /** A cluster is paused before it is closed, and stays so. */
+  /** Returns when the cluster's pause began. A cluster is paused before it is closed, and stays paused. */
   async idleSince(): Promise<number | undefined> {
     return (await this.#readPause())?.since
   }
@@ -139,14 +139,14 @@ class RetiringCluster implements Original {
     })
   }
 
-  /** Returns the pause under which the attempts have ended. */
+  /** Pauses the cluster, waits for its attempts, and closes its streams. Returns the pause. */
   async #close(runId: string): Promise<Pause> {
     const { isRetired, isLogClosed } = await this.#retry(() => this.#gates.read())
-    // Consumers report the end of their work by commands.
+    // The attempts must end before the command stream closes, since consumers report the end of their work by commands.
     if (!isRetired) await this.#drain()
     const pause = await this.#assertPaused()
     await this.#change(() => this.#gates.closeCommands(runId))
-    // Once more, so that the senders of the last commands get their replies.
+    // The cluster is drained once more, so that the senders of the last commands get their replies.
     if (!isLogClosed) await this.#drain()
     await this.#change(() => this.#gates.closeLog())
     return this.#assertPaused(pause)
@@ -173,7 +173,7 @@ class RetiringCluster implements Original {
     const state = await this.#retry(() => this.#gates.read())
     if (state.runId !== runId || !state.isLogClosed)
       throw new UnavailableError('another process has changed the streams during the retirement')
-    // It was on its way to the replicas when its stream was closed.
+    // A command may have been on its way to the replicas when its stream was closed.
     if (state.lastCommand !== lastCommand)
       throw new UnavailableError('a command was stored late, and may not be in the backup')
   }

@@ -30,7 +30,7 @@ export function retireDirectory(path: string, to: string, deps: RebuildDeps & Re
       const facts = readFacts(path)
       await backupJournal(path, to, {
         signal: deps.signal,
-        // Until then the lock keeps runtimes away.
+        // The directory is marked as retired only now. Until then, its lock keeps runtimes away.
         async amend(unfinished) {
           writeRetiredBy(path, runId)
           complete(unfinished, facts)
@@ -42,7 +42,7 @@ export function retireDirectory(path: string, to: string, deps: RebuildDeps & Re
   return whileLocked(path, deps.holder, () => retire(original, to, deps))
 }
 
-/** Returns whether it was retired. It is then paused. */
+/** Opens a retired data directory again, and leaves it paused. Returns false if it was not retired. */
 export async function unretireDirectory(path: string, deps: RebuildDeps & RetireDeps): Promise<boolean> {
   const runId = readRetiredBy(path)
   if (runId === undefined) return false

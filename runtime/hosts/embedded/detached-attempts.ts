@@ -38,7 +38,9 @@ export interface DetachedDeps {
   onUnreachable(): void
 }
 
-/** The side of the old process. */
+/**
+ * The old process's side of the session. It lets the attempts end, and sends their results to the directory's owner.
+ */
 export class DetachedSession implements Successor {
   readonly at: MemberSession
   readonly blobs: BlobStore
@@ -51,7 +53,10 @@ export class DetachedSession implements Successor {
   #drained: Promise<void> | undefined
   #cancelPoll = () => {}
 
-  /** @param runner one that begins no more attempts. @throws SetupError if the lock cannot be created */
+  /**
+   * @param runner the old runtime's runner, which begins no more attempts
+   * @throws SetupError if the lock cannot be created
+   */
   constructor(runner: ActivityRunner, deps: DetachedDeps) {
     const { path, clock, limits, process } = deps
     const endsAt = Math.ceil(
@@ -101,7 +106,9 @@ export class DetachedSession implements Successor {
     this.#close()
   }
 
-  /** Asks the owner again and again which attempts have been stopped. One that does not respond has stopped none. */
+  /**
+   * Polls the owner for attempts that have been stopped meanwhile. If the owner does not respond, all attempts go on.
+   */
   #watchStops(): void {
     const { control, clock } = this.#deps
     this.#cancelPoll = clock.after(POLL_MS, async () => {
@@ -136,12 +143,18 @@ export class DetachedSession implements Successor {
   }
 }
 
-/** The id of a session begins with a time by which all its attempts have timed out. A frozen process keeps its lock for longer. */
+/**
+ * Returns the time by which all attempts of a session have timed out, with which its id begins. The session counts as
+ * over from then on, since a frozen process would keep its lock for longer.
+ */
 function endOf(session: string): number {
   return Number.parseInt(session, 10)
 }
 
-/** The side of the owner. No session begins while it holds the directory, so it only watches those that it has found. */
+/**
+ * The owner's side, which tells whether a former owner's session is over. No session begins while the owner holds the
+ * directory, so it watches only those that it has found.
+ */
 export class FormerOwners {
   readonly #deps: Pick<DetachedDeps, 'path' | 'clock' | 'logger'>
   readonly #onGone: () => void

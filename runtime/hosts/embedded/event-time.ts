@@ -1,8 +1,9 @@
 /**
- * A runtime in event time: each command brings the time at which it happened, and every actor has its own time. An actor's next
- * event waits until the actor, its children, and actors they asked or started have nothing left to do for the last one; a timer that is due at or
- * before the next event fires first. So the result depends only on the input, not on how fast it is read or how often the process is
- * killed.
+ * A runtime in event time: each command brings the time at which it happened, and every actor has its own time.
+ *
+ * An actor's next event waits until the work of its last event has ended, in the actor itself, in its children, and in
+ * the actors that they asked or started. A timer that is due at or before the next event fires first. So the result
+ * depends only on the input, and not on how fast it is read or how often the process is killed.
  *
  * The order of each actor's commands is kept in memory only: after a crash the sender repeats what was not acknowledged.
  */
@@ -217,6 +218,10 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
     this.#quiet?.reject(error)
   }
 
+  /**
+   * Takes a root actor's next step, once the work of its last step has ended. That is a timer if one is due by the time
+   * of the next command, and otherwise that command.
+   */
   #advance(queue: ActorQueue): void {
     if (this.#ended !== undefined || this.#resuming !== undefined) return
     if (queue.busy || this.#pendingRoots.has(queue.root)) return
@@ -255,14 +260,18 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
       },
       (error: PerdureError) => {
         item?.reject(error)
-        // Nobody else repeats a timer. It was refused because the disk is full, which may change.
+        // A refused timer is tried again after a pause, since no sender repeats it. It was refused because the disk is
+        // full, which may change.
         if (item === undefined) clock.after(limits.journalFullRetryMs, proceed)
         else proceed()
       },
     )
   }
 
-  /** Also looks at actors that were started: their own events and timers do not count, as these may come much later. */
+  /**
+   * Returns whether an activity of the family has yet to end. That includes the activities of actors that the family
+   * has started, but not their events and timers, which may come much later.
+   */
   #hasPendingWork(family: readonly ActorInstance[]): boolean {
     for (const { record } of family)
       for (const { tasks } of record.invocations)
@@ -287,6 +296,7 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
   }
 }
 
+/** Whether an invocation has a paused task, and no task that can go on without an operator. */
 function waitsForOperator(tasks: readonly Task[]): boolean {
   if (!tasks.some(({ state }) => state === 'paused')) return false
   return tasks.every(({ state }) => ['paused', 'queued', 'done', 'failed'].includes(state))
@@ -377,7 +387,8 @@ function waitsOf(instance: ActorInstance): readonly Wait[] {
 }
 
 /**
- * Waits for the result and, separately, for the next heartbeat. Each heartbeat is a commit, which restarts the second wait.
+ * Returns the waits for an attempt that runs in an external worker: one for its result, and one for its next heartbeat.
+ * Each heartbeat is a commit, which restarts the second wait.
  */
 function waitsElsewhere(silent: ResultCommand, invocation: Invocation, task: Task, at: number): Wait[] {
   const { commandId: id } = silent

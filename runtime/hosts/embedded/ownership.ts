@@ -70,7 +70,7 @@ export class Ownership<Owner extends Resigning> {
   #released: Promise<void> | undefined
   /** What earlier runtimes of this process have left running. */
   readonly #detached = new Set<DetachedSession>()
-  /** Whether it was replaced within this process, and waits for a call. */
+  /** Whether a hot reload has replaced this runtime, which now polls the locks only when it gets a call. */
   #isDormant = false
   #isStopped = false
 
@@ -82,7 +82,10 @@ export class Ownership<Owner extends Resigning> {
     return this.owner !== undefined && this.#standingBy !== undefined
   }
 
-  /** Becomes the owner, or a standby once the owner responds. @throws SetupError */
+  /**
+   * Starts with `ifHeld: 'share'`. This runtime becomes the owner, or a standby if an owner responds. @throws
+   * SetupError
+   */
   async share(): Promise<void> {
     await this.#poll(async () => {
       const outcome = await this.#tryOwn()
@@ -93,7 +96,10 @@ export class Ownership<Owner extends Resigning> {
     this.#standingBy = this.#standBy(0)
   }
 
-  /** Becomes the owner. @throws SetupError */
+  /**
+   * Starts with `ifHeld: 'take'`. This runtime becomes the owner, and asks a present owner to hand over. @throws
+   * SetupError
+   */
   async take(): Promise<void> {
     const { path, control, assertAccepted, assertRunsReplay } = this.#deps
     let unlock: (() => void) | undefined
@@ -117,7 +123,7 @@ export class Ownership<Owner extends Resigning> {
     }
   }
 
-  /** To be called for each request to another owner. */
+  /** Wakes a dormant runtime. Call it for each request to another owner. */
   readonly used = (): void => {
     if (this.#isDormant) this.#wakeup.notify()
   }
@@ -175,7 +181,10 @@ export class Ownership<Owner extends Resigning> {
     )
   }
 
-  /** `busy` while another runtime is opening the directory or taking it over. */
+  /**
+   * Tries to become the owner. The result is `locked` if another runtime owns the directory, and `busy` while another
+   * is opening it or taking it over.
+   */
   async #tryOwn(): Promise<'owner' | 'locked' | 'busy'> {
     const unlock = tryLockElection(this.#deps.path)
     if (unlock === undefined) return 'busy'
@@ -186,7 +195,7 @@ export class Ownership<Owner extends Resigning> {
     }
   }
 
-  /** False if the directory is locked. */
+  /** Starts a runtime on the directory. Returns false if the directory is locked. */
   async #open(isTried = false): Promise<boolean> {
     if (lockedError(this.#deps.path) !== undefined) return false
     try {
@@ -213,7 +222,7 @@ export class Ownership<Owner extends Resigning> {
     const { limits, logger } = this.#deps
     try {
       const mayDetach = takesDetached && owner.handOver !== undefined
-      // Otherwise the successor, and with it every request, waits for the attempts.
+      // If the attempts cannot be left running, the successor, and with it every request, waits for them to end.
       if (!mayDetach) await owner.stop({ graceMs: takeoverGraceMsOf(limits) })
       const detached = mayDetach
         ? await owner.handOver?.({ ...this.#deps, onUnreachable: this.used })
@@ -226,6 +235,10 @@ export class Ownership<Owner extends Resigning> {
     this.owner = undefined
   }
 
+  /**
+   * Waits until the successor has the directory, and then stands by. If the successor fails to start, this runtime
+   * opens the directory again.
+   */
   async #resign(successor: string): Promise<void> {
     const { logger, path, process } = this.#deps
     while (!this.#isStopped) {
@@ -241,9 +254,10 @@ export class Ownership<Owner extends Resigning> {
   }
 
   /**
+   * Polls the locks until this runtime becomes the owner, or stops.
    * @param yieldMs how long the directory must stay free
-   * @param isReloaded whether a hot reload has replaced this runtime. Then it polls only while it is used, so that it does not keep the
-   * process alive.
+   * @param isReloaded whether a hot reload has replaced this runtime. Then it polls only while it is used, so that it
+   * does not keep the process alive.
    */
   async #standBy(yieldMs: number, isReloaded = false): Promise<void> {
     while (!this.#isStopped) {

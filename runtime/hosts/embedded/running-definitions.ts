@@ -1,6 +1,6 @@
 /**
- * The definitions that own a data directory in this process. A runtime that takes it over with the very same objects, as after a hot
- * reload of other modules, has unchanged code for certain.
+ * Remembers which definitions run on each data directory in this process. If a runtime takes a directory over with the
+ * very same objects, as after a hot reload of other modules, their code is certainly unchanged.
  */
 
 import type { Definition } from '#actors/model/definition.js'
@@ -9,7 +9,7 @@ import type { Endpoint } from './embedded-runtime.js'
 /** By the absolute path of the directory. */
 const running = new Map<string, readonly Definition[]>()
 
-/** Notes them until their runtime begins to stop. */
+/** Remembers a runtime's definitions until that runtime begins to stop. */
 export function trackDefinitions(path: string, definitions: readonly Definition[]): Endpoint {
   running.set(path, [...definitions])
   return { retire: () => running.delete(path), close: async () => {} }

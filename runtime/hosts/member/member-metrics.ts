@@ -87,7 +87,7 @@ export class MemberMetrics {
     return new Map(streams?.map(row => [row.stream, Math.max(0, row.replicas - row.replicasCurrent)]))
   }
 
-  /** The last values stay while a shard does not respond. */
+  /** Updates the lags of the consumer groups. The last values stay while a shard does not respond. */
   #countLags(owned: readonly ShardService[]): Promise<void> {
     this.#countingLags ??= this.#failures
       .watch(
@@ -131,7 +131,10 @@ async function stateOf(
   }
 }
 
-/** Shards about which the servers do not answer in time are left out. */
+/**
+ * Returns how many messages of the log each standby is behind. A shard is left out if the servers do not answer in
+ * time.
+ */
 async function lagsOf(
   standbys: readonly MemberShard[],
   log: Pick<ClusterCommitLog, 'last'>,
@@ -151,8 +154,8 @@ type Counted = 'inboxRefused' | 'cacheHits' | 'cacheMisses'
 const COUNTED: readonly Counted[] = ['inboxRefused', 'cacheHits', 'cacheMisses']
 
 /**
- * The load of all shards that a member owns, added up for metrics. Counters keep what shards had counted that belong to another member
- * now, so they never go back.
+ * Adds up the load of all shards that a member owns, for metrics. The counters keep what a shard had counted before it
+ * moved to another member, so they never go back.
  */
 export class MemberLoad {
   /** Last values of each owned shard, by shard and epoch. */

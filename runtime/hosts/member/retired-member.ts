@@ -1,4 +1,7 @@
-/** A member goes on running when its cluster is retired, since the last backup needs its journals. */
+/**
+ * What a member does differently in a retired cluster: it refuses to resume, and does not wait for commits when it
+ * stops. It goes on running, since the last backup needs its journals.
+ */
 import { UnavailableError } from '#actors/errors/errors.js'
 import type { Limits } from '#actors/limits/limits.js'
 import type { Clock } from '#actors/ports/clock.js'
@@ -20,19 +23,22 @@ interface Deps {
   readonly limits: Limits
 }
 
-/** False if the servers do not say. */
+/** Whether a retirement has closed the stream. It is false if the servers do not answer. */
 async function findsClosed(connection: ClusterConnection, stream: string): Promise<boolean> {
   const info = await streamInfo(connection, stream).catch(() => undefined)
   return typeof info === 'object' && isClosed(info)
 }
 
-/** @throws UnavailableError */
+/** Refuses to resume a retired cluster. @throws UnavailableError */
 export async function assertMayResume({ connection, layout: { names } }: Deps): Promise<void> {
   if (await findsClosed(connection, names.commandsStream))
     throw new UnavailableError(retiredMessage(names), undefined, false)
 }
 
-/** As `watchDisconnect`. A closed log counts at once: a stopping member would wait for its commits in vain. */
+/**
+ * Like `watchDisconnect`, but a closed log counts as an outage at once, since a stopping member would wait for its
+ * commits in vain.
+ */
 export function watchLogOutage({ connection, layout, clock, limits }: Deps, ms: number): LongDisconnect {
   const disconnect = watchDisconnect(connection, clock, ms)
   let isLogClosed = false

@@ -1,4 +1,4 @@
-/** The owners of a cluster's shards, for a member that has not joined yet. */
+/** Lets a member that has not joined yet send requests to the owners of the cluster's shards. */
 
 import type { Limits } from '#actors/limits/limits.js'
 import type { ClusterClient, ClusterLayout } from '#cluster/index.js'
@@ -12,7 +12,10 @@ interface OwnersDeps {
   readonly limits: Limits
 }
 
-/** A request fails at once if its shard has no owner: this member may be the one that the shard waits for. */
+/**
+ * Returns an API for each shard's owner. A request fails at once if its shard has no owner, since this member may be
+ * the one that the shard waits for.
+ */
 export function shardOwners({ client, layout, limits }: OwnersDeps): readonly RunOwner[] {
   const ask = (shard: number, verb: string, body: Uint8Array) =>
     client.requests.ask(layout.names.owner(shard, verb), `the owner of shard ${shard}`, body, limits.leaseMs)

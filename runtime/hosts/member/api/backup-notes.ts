@@ -1,4 +1,7 @@
-/** What members and backups tell each other through the bucket of shards, since each may run while the other does not. */
+/**
+ * The notes that members and backups leave for each other in the shards bucket, since each may run while the other does
+ * not.
+ */
 import type { ClusterNotes } from '#cluster/index.js'
 
 const REDACT = 'redact'
@@ -16,14 +19,14 @@ interface LastBackup {
   readonly failure?: BackupFailure
 }
 
-/** The member that starts last decides. */
+/** Stores the option `redact` for backups. If members differ in it, the member that starts last decides. */
 export async function shareRedactedFields(notes: ClusterNotes, names: readonly string[] = []): Promise<void> {
   await notes.update<readonly string[]>(REDACT, known =>
     String(known ?? []) === String(names) ? undefined : names,
   )
 }
 
-/** Shares them only if there is no note, as after the loss of its bucket. */
+/** Stores the option `redact` only if there is no note of it, as after the loss of the bucket. */
 export async function restoreRedactedFields(
   notes: ClusterNotes,
   names: readonly string[] = [],

@@ -14,8 +14,9 @@ import type { FeedDeps } from './feed.js'
 export class EventFeed {
   readonly #deps: FeedDeps
   readonly #address: string
-  /** The last entry that was sent, and the journal's position at the last read. */
+  /** The seq of the last entry that was sent. */
   #after: number
+  /** The journal's position at the last read. */
   #position: number
   readonly #stops: (() => void)[] = []
 
@@ -31,7 +32,7 @@ export class EventFeed {
     const { service, clock, limits } = this.#deps
     return new Promise((resolve, reject) => {
       if (this.#isRemoved() || this.#isReplaced()) {
-        // It may have had further entries since the last feed.
+        // The subscriber's actor is gone, and may have had further entries since the last feed.
         this.#after = 0
         this.#deps.send(NO_ACTOR_MESSAGE)
       }
@@ -75,18 +76,19 @@ export class EventFeed {
     while (this.#after < seq) if (this.#sendPage() === 0) return
   }
 
+  /** Whether the actor that the subscriber has followed was removed, and a new actor has begun at its address. */
   #isReplaced(): boolean {
     const [first] = this.#deps.service.journal.entries(this.#address, 0, 1)
     return first !== undefined && first.seq <= Math.max(1, this.#after) && first.position > this.#position
   }
 
-  /** The next actor at an address counts its entries from the beginning. */
+  /** Tells the subscriber to begin again, since the next actor at an address counts its entries from the beginning. */
   #restart(): void {
     this.#after = 0
     this.#deps.send(eventsMessage(this.#address, 0, [], this.#position))
   }
 
-  /** Returns the number of entries. */
+  /** Sends the events of the next page of entries, and returns the number of those entries. */
   #sendPage(): number {
     const { service, limits, send } = this.#deps
     const { journal } = service

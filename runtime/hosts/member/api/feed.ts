@@ -92,13 +92,15 @@ export class Feed {
       this.#sendState(undefined)
       afterSeq = 0
     }
-    // Only the history shows whether the last entry was a heartbeat, which makes no state, or a timer whose step threw.
+    // If the subscriber lacks only the last entry, the current state is sent without reading the history. That is not
+    // possible if the entry may be a heartbeat, which makes no state, or a timer whose step threw.
     else if (now?.seq === after + 1 && now.heartbeats === undefined && !hasFailedTimer(now.waiting?.() ?? {}))
       this.#push(now)
     else afterSeq = after
     follower.start(afterSeq, lastSeq, now?.at)
   }
 
+  /** Whether the subscriber's last state is that of a removed actor, at whose address a new actor has begun. */
   #isReplaced(now: CommittedState | undefined): boolean {
     const { address, after = 0, at } = this.#request
     if (typeof at !== 'number' || after === 0 || now === undefined || now.at <= at) return false

@@ -66,12 +66,12 @@ interface TransfersDeps {
   journalOf(shard: number): Journal | undefined
 }
 
-/** The member's side. It also serves journals of shards that it no longer follows. */
+/** Serves the transfers of a member's journals, also of those shards that the member no longer follows. */
 export class JournalTransfers {
   readonly #deps: TransfersDeps
   readonly #directory: string
   readonly #transfers = new Map<string, Transfer>()
-  /** A killed process may have left copies. */
+  /** Resolves once the copies that a killed process may have left are deleted. */
   readonly #cleaned: Promise<void>
 
   constructor(deps: TransfersDeps) {
@@ -199,7 +199,7 @@ export async function fetchJournal(
     await rm(to, { recursive: true, force: true })
     throw error
   } finally {
-    // Otherwise the member deletes its copy when that expires.
+    // Tells the member that the transfer is over. If that fails, the member deletes its copy when the copy expires.
     const ended = ask(member, { id, shard, offset: 0 }, { ...deps, signal: undefined }).catch(noop)
     if (deps.signal?.aborted !== true) await ended
   }

@@ -3,8 +3,10 @@
 import type { Description } from '#actors/contract/views.js'
 
 /**
- * Such a client would wait in vain for events that are not exported, and asks no member when it subscribes. But it refuses to connect
- * with a type of which it has no version, and its error quotes the cluster's.
+ * Changes the description of the cluster for a client from before format 6, so that it refuses the types whose events
+ * are not exported. Such a client would wait in vain for those events, and asks no member when it subscribes. But it
+ * refuses to connect if it has no version of a type, and its error quotes the cluster's version. So that version is
+ * replaced by a text that explains the problem.
  */
 export function describedToOlderClient(
   description: Description,

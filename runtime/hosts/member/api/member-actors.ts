@@ -80,7 +80,7 @@ export class MemberActors implements InspectSource {
     return shard?.host.isOver === false ? shard : undefined
   }
 
-  /** Without listeners nothing is followed. */
+  /** Passes a shard's steps on to the listeners. While there are no listeners, no shard is followed. */
   #follow(number: number, shard: Shard): void {
     if (this.#listeners.size === 0) return
     this.#leave(number)

@@ -48,9 +48,9 @@ export interface Drained {
   readonly drained: boolean
   /** Histories that other members have yet to get from this one. */
   readonly histories?: readonly number[]
-  /** Those of them that no other member has. */
+  /** The shards among `histories` whose history no other member has. */
   readonly lastCopies?: readonly number[]
-  /** Those of them that a member is fetching now. */
+  /** The shards among `histories` whose history a member is fetching now. */
   readonly fetched?: readonly number[]
 }
 

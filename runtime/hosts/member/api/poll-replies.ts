@@ -1,6 +1,7 @@
 /**
- * Remembers the leases in the last reply to each poller, so that one who has missed it can return them (runtime/api/nats/cluster-queues.ts).
- * They would otherwise expire, and an attempt with `once` would be in doubt although it never began.
+ * Remembers the leases in the last reply to each poller, so that a poller which has missed the reply can return them
+ * (runtime/api/nats/cluster-queues.ts). The leases would otherwise expire, and an attempt with `once` would be in doubt
+ * although it never began.
  */
 
 import type { Api, Input } from '#actors/contract/contract.js'
@@ -15,7 +16,10 @@ export type NumberedPoll = Input<'poll'> & Partial<PollId>
 export class PollReplies {
   readonly #last = new BoundedMap<string, { number: unknown; leases: Promise<readonly Lease[]> }>(POLLERS_MAX)
 
-  /** A repeated poll claims nothing, and gets only the leases of the first. Older clients name no poller. */
+  /**
+   * Answers a poll. A repeated poll claims nothing, and gets only the leases of the first. Older clients name no
+   * poller, so their polls are not remembered.
+   */
   poll({ poller, number, ...request }: NumberedPoll, api: Pick<Api, 'poll'>): Promise<readonly Lease[]> {
     if (typeof poller !== 'string') return api.poll(request)
     const last = this.#last.get(poller)

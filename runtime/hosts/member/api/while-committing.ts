@@ -12,7 +12,11 @@ export interface CommitWatchDeps {
   readonly limits: Limits
 }
 
-/** The work itself continues once commits do. @param subject for the error. @throws JournalFullError, UnavailableError */
+/**
+ * Waits for `work`, but rejects as soon as commits are found to be blocked. The work itself continues once commits do.
+ * @param subject what the error is about
+ * @throws JournalFullError, UnavailableError
+ */
 export function whileCommitting<Result>(
   work: Promise<Result>,
   subject: string,

@@ -95,7 +95,10 @@ export class WireService implements RequestHandler {
     return request.verb === 'history' ? this.#history(request, write) : this.#complete(request, write)
   }
 
-  /** Attempts that do not fit the reply return to the queue; one that does not fit alone fails. */
+  /**
+   * Leases attempts to a worker. Those that do not fit the reply return to the queue, and an attempt that is too large
+   * even on its own fails.
+   */
   async #poll({ queue, fields }: RequestOf<'poll'>, write: Write): Promise<Uint8Array> {
     const { api } = this.#deps
     assertBodyNames('poll', fields)
@@ -118,7 +121,10 @@ export class WireService implements RequestHandler {
     }
   }
 
-  /** Repeating it is safe: the result counts once, and later requests get the first reply. */
+  /**
+   * Handles a worker's result or heartbeat. Repeating a result is safe: it counts once, and later requests get the
+   * first reply.
+   */
   async #complete({ verb, token, fields }: RequestOf<'done'>, write: Write): Promise<Uint8Array> {
     const { api } = this.#deps
     assertBodyNames(verb === 'done' ? 'complete' : 'beat', fields)
@@ -138,7 +144,10 @@ export class WireService implements RequestHandler {
     return new Reconnecting(clock, { ...limits, remoteAwayMsMax }).retry(request)
   }
 
-  /** All tries use one id, so the command is applied once. It is a duplicate only if the first try already was. */
+  /**
+   * Applies a command, and returns the reply. All tries use one id, so the command is applied once. It is reported as a
+   * duplicate only if the first try already was one.
+   */
   async #ask({ command, isNamed, ...waiting }: RequestOf<'ask'>, write: Write): Promise<Uint8Array> {
     const id = isNamed ? command.commandId : this.#deps.mintId()
     let tries = 0
@@ -170,7 +179,9 @@ export class WireService implements RequestHandler {
     return this.#fits(full) ? full : write({ ok: true, ...receipt, snapshotBytes: full.length })
   }
 
-  /** Unlike the replies of the verbs, that to `$cancel` and `$terminate` always has `handled` and `created`. */
+  /**
+   * Applies `$cancel` or `$terminate`. Unlike the replies of those verbs, this one always has `handled` and `created`.
+   */
   async #end(command: Command): Promise<Omit<AskReply, 'snapshot'>> {
     const applied = await this.#deps.submit(command)
     const { handled, held, created, durability = 'replicated' } = applied

@@ -9,7 +9,7 @@ import { spaceFinding } from './space-finding.js'
 
 const LOOKUPS_AT_ONCE = 32
 
-/** None for a cluster that uses no blobs. */
+/** Checks the cluster's blobs. A cluster that uses no blobs gets no findings. */
 export async function blobFindings(
   cluster: CheckedCluster,
   streams: readonly StreamRow[],
@@ -71,7 +71,9 @@ async function lossFindings(cluster: CheckedCluster, members: readonly string[])
   ]
 }
 
-/** By hash. Members of earlier releases name none. */
+/**
+ * Asks the members for a sample of the blobs that their actors name, by hash. Members of earlier releases name none.
+ */
 async function sampleOf(cluster: CheckedCluster, members: readonly string[]): Promise<Map<string, HeldBlob>> {
   const replies = await Promise.all(
     members.map(member => requestMember(cluster, member, 'blobs').catch(() => undefined)),

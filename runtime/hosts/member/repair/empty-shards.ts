@@ -1,8 +1,11 @@
 /**
- * Decides whether a shard may start empty, when neither the log nor the journal here has anything of it. That is so in a new cluster.
- * After the log was recreated it takes proof that the shard had no actors: the directories of all members that ran last are back, and
- * none has a journal with entries, or has lost one. Without proof the shard has no owner, for however long, unless an operator accepts
- * its loss.
+ * Decides whether a shard may start empty, when neither the log nor this member's journal has anything of it. In a new
+ * cluster it may.
+ *
+ * After the log was recreated, the shard may have had actors whose journal is on a member that has not come back. So it
+ * takes proof that there were none: the directories of all members that ran last are back, and none of them has a
+ * journal of the shard with entries, or has lost one. Without that proof the shard has no owner, for however long,
+ * unless an operator accepts its loss.
  */
 import { UnavailableError } from '#actors/errors/errors.js'
 import {
@@ -35,7 +38,7 @@ interface Recovery {
   readonly directories: readonly string[]
   /** The newest roster in any of them. */
   readonly roster?: Roster
-  /** Shards of which one of them had a journal that is now missing, damaged or set aside. */
+  /** The shards whose journal in one of those directories is now missing, damaged or set aside. */
   readonly unreadable: readonly number[]
 }
 
@@ -79,12 +82,13 @@ export class EmptyShards {
       this.#logState(shard),
     ])
     if (last !== undefined || (incarnation === 1 && !wasOwned)) return
-    // Without a purge, the previous owner has ended before its first write.
+    // A shard that had an owner, but has nothing in the log, is in doubt only if the log was purged. Otherwise that
+    // owner has ended before its first write.
     const doubt =
       wasOwned && messages < written
         ? `it had an owner before, and stream ${layout.names.journalStream} was purged of all its messages`
         : await this.#doubtAfterLoss(shard)
-    // Read after the reports, which follow the announcements of journals.
+    // The announced journals are read after the reports, since each member announces its journals before it reports.
     const longest = await lostTails.get(shard)
     if (longest !== undefined)
       throw new UnavailableError(
@@ -116,6 +120,7 @@ export class EmptyShards {
     )
   }
 
+  /** Returns why the shard may have had actors before the log was recreated, or undefined if nothing suggests that. */
   async #doubtAfterLoss(shard: number): Promise<string | undefined> {
     const { layout, notes } = this.#deps
     if (layout.incarnation === 1) return undefined

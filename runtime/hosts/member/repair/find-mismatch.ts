@@ -1,4 +1,4 @@
-/** Makes the checks of a takeover without changing anything. */
+/** Checks a shard's journal against the streams, as a takeover does, but without changing anything. */
 import { LogMismatchError } from '#actors/errors/errors.js'
 import type { InboxPosition } from '#actors/model/commit.js'
 import type { Journal } from '#actors/ports/journal.js'
@@ -33,7 +33,10 @@ export async function findMismatch(
   }
 }
 
-/** The journal's own positions may be outdated, since a later owner purges the commands that it has read. */
+/**
+ * Returns the shard's latest read positions, by reading the log's commits after the journal's end. The journal's own
+ * positions may be outdated, since a later owner purges the commands that it has read.
+ */
 async function readLatestPositions(
   deps: ReaderDeps,
   shard: number,
@@ -42,7 +45,7 @@ async function readLatestPositions(
   const where = { stream: deps.layout.names.journalStream, shard }
   const latest = new Map(end.taken.map(taken => [taken.inbox, taken]))
   let { position } = end
-  // Whoever found the mismatch first has waited for a lagging leader.
+  // This check does not wait for a lagging leader, since the check that first found the mismatch has done so.
   const limits = { ...deps.limits, clusterLagMsMax: 0 }
   const reader = followCommits({ ...deps, limits }, shard, end.logPosition, ({ commit }) => {
     if (commit === undefined) return

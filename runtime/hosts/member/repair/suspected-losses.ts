@@ -5,7 +5,10 @@
 import type { Limits } from '#actors/limits/limits.js'
 import type { Clock } from '#actors/ports/clock.js'
 
-/** In intervals of `mismatchCheckMs`: how long a finding must last, and the longest gap in it. */
+/**
+ * How long a mismatch must last to count as a loss, and the longest gap between two findings of it. Both are multiples
+ * of `mismatchCheckMs`.
+ */
 const LASTING_INTERVALS = 6
 const GAP_INTERVALS_MAX = 3
 
@@ -19,7 +22,9 @@ export class SuspectedLosses {
   readonly #clock: Clock
   readonly #intervalMs: number
   readonly #startedAt: number
-  /** Has every shard that has matched its streams since the member's start. */
+  /**
+   * The mismatch of each shard. A shard that has matched its streams since the member's start has the value undefined.
+   */
   readonly #findings = new Map<number, Finding | undefined>()
 
   constructor({ clock, limits }: { readonly clock: Clock; readonly limits: Limits }) {

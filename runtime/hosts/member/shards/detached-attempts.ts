@@ -19,7 +19,10 @@ import { sleep, within } from '#actors/ports/timers.js'
 import { type ActivityRunner, NO_GRACE } from '#runtime/core/engine/index.js'
 import type { HostLogger } from '#runtime/core/util/default-logger.js'
 
-/** For giving attempts back, besides what they have left of their time to end. One that is not given back counts as lost. */
+/**
+ * The time that a stopping member gets for giving attempts back, beyond what is left of their time to end. An attempt
+ * that is not given back counts as lost.
+ */
 const RETURN_MS_MIN = 4_000
 
 export interface DetachedAttemptsDeps {

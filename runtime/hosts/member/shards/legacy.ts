@@ -1,4 +1,7 @@
-/** Relates consumer groups that read the stream `EVENTS` to the journals, by time (runtime/features/consumer-groups/legacy.ts). */
+/**
+ * Finds positions in the journals, by time, for consumer groups that still read the stream `EVENTS`
+ * (runtime/features/consumer-groups/legacy.ts).
+ */
 
 import type { Limits } from '#actors/limits/limits.js'
 import type { Clock } from '#actors/ports/clock.js'
@@ -15,7 +18,10 @@ interface Deps {
   readonly limits: Limits
 }
 
-/** The earliest time from which the journals have all events, and a group that last read the stream at `readAt` has seen none. */
+/**
+ * Returns the time at which a group changes from the stream to the journals. It is the earliest time from which the
+ * journals have all events, and from which a group that last read the stream at `readAt` has seen none.
+ */
 export function cutTime(readAt: number, formatSince: number | undefined, { clock, limits }: Deps): number {
   const held = clock.now() - HOLD_MS + HOUR_MS
   return Math.max(readAt + 2 * limits.clockSkewMsMax, formatSince ?? Number.POSITIVE_INFINITY, held)

@@ -101,7 +101,11 @@ export function assertNext(
     )
 }
 
-/** For the first commit in a recreated log: the place before its first message gets the hash of the journal's last commit. */
+/**
+ * Returns the read positions for the first commit in a recreated log. The position before the log's first message gets
+ * the hash of the journal's last commit. So the commit names the journal that it continues, which `assertContinues`
+ * checks.
+ */
 export function namingEnd(taken: readonly InboxPosition[], { logPosition }: Journal): InboxPosition[] {
   return taken.map(position =>
     isLogStart(position) ? { ...position, hash: logPosition?.hash ?? '' } : position,
@@ -109,7 +113,9 @@ export function namingEnd(taken: readonly InboxPosition[], { logPosition }: Jour
 }
 
 /**
- * Journals with the same position may differ in commits without entries, and so in their dead letters and held commands.
+ * Checks that the first commit of a recreated log continues this very journal. Comparing positions is not enough: two
+ * journals with the same position may differ in commits without entries, and so in their dead letters and held
+ * commands.
  * @throws LogMismatchError when a recreated log continues another journal than this one.
  */
 export function assertContinues(
@@ -117,7 +123,8 @@ export function assertContinues(
   { position, logPosition }: Journal,
   where: { readonly stream: string; readonly shard: number },
 ): void {
-  // Older members name no journal. One without entries has no checkpoint that could replace it.
+  // Members of earlier releases name no journal. A journal without entries is accepted too, since there is no
+  // checkpoint that could replace it.
   const hash = taken?.find(isLogStart)?.hash ?? ''
   if (hash === '' || position === 0 || hash === logPosition?.hash) return
   throw new LogMismatchError(
@@ -132,7 +139,7 @@ function isLogStart({ inbox, sequence }: InboxPosition): boolean {
   return inbox === 'sends' && sequence === 0
 }
 
-/** The log does not begin with the shard, so it cannot restore it. */
+/** Returns the error for a log that begins after the end of the journal, and so cannot continue it. */
 function beginsLate(stream: string, shard: number, first: number): LogMismatchError {
   return new LogMismatchError(
     'purged',
