@@ -29,7 +29,7 @@ export const ProblemMember = object(
     attempt: integer,
     /** When that attempt is due, if it waits; in ms since 1970. */
     dueAt: number,
-    /** On request, its retrying or paused calls that have the problem. */
+    /** With `withCalls`: the actor's retrying or paused calls that have the problem. */
     calls: array(CallView),
   },
 )
@@ -58,7 +58,10 @@ export const ProblemView = object(
     activity: string,
     /** The error's message with `*` for ids and numbers. Absent if the group has many different ones. */
     message: string,
-    /** What tells it from other groups with that message: an HTTP status, the codes of the error and its causes, or the innermost cause. */
+    /**
+     * What tells this group from others with the same message: an HTTP status, the codes of the error and its causes,
+     * or the innermost cause.
+     */
     detail: string,
   },
 )
@@ -105,9 +108,9 @@ export type ProblemsReply = Described<typeof ProblemsReply>
 export const RetryPreview = object(
   { resumes: boolean },
   {
-    /** Why it would be left as it is. */
+    /** Why the retry would not resume the actor. */
     reason: string,
-    /** The steps for which it is left, unless they are named as `harmless`. */
+    /** The steps that keep the actor from being resumed, unless the retry names them as `harmless`. */
     steps: array(string),
     /** Types of the events that it has published since the failure. Their consumers may have acted on them. */
     published: array(string),

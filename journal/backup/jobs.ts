@@ -234,7 +234,7 @@ export interface Manifest {
   /** Size of journal.db. */
   readonly bytes: number
   readonly sha256: string
-  /** Of the file of restored commands, if there is one. */
+  /** The SHA-256 of the file of restored commands, if there is one. */
   readonly commandsSha256?: string
 }
 

@@ -67,7 +67,10 @@ export class ReplicaGuard {
     this.#note = join(directory, `replicated-${replicaId.slice(0, 16)}`)
   }
 
-  /** Marks a journal that is new to the location. @throws SetupError `JournalMissing` unless that is empty; Litestream's errors */
+  /**
+   * Gives a journal its mark for this location, if it has none yet.
+   * @throws SetupError `JournalMissing` if it has none and the replica is not empty; Litestream's errors
+   */
   async claim(journal: Pick<Journal, 'putMetadataOnce'>, mark: string): Promise<void> {
     if (this.#markIn(this.#db()) !== undefined) return
     if ((await this.#litestream.replica()).state !== 'empty')

@@ -144,6 +144,7 @@ export class MemTables {
       .at(-1)
   }
 
+  /** Returns the memtables from the last one that removes the address. Earlier ones describe a removed actor. */
   #sinceRemoval(address: Address): readonly MemTable[] {
     return this.#memTables.slice(
       Math.max(
@@ -261,6 +262,7 @@ class IndexedMemTable extends MemTable {
     return added
   }
 
+  /** Returns the actor in this memtable, unless a newer memtable has it too or removes it. */
   #newest(address: Address): MemTableActor | undefined {
     for (let later = this.newer; later !== undefined; later = later.newer)
       if (later.actors.has(address) || later.removes(address)) return undefined

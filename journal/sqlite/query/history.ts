@@ -21,7 +21,7 @@ export interface PageRow {
   readonly entries: string
 }
 
-/** Written by history-json.ts. Only the first two items are read. */
+/** One entry in a history page, as history-json.ts writes it. Only the first two items are read here. */
 export type PageEntry = readonly [seq: number, position: number, ...rest: unknown[]]
 
 /** An entry within the bytes of its segment. */

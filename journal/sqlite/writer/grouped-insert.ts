@@ -5,7 +5,9 @@
 import type { Connection, Statement } from '../../files/database.js'
 
 export const GROUP_ROWS_MAX = 32
-/** Few, since each journal compiles a statement for each. */
+/**
+ * The numbers of rows that one statement may insert. They are few, since each journal compiles a statement for each.
+ */
 const GROUP_SIZES = [GROUP_ROWS_MAX, 6, 1]
 
 export class GroupedInsert {

@@ -6,7 +6,10 @@
 import { SetupError } from '#actors/errors/errors.js'
 import { type Connection, isLocked, withBusyTimeout } from '../../files/database.js'
 
-/** The first try lasts as long as the connection's own timeout. Later ones are short, since the main thread may begin to wait. */
+/**
+ * The timeout of later tries for the lock. The first try has the connection's own timeout. Later ones are short, since
+ * the main thread may begin to wait for this thread.
+ */
 const RETRY_MS = 100
 
 export interface WriteLockDeps {
