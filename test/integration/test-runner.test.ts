@@ -175,8 +175,8 @@ test('a test file that is in no suite fails the run', t => {
   t.after(() => rmSync(folder, { recursive: true, maxRetries: 20 }))
   for (const name of ['test/run.mjs', 'test/runner', 'scripts'])
     cpSync(join(root, name), join(folder, name), { recursive: true })
-  for (const name of ['actors', 'machines', 'journal', 'cluster', 'runtime', 'test/journal', 'test/other'])
-    mkdirSync(join(folder, name))
+  const sources = ['actors', 'machines', 'journal', 'cluster', 'runtime', 'apps']
+  for (const name of [...sources, 'test/journal', 'test/other']) mkdirSync(join(folder, name))
   const strays = ['journal/a.test.ts', 'test/journal/b.test.mjs', 'test/other/c.test.ts']
   for (const name of [...strays, 'test/journal/d.test.ts']) writeFileSync(join(folder, name), '')
   const { status, stderr } = spawnSync(process.execPath, [join(folder, 'test/run.mjs')], { encoding: 'utf8' })
