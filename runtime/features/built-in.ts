@@ -37,7 +37,10 @@ export function offlineFeatures(): OfflineFeatures {
   return { eraseEvents, bindings: new Bindings([builtIn(groupBehavior(), groupBehavior)]) }
 }
 
-/** @param own absent where none of them runs */
+/**
+ * Returns the definitions of schedules, batches and consumer groups.
+ * @param own gives the client that their activities use; absent in a process that runs none of them
+ */
 export function builtInDefinitions(own: () => OwnClient = noRuntime): readonly Definition[] {
   const schedule = lazyBehavior(() => scheduleActor(() => scheduleAccess(own().service, own().bindings)))
   const batch = lazyBehavior(() => batchActor(() => batchAccess(own())))
@@ -48,6 +51,7 @@ export function builtInDefinitions(own: () => OwnClient = noRuntime): readonly D
   ]
 }
 
+/** Returns a field of a batch's input that older members do not know, with the format from which they all do. */
 function newerFieldIn({ query, order }: BatchInput): { field: string; format: number } | undefined {
   if ('retry' in order && order.retry !== true) return { field: 'harmless', format: FORMAT_OF.batchResumes }
   if ('retry' in order && query.status === 'error') return { field: 'status', format: FORMAT_OF.batchResumes }
@@ -69,8 +73,9 @@ export async function admitBuiltIn(
 }
 
 /**
- * Fixes the source hash, so that a new release of Perdure does not count as changed code.
- * @param bound the behavior whose activities use this runtime. It is made when an actor needs it.
+ * Wraps a built-in behavior as a definition. Its source hash is fixed, so that a new release of Perdure does not count
+ * as changed code.
+ * @param bound gives the behavior whose activities use this runtime, which is made only when an actor needs it
  */
 function builtIn(shared: Behavior, bound: () => Behavior): Definition {
   const own: Behavior = {

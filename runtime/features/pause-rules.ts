@@ -10,11 +10,16 @@ import type { GroupState } from './consumer-groups/group-state.js'
 import { groupsIn } from './consumer-groups/unread-events.js'
 import { SCHEDULE_TYPE } from './schedules/schedule-actor.js'
 
-/** They start nothing; the last two are of legacy-machine.ts. `schedule()` waits for them, and programs call it at their start. */
+/**
+ * The activities of a schedule that may run during a pause. They only read the calendar and start nothing. Programs
+ * call `schedule()` at their start, and that call waits for them. The last two are those of legacy-machine.ts.
+ */
 const CALENDAR_ACTIVITIES: ReadonlySet<string> = new Set(['planTicks', 'countTicks', 'plan', 'list'])
 
 export const pauseRules: PauseRules = {
-  /** A new batch is an operator's tool. An earlier one may be the very reason for the pause. */
+  /**
+   * A batch that was started during the pause may run, as an operator's tool. An earlier one may be why it was paused.
+   */
   mayRun({ address, incarnation }, src, position) {
     const type = typeOf(address)
     return type === BATCH_TYPE
@@ -22,7 +27,10 @@ export const pauseRules: PauseRules = {
       : type === SCHEDULE_TYPE && CALENDAR_ACTIVITIES.has(src)
   },
 
-  /** After a refusal, a consumer of any release renews its leases and reports results by a `SYNC` that asks for nothing. */
+  /**
+   * Refuses a consumer's `SYNC`, unless the consumer holds leases and asks for no new ones. After a refusal, a consumer
+   * of any release sends such a `SYNC` to renew its leases and report its results.
+   */
   refuses(command, read) {
     if (command.kind !== 'message' || typeOf(command.target) !== GROUP_TYPE) return false
     const { type, consumer, concurrency } = command.event

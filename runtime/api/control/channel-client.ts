@@ -28,7 +28,10 @@ interface Waiting {
   cancelTimer(): void
 }
 
-/** For a caller that passes no signals. The channel closes with the connection. */
+/**
+ * Returns `poll` and `report` over the channel, for a caller that passes no signals. The channel closes with the
+ * connection.
+ */
 export function overChannel(connection: ControlConnection, byHttp: Verbs, options: ChannelOptions): Verbs {
   const { limits } = options
   let opening: Promise<Channel | undefined> | undefined

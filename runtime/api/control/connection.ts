@@ -118,7 +118,10 @@ export class ControlConnection {
     })
   }
 
-  /** A connection for another protocol. Undefined if the runtime does not know it. @throws NotRunningError, SilentError */
+  /**
+   * Opens a connection for another protocol. Resolves with undefined if the runtime does not know that protocol.
+   * @throws NotRunningError, SilentError
+   */
   tunnel(target: string): Promise<Tunnel | undefined> {
     return new Promise((resolve, reject) => {
       const outgoing = this.#open({ method: 'CONNECT', path: target, headers: {} }, false, error =>

@@ -54,7 +54,7 @@ export interface ControlSocket {
   close(): Promise<void>
 }
 
-/** Never fails: without a socket it logs a warning. */
+/** Opens the control socket. This never fails: if no socket can be created, a warning is logged. */
 export async function openControlSocket(options: ControlOptions): Promise<ControlSocket> {
   const { directory, api, limits, logger } = options
   const channels = api && new ChannelServer({ api, limits, logger })
@@ -112,7 +112,10 @@ async function standingsFor(
   return encode(tokens.map(token => standingOf(token)))
 }
 
-/** Resolves with the status. A command that is refused for good is obsolete or has become a dead letter, so it is not sent again. */
+/**
+ * Stores the commands of attempts that a former owner still runs, and resolves with the HTTP status. A command that is
+ * refused for good counts as stored, since it is obsolete or has become a dead letter, and must not be sent again.
+ */
 async function storeDetached(
   request: IncomingMessage,
   submit: (command: Command) => Promise<unknown>,
@@ -165,7 +168,10 @@ const inTempDirectory: ListenAddress = async (server, { socket, pointer }, direc
   })
 }
 
-/** A runtime that has lost its directory leaves the socket of the new owner. */
+/**
+ * Returns a function that removes the socket unless it was replaced, so that the new owner of a directory keeps its
+ * own.
+ */
 function unlessReplaced(socket: string, remove: () => void): () => void {
   const inode = inodeOfSocket(socket)
   return () => {

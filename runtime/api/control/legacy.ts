@@ -5,7 +5,9 @@ import { newerFilterIn } from '#actors/contract/legacy.js'
 import { type PerdureError, UnavailableError } from '#actors/errors/errors.js'
 import { BATCH_TYPE } from '#runtime/features/batches/batch-workflow.js'
 
-/** Such a runtime would ignore a filter that it does not know. It is recognized by its lack of the verb `suggest`. */
+/**
+ * Refuses a list or count with a filter that an older runtime would ignore. Such a runtime lacks the verb `suggest`.
+ */
 export function refusingIgnoredFilters(api: Api, path: string): Pick<Api, 'list' | 'count'> {
   const checked = async <Request>(request: Request): Promise<Request> => {
     const newer = newerFilterIn(request)

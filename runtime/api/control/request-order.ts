@@ -1,9 +1,10 @@
 /**
- * Keeps the order of a client's commands to one root actor, which travel on several connections. A request names itself and the one
- * before it that has no response yet, and the runtime begins it once it has read that one. An earlier release ignores the header.
+ * Keeps the order of a client's commands to one root actor, although they travel on several connections. Each request
+ * has a header with its own name, and the name of the request before it if that has no response yet. The runtime begins
+ * a request only once it has read the one before. A runtime of an earlier release ignores the header.
  *
- * Only the client knows whether the request before is late or will never come. So the runtime never begins a request because time has
- * passed: it refuses it, and those behind it, and the client sends them again.
+ * Only the client knows whether the earlier request is late or will never come. So the runtime never begins a request
+ * just because time has passed. It refuses that request and those behind it, and the client sends them again.
  */
 
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http'
@@ -27,13 +28,13 @@ const CLOSED_MAX = 10_000
 type Requester = Pick<ControlConnection, 'request'>
 
 interface Unread {
-  /** Of its latest request. */
+  /** The name of the command's latest request. */
   name: string
   /** Whether an earlier command has not reached the runtime. The caller repeats that one, and so must repeat this one after it. */
   followsLoss: boolean
 }
 
-/** The client's end. */
+/** The client's side: names each command's request, and sends it again if the runtime has refused it as too early. */
 export class CommandOrder {
   readonly #connection: Requester
   /** By root, the commands that the runtime may not have read yet, oldest first. */
@@ -85,7 +86,10 @@ export class CommandOrder {
 
 type Outcome = 'read' | 'refused'
 
-/** The runtime's end. The number of connections bounds the requests that wait, and those that are open. */
+/**
+ * The runtime's side: passes a request to the handler once the one before it has been read. The number of connections
+ * bounds both the requests that wait and those that are open.
+ */
 export function inRequestOrder(handler: RequestListener, clock: Clock): RequestListener {
   /** Read, and not yet responded to. */
   const open = new Set<string>()

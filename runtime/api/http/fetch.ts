@@ -11,7 +11,10 @@ export type FetchHandler = (
   context?: { readonly basePath: string } | object,
 ) => Promise<Response>
 
-/** A mount path may have any other segment, such as `system`, so those begin a route only if the rest of the path fits it. */
+/**
+ * The segments that always begin a route. A mount path may contain any other segment, such as `system`, so those begin
+ * a route only if the rest of the path fits that route.
+ */
 const RESERVED_ROOTS: ReadonlySet<string> = new Set(
   'stats actors events activities queues dead-letters compact backup blobs openapi.json metrics healthz readyz'.split(
     ' ',

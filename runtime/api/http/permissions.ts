@@ -45,7 +45,7 @@ type Fields = Readonly<Record<string, unknown>>
 /** Verbs without a type that return numbers and definitions, but nothing of an actor. */
 const ABOUT_NO_ACTOR: ReadonlySet<string> = new Set(['describe', 'stats', 'compact'])
 
-/** Lazy, so that nothing is looked up after a refusal. */
+/** Yields the permissions that a request needs, one at a time, so that nothing more is looked up after a refusal. */
 export async function* permissionsFor(
   name: VerbName,
   input: Fields,
@@ -92,13 +92,16 @@ async function actorsOf(name: VerbName, input: Fields, api: Api): Promise<readon
   return letter === undefined ? [] : [letter.address]
 }
 
-/** The verb refuses all reports too if one has an invalid token. @throws InvalidKeyError */
+/**
+ * Returns the actor of a worker's report. An invalid token fails the request, as in the verb.
+ * @throws InvalidKeyError
+ */
 function actorOfReport(report: unknown): Address {
   const { token } = Object(report)
   return readAttemptToken(typeof token === 'string' ? token : '').actor
 }
 
-/** Each type is named too, for a hook that lists the types it refuses. */
+/** Yields the permission for all types, and then one for each type, since a hook may list the types that it refuses. */
 async function* onAllTypes(asked: Permission, { types }: PermissionDeps): AsyncGenerator<Permission> {
   yield asked
   for (const { type } of await types()) yield { ...asked, type }

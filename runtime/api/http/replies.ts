@@ -66,7 +66,10 @@ function send(
 
 const LINGER_MS = 1_000
 
-/** Closing a connection with unread data resets it, and the client would lose the response. So it gets some time to read that. */
+/**
+ * Replies to a request whose body was not read to its end, and closes the connection a little later. Closing it at once
+ * with unread data would reset it, and the client would lose the response.
+ */
 const sendAndClose: typeof send = (response, status, bytes, headers) => {
   if (response.destroyed || response.writableEnded) return
   response.writeHead(status, {
@@ -105,7 +108,7 @@ function statusOf(error: PublicError): number {
   return httpStatusOf(error)
 }
 
-/** Leaves out encoded states, which only a client with the definition can read. */
+/** Writes a response as JSON. Encoded states are left out, since only a client with the definition can read them. */
 export function jsonText(request: HttpRequest, body: object): string {
   return (accepts(request, TAGGED_JSON) ? toJson : toReplyJson)(withoutState(body))
 }

@@ -24,12 +24,13 @@ import { bodyOf } from './read-input.js'
 import { badRequest, jsonText } from './replies.js'
 import { type StreamDeps, stream } from './stream.js'
 
-/** Each may be a query of the application's database. */
+/** How many watches are authorized at once. Each call of the hook may be a query of the application's database. */
 const AUTHORIZED_AT_ONCE = 8
 const RETRY_MS = 1_000
 /**
- * Then the client must ask again, with its current credentials and through the application's middleware. That also brings what changes
- * without a step: the removal of an actor, and a selector that reads the time.
+ * How long a stream lasts. The client must then ask again, with its current credentials and through the application's
+ * middleware. The new stream also shows what changes without a step: the removal of an actor, and a selector that reads
+ * the time.
  */
 export const RENEW_MS = 60_000
 
@@ -40,7 +41,7 @@ interface WatchDeps extends StreamDeps {
 
 interface Watched {
   readonly index: number
-  /** The permission that a request needs, as it is passed to `authorize`. */
+  /** The verb under which the watch is authorized. */
   readonly verb: 'changes' | 'select' | 'selectWith'
   readonly input: { readonly address: Address; readonly selector?: string; readonly argument?: unknown }
   grant?: Grant
@@ -164,7 +165,7 @@ class WatchStream {
     }
   }
 
-  /** Outlasts the outage of a shard, during which the other watches go on. */
+  /** Follows one watch, and subscribes again after the outage of a shard. The other watches go on meanwhile. */
   async #follow(watched: Watched): Promise<void> {
     while (!this.#isEnded) {
       try {
@@ -212,7 +213,10 @@ class WatchStream {
     }
   }
 
-  /** An actor that is missing, or whose selector throws, may have a value after its next step. */
+  /**
+   * Reads a watch's value. A lasting error is sent as an item, and the watch goes on, since an actor that is missing or
+   * whose selector throws may have a value after its next step.
+   */
   async #read(watched: Watched): Promise<object> {
     const { verb, input, grant } = watched
     try {

@@ -1,6 +1,6 @@
 /**
- * Follows the events of one actor in a cluster. They come from the stream `EVENTS` while the owner of its shard exports them. From the
- * first owner on that does not, they come from the journal, by feeds.
+ * Follows the events of one actor in a cluster. They come from the stream `EVENTS` as long as the owner of the actor's
+ * shard exports them. Once an owner does not, they come from that shard's journal, by feeds (feeds.ts).
  *
  * Invariant: the first feed continues after the last event from the stream, however late the change is noticed.
  */
@@ -19,9 +19,9 @@ import type { FeedListener } from '../remote/transport.js'
 import type { EventExport } from './cluster-events.js'
 import { type EventsView, openFeed } from './feeds.js'
 
-/** The announcement of a new owner may be lost. */
+/** How often the owner is asked whether it exports events, since the announcement of a new owner may be lost. */
 const CHECK_EVERY_MS = 30_000
-/** A feed may bring more events at once than the reader's queue holds. */
+/** The reader gets a turn after this many events, since a feed may bring more at once than the reader's queue holds. */
 const EVENTS_PER_TURN = 100
 const REMOVED =
   'a reader may have missed the last events of an actor: it was removed while the reader was behind'
@@ -70,7 +70,10 @@ class EventFollower {
   /** As in `FeedRequest`. */
   #position: number | undefined
   #closeFeed = () => {}
-  /** Set while an owner that exported nothing may have come and gone unnoticed: it wrote no entry after `seq`. */
+  /**
+   * Set while an owner that exported nothing may have come and gone unnoticed. Such an owner wrote no entry after
+   * `seq`.
+   */
   #unchecked: { seq: number } | undefined
   /** Events from the stream that wait for the check that it lacks none before them. */
   readonly #held: { readonly event: ActorEvent; readonly seq: number; readonly position: number }[] = []
@@ -108,7 +111,10 @@ class EventFollower {
     if (this.#unchecked !== undefined && seq > this.#unchecked.seq) this.#unchecked = undefined
   }
 
-  /** An omission notice is in the stream before any later event. */
+  /**
+   * Passes on the held events once it is known that the stream lacks none before them. If an owner has left events out,
+   * its notice of that is in the stream before any later event.
+   */
   async #passHeld(): Promise<void> {
     while (this.#held.length > 0 && !this.#leavingStream.signal.aborted) {
       const count = this.#held.length

@@ -95,7 +95,10 @@ export function workerVerbs(
     }
   }
 
-  /** Returns the attempts of a lost reply to their queue. An owner that does not know the poll finds a request for no attempts. */
+  /**
+   * Releases the attempts that were leased in a poll whose reply was lost. The poll is repeated under its id to get
+   * them. An owner that does not know the poll sees a request for no attempts.
+   */
   async function releaseMissed(id: PollId, queue: string): Promise<void> {
     const leases = await requests.of<readonly Lease[]>(COORDINATOR_SHARD, 'poll', {
       ...id,

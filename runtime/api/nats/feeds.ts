@@ -1,4 +1,7 @@
-/** Feeds from the owner of a shard: their messages (a state, the absence of the actor, the end, or an error), and how a client reads them. */
+/**
+ * A feed is a subscription to one actor at the owner of its shard. This module has the messages of a feed (a state, the
+ * absence of the actor, the end, or an error), and reads them for a client.
+ */
 
 import { encode } from '#actors/codec/codec.js'
 import type { Input } from '#actors/contract/contract.js'
@@ -58,7 +61,7 @@ export function stateMessage(address: string, committed: CommittedState, isWhole
 export interface EventsView {
   readonly seq: number
   readonly events?: readonly ActorEvent[]
-  /** Of the journal, when the entry was read. */
+  /** The position of the journal when the entry was read. */
   readonly position?: number
 }
 

@@ -47,7 +47,10 @@ interface Part<Row> {
   rows: readonly Row[]
 }
 
-/** A hash spreads the rows, so few shards have more than three standard deviations above the mean. */
+/**
+ * Returns how many rows a shard is first asked for. A hash spreads the actors, so few shards have more than three
+ * standard deviations above the mean.
+ */
 function shareOf(limit: number, shards: number): number {
   const mean = limit / shards
   return Math.min(limit, Math.ceil(mean + 3 * Math.sqrt(mean)) + 1)

@@ -54,7 +54,7 @@ export class Barrier {
     await this.#actors.passed(address)
   }
 
-  /** Fails the calls that have waited that long, since the runtime is still away. */
+  /** Fails the calls that have waited for at least `waitMs`. Call it while the runtime is still away. */
   failOverdue(address: Address, waitMs: number, error: PerdureError): void {
     const now = this.#clock.elapsed()
     for (const { since, reject } of this.#waiters.get(address) ?? []) if (now - since >= waitMs) reject(error)

@@ -1,9 +1,10 @@
 /**
  * Limits how many commands of this client to one actor are in flight, and keeps their order.
  *
- * In a cluster of an older format, or with `recentCommandsMax`, an actor may remember only the ids in its record. So at most half as many are in flight, and
- * while one has to be repeated because its response was lost, no newer one is sent. That way this client's own commands never push out the id
- * of one that it repeats.
+ * A command whose response was lost is *in doubt*, and is repeated under its id. But in a cluster of an older format,
+ * or with `recentCommandsMax`, an actor may remember only the few ids in its record. So at most half that many commands
+ * are in flight, and no newer command is sent while one is in doubt. That way, this client's own commands never push
+ * out the id of a command that it repeats.
  */
 
 import { OverloadedError } from '#actors/errors/errors.js'
@@ -27,7 +28,7 @@ interface ActorQueue {
 export class Slot {
   /** Whether no other command to the actor was in flight when this one was sent. */
   readonly isAlone: boolean
-  /** Its reply comes only with a later state of the actor. */
+  /** Whether the command's reply comes only once the actor has reached a later state. */
   awaitsState = false
   readonly #queue: ActorQueue
   readonly #onLeave: (queue: ActorQueue) => void
@@ -57,13 +58,16 @@ export class Slot {
     return false
   }
 
-  /** A cluster's stream has the command. */
+  /** Notes that a cluster's stream has the command, so that later commands can no longer overtake it. */
   stored(): void {
     this.#isReceived = true
     this.#queue.turns?.notify()
   }
 
-  /** Resolves once the command can overtake no earlier one: with the error of the last of them, if that was given up meanwhile. */
+  /**
+   * Resolves once the command can overtake no earlier one. If the last of the earlier commands was given up meanwhile,
+   * it resolves with that command's error.
+   */
   async turn(): Promise<unknown> {
     const queue = this.#queue
     let away: unknown

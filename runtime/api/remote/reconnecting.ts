@@ -21,9 +21,12 @@ type Recovery = (error: unknown) => Promise<void>
 
 /** One period without a response, for one request or stream. */
 export interface Outage {
-  /** There was a response: the next failure begins a new period. */
+  /** Notes a response, so that the next failure begins a new outage. */
   answered(): void
-  /** Pauses. @throws the error itself if it does not mean that the runtime is away, or the time is over. */
+  /**
+   * Pauses before the next try.
+   * @throws the given error if it does not mean that the runtime is away, or the time is over
+   */
   readonly waitOut: Recovery
 }
 
@@ -38,7 +41,7 @@ export class Reconnecting {
   readonly clock: Clock
   readonly limits: Limits
   readonly #logger: WarningLogger | undefined
-  /** Each pause, stream and wait adds one. */
+  /** The listeners for the closing of the client. Each pause, stream and wait adds one. */
   readonly #ends = new ListenerList<(error: PerdureError) => void>()
   #over: PerdureError | undefined
   #warnedAt = Number.NEGATIVE_INFINITY

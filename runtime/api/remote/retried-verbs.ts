@@ -40,7 +40,7 @@ export function retried(deps: RetryingDeps, name: VerbName, input: object, onFai
       assertMayResend(command.address, command.id, reconnecting.clock.elapsed() - sentAt)
   })
 
-  /** The error, in a form that says that the runtime is away exactly if the request may be repeated. */
+  /** Converts an error so that it says that the runtime is away if, and only if, the request may be repeated. */
   function repeatable(error: PerdureError): PerdureError {
     if (mayRepeat) return error.details?.outcome === 'unknown' ? new UnavailableError(error.message) : error
     if (!isAway(error) || transport.mayHaveArrived?.(error) === false) return error
@@ -52,7 +52,10 @@ function withId<Request extends { readonly id?: string }>(request: Request, deps
   return { ...request, id: request.id ?? deps.mintId() }
 }
 
-/** A stream about an actor begins at its `seq` at the time of the call, so that it can be resumed before its first item. */
+/**
+ * Reads a stream, and opens it again after its last item whenever it is lost. A stream about an actor begins at the
+ * actor's `seq` at the time of the call, so that it can be resumed even before its first item.
+ */
 function resumed(deps: RetryingDeps, name: VerbName, input: StreamInput): AsyncIterable<object> {
   const { transport, reconnecting } = deps
   const { address, after, signal } = input

@@ -42,7 +42,7 @@ export class Subscriptions implements StateSource {
   readonly barrier: Barrier
   readonly #deps: SubscriptionDeps
   readonly #feeds = new Map<Address, SharedFeed>()
-  /** Those that may skip the states before the actor's end. */
+  /** The feeds that may skip the states before the actor's end. */
   readonly #feedsForEnd = new Map<Address, SharedFeed>()
   readonly #eventStreams = new Set<AbortController>()
 
@@ -102,7 +102,11 @@ export class Subscriptions implements StateSource {
     }
   }
 
-  /** Events that are emitted while the stream is opened again are missed, with a warning, but not those of this client's commands, which wait for it. */
+  /**
+   * Calls the listener for each event of an actor. Events that are emitted while the stream is being opened again are
+   * missed, with a warning. That does not happen to the events of this client's own commands, which wait for the
+   * stream.
+   */
   followEvents(address: Address, listener: (event: ActorEvent) => void): () => void {
     const { transport, reconnecting, logger } = this.#deps
     const ending = new AbortController()
@@ -162,7 +166,9 @@ export class Subscriptions implements StateSource {
     }
   }
 
-  /** A subscription is never given up, but the calls that it delays fail in their time. */
+  /**
+   * Returns the outage of a subscription. The subscription is never given up, but the calls that wait for it time out.
+   */
   #endless(address: Address): Outage {
     return this.#deps.reconnecting.endless((error, isOverdue) => {
       this.barrier.failOverdue(address, this.limits.remoteAwayMsMax, error)
@@ -181,7 +187,7 @@ interface Subscriber {
   readonly buffered: CommittedState[]
 }
 
-/** Not an outage: the next feed is opened at once. */
+/** Marks the normal end of a feed. It is no outage, so the next feed is opened at once. */
 const FEED_ENDED = Symbol('ended')
 
 /** The states of one actor, for all listeners in this client. */
@@ -241,7 +247,7 @@ class SharedFeed {
     this.#onClose()
   }
 
-  /** The first subscriber gets all that follows the first message. */
+  /** Opens the feed for its first subscriber, which gets every state that follows the feed's first message. */
   #begin(subscriber: Subscriber): Promise<CommittedState | undefined> {
     subscriber.after = 0
     this.#first = new Promise(resolve => (this.#resolveFirst = resolve))

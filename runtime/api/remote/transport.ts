@@ -12,7 +12,9 @@ import { STORED, type SubmitUntil } from '#runtime/core/handle/send-order.js'
 import type { Slot } from './per-actor-limiter.js'
 import { streamEnded } from './reconnecting.js'
 
-/** Its streams report when they are established. */
+/**
+ * The verbs of a remote runtime, and the means to send commands and follow actors. Streams report when they are open.
+ */
 export interface Transport extends Api {
   readonly blobs: BlobStore
   /**

@@ -1,4 +1,7 @@
-/** Problems while a cluster has members that know neither the detail of a group nor lists by problem. */
+/**
+ * Adapts `problems` and `list` while a cluster has older members, which know neither a problem's detail nor lists by
+ * problem.
+ */
 
 import type { Api } from '#actors/contract/contract.js'
 import { UnavailableError } from '#actors/errors/errors.js'

@@ -30,7 +30,10 @@ export interface ListingDeps {
   turn?(): Promise<void>
 }
 
-/** A page. @throws UnknownTypeError, NoActorsOfTypeError, InvalidEventError for invalid conditions */
+/**
+ * Returns one page of a list.
+ * @throws UnknownTypeError, NoActorsOfTypeError, InvalidEventError for invalid conditions
+ */
 export async function listed(
   { after, limit, problem, ...filter }: Input<'list'>,
   deps: ListingDeps,
@@ -62,7 +65,7 @@ export async function listed(
 }
 
 /**
- * Counts by type, status and version are kept by the journal.
+ * Counts the matching actors. A count by type, status and version alone needs no scan, since the journal keeps those.
  * @throws as `listed`
  */
 export async function counted({ upTo, ...filter }: Input<'count'>, deps: ListingDeps): Promise<number> {
@@ -83,7 +86,10 @@ export async function counted({ upTo, ...filter }: Input<'count'>, deps: Listing
   return Math.min(count, upTo ?? count)
 }
 
-/** Also checks the conditions. @throws as `listed` */
+/**
+ * Checks that the type of a query is known, and that its conditions are valid.
+ * @throws as `listed`
+ */
 export function assertKnownType({ type, where, prefix }: Filter, { journal, bindings }: ListingDeps): void {
   if (prefix?.isWellFormed() === false)
     throw new InvalidEventError("'prefix'", 'well-formed Unicode', 'a lone surrogate')

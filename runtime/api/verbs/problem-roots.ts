@@ -6,7 +6,7 @@ import type { Journal, ListedActor, TimeSliced } from '#actors/ports/journal.js'
 
 const PAGE_MEMBERS = 100
 
-/** In the order of their addresses. */
+/** Returns a page of the roots that have a problem and match the query, in the order of their addresses. */
 export function* rootsWithProblem(
   problem: string,
   query: Parameters<Journal['listing']>[0],
@@ -36,7 +36,10 @@ export function* rootsWithProblem(
   }
 }
 
-/** Roots before an address whose children come after it: `order/a` precedes `order/a-1`, but `order/a/pay` follows it. */
+/**
+ * Returns the roots that sort before an address while their children with the problem sort after it. For example,
+ * `order/a` precedes `order/a-1`, but `order/a/pay` follows it.
+ */
 function* passedRoots(problem: string, address: Address, journal: Journal): TimeSliced<Address[]> {
   const roots: Address[] = []
   for (const { index } of rootOf(address).matchAll(/[!-.]/g)) {

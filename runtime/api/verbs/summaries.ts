@@ -14,13 +14,16 @@ import { errorOfEntry, retriedTasks } from '#journal/index.js'
 import { assertKnownType, type ListingDeps } from './listing.js'
 import { stuckGroups } from './system/shard-system.js'
 
-/** The whole error is in the entry or the dead letter. */
+/** Messages and stacks are cut to these lengths. The whole error is in the entry or the dead letter. */
 const MESSAGE_CHARS_MAX = 500
 const STACK_CHARS_MAX = 3_000
 /** Members whose errors one time slice reads. */
 const SLICE_MEMBERS = 8
 
-/** A dead letter may be for a type that does not exist. @throws as `listed`, for another unknown type */
+/**
+ * Lists the problems. The type is checked only if there are none, since a dead letter may be for an unknown type.
+ * @throws as `listed`
+ */
 export async function problemsOf({ type }: Input<'problems'>, deps: ListingDeps): Promise<ProblemsReply> {
   const { journal, scan } = deps
   const { problems, more } = await scan(journal.problems(type))
@@ -138,7 +141,10 @@ function detailsOf(
   return { attempt, ...(state === 'waiting' && { dueAt }), error: (withStack && recorded()) || error }
 }
 
-/** Only the entry of the failed step has the stack. It is found by bisection, since positions grow with seqs. */
+/**
+ * Returns a dead letter's error. Only the entry of the failed step has the stack, and that entry is found by bisection,
+ * since an actor's positions grow with its `seq`.
+ */
 function errorOfLetter(id: string, journal: Journal, withStack: boolean): TracedErrorValue | undefined {
   const letter = journal.deadLetter(id)
   if (letter === undefined || !withStack) return letter?.error

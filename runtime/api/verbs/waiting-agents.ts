@@ -1,6 +1,6 @@
 /**
- * Lists have only root actors, so a workflow stands for the agents below it that wait for a person. The cost grows with the number of
- * waiting agents, for each page.
+ * Makes lists and counts by the tag `waiting` include the workflows whose child agents wait for a person. Lists have
+ * only root actors, so the workflow stands for those agents. Each page costs time for every waiting agent.
  */
 
 import { joined } from '#actors/codec/split-bytes.js'

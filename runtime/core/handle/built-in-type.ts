@@ -4,7 +4,7 @@ import type { Api } from '#actors/contract/contract.js'
 import type { Role } from '#actors/contract/schema.js'
 import type { Address } from '#actors/model/address.js'
 
-/** Comes from a request, so it may have any shape. */
+/** Fields that come from a request, and so may have any shape. */
 type Fields = Readonly<Record<string, unknown>>
 
 /** What a command to a built-in actor will do to other actors. */
@@ -12,7 +12,7 @@ export interface IndirectEffect {
   readonly verb: string
   readonly alsoVerbs?: readonly string[]
   readonly role: Role
-  /** Absent: it can reach actors of any type. */
+  /** The types of the actors that the command reaches. If absent, it can reach actors of any type. */
   readonly types?: readonly unknown[]
 }
 
@@ -21,7 +21,7 @@ export interface BuiltInType {
   readonly isListed: boolean
   /** The type that this actor works on: empty if the actor does not exist, and `[undefined]` if the type is unknown. */
   subjectsOf(address: Address, api: Api): Promise<(string | undefined)[]>
-  /** Undefined if the command may lead to any operation. */
+  /** Returns what a command will do to other actors, or undefined if it may lead to any operation. */
   effectOf(
     command: { readonly address: Address; readonly input: Fields; readonly event: Fields | undefined },
     api: Api,

@@ -74,14 +74,20 @@ export class Condition<Found> {
     }
   }
 
-  /** Like `match`. @throws PerdureError if no later state can match either */
+  /**
+   * Returns the state if it matches, as `match` does.
+   * @throws PerdureError if no later state can match either
+   */
   test(committed: CommittedState, commandId?: string): Found | undefined {
     const found = this.match(committed)
     if (found === undefined) this.assertReachable(committed, commandId)
     return found
   }
 
-  /** For a state that does not match. @throws PerdureError if no later one can */
+  /**
+   * Checks that a later state can still match, given one that does not.
+   * @throws PerdureError if none can
+   */
   assertReachable(committed: CommittedState, commandId: string | undefined): void {
     const { status, value } = outlineOf(committed)
     const { version, seq, failure } = committed
@@ -97,7 +103,10 @@ function hasEnded({ status }: { readonly status: string }): boolean {
   return status !== 'active'
 }
 
-/** Tests the states that arrive live. What they decide takes effect once the stored states are tested, since an earlier one may match. */
+/**
+ * Tests the states that arrive live. A match or a failure among them is held back until the stored states have been
+ * tested, since an earlier state may match.
+ */
 class Search<Found> implements StateListener {
   readonly isForEnd: boolean
   readonly watch: Watch
@@ -142,7 +151,9 @@ class Search<Found> implements StateListener {
     if (this.#endLive === undefined) this.#end(() => this.#reject(error ?? new RemovedError(this.#address)))
   }
 
-  /** False once the search is stopped, and from the live state on that ends it. */
+  /**
+   * Returns true if a stored state must still be tested: the search goes on, and no earlier live state has ended it.
+   */
   needs({ seq }: CommittedState): boolean {
     return seq < this.#liveSeq
   }
@@ -167,7 +178,7 @@ class Search<Found> implements StateListener {
   }
 }
 
-/** The first state that matches after the one that a command has led to, which does not match. */
+/** Waits for the first matching state after `applied`. That is the state after a command, and must itself not match. */
 export function firstSince<Found>(
   to: Reached<StateSource>,
   applied: AppliedState,
@@ -209,7 +220,9 @@ export function firstFromNow<Found>(
   const isRetained = Number.isFinite(behavior.retainMs)
   let isMissing = false
   let isOver = false
-  /** A child may begin long after its root, so the root must be missing too. */
+  /**
+   * Returns an error if retention may have deleted the actor. A child may begin late, so its root must be missing too.
+   */
   const deletion = async () => {
     if (!isRetained || !isMissing || (await service.getState(rootOf(address))) !== undefined) return undefined
     const why = `does not exist after ${askTimeoutMs} ms: retention has deleted it, or it was never started`
@@ -252,7 +265,10 @@ export function firstFromNow<Found>(
   })
 }
 
-/** For an actor that was found stopped: whether its root is gone, or was terminated to be erased. False if that cannot be read. */
+/**
+ * Tells for a stopped actor whether it is being erased: its root is gone, or was terminated for an erasure. Returns
+ * false if that cannot be read.
+ */
 export async function isErased(actor: Address, api: Pick<Api, 'get' | 'history'>): Promise<boolean> {
   const address = rootOf(actor)
   try {
@@ -268,7 +284,7 @@ export async function isErased(actor: Address, api: Pick<Api, 'get' | 'history'>
   }
 }
 
-/** Whether it is from `reply` or `reject`, so that no other state can say more. */
+/** Returns true if the workflow's code gave the outcome, by `reply` or `reject`. No other state can say more then. */
 function isFromCode(outcome: CallOutcome): boolean {
   return 'reply' in outcome || outcome.error instanceof CallRejectedError
 }

@@ -1,6 +1,7 @@
 /**
- * Selects actors by fixed times through the verb `list`. That takes ages, which the owner counts from its own clock when the request
- * arrives. So this asks for a longer period, and leaves out what is beyond the bounds.
+ * Selects actors by fixed points in time, through the verb `list`. That verb takes ages instead, which the owner counts
+ * from its own clock when the request arrives. So this module asks for a longer period than needed, and then leaves out
+ * the actors that are beyond the bounds.
  */
 
 import type { ListedView } from '#actors/contract/views.js'

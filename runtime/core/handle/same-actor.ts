@@ -1,6 +1,7 @@
 /**
- * The next actor at an address counts its entries from the beginning, and may have passed a reader's position during an outage. So a
- * reader checks, before it resumes, that a state that it has seen is still in the history.
+ * Detects that an actor was removed and another has its address. The new actor counts its entries from the beginning,
+ * and may have passed a reader's position during an outage. So before a reader resumes, it checks that a state which it
+ * has seen is still in the history.
  */
 
 import { PerdureError } from '#actors/errors/errors.js'
@@ -14,12 +15,18 @@ export interface SeenState {
 /** The last start that a reader was warned of. A reader of events checks the same state each time that it resumes. */
 const warnedStarts = new WeakMap<SeenState, number>()
 
-/** A lasting error gives undefined: the entry may be pruned, or the caller may have access to nothing but the events. */
+/**
+ * Resolves with undefined instead of a lasting error, since the entry may be pruned, or the caller may be allowed to
+ * read nothing but the events. An error that may pass is still thrown.
+ */
 export function ifReadable(state: Promise<SeenState | undefined>): Promise<SeenState | undefined> {
   return state.catch(error => (error.retryable ? Promise.reject(error) : undefined))
 }
 
-/** @throws PerdureError `NotFound` if another actor has the address; an error of `read` that may pass */
+/**
+ * Checks that the actor at an address is still the one whose state `seen` a reader has got.
+ * @throws PerdureError `NotFound` if another actor has the address; an error of `read` that may pass
+ */
 export async function assertSameActor(
   actorId: string,
   seen: SeenState,

@@ -54,7 +54,10 @@ export function submitInOrder(
     : submitWithin(deadline, to, command, until)
 }
 
-/** This and the next are functions of their own, so that a command that does not need their closures does not allocate them. */
+/**
+ * Sends a command once it is checked and has its turn. This function and `submitWithin` stand apart from
+ * `submitInOrder`, so that a command which does not need their closures does not allocate them.
+ */
 function submitLater(
   to: Reached<Submitter>,
   checking: Command | Promise<Command>,
@@ -108,6 +111,7 @@ export function afterReplies<Result>(
 
 const SCHEMA = { what: 'the wait for an asynchronous schema, before anything was sent,', isReply: true }
 
+/** Keeps the commands to one root actor in order while an earlier one still waits, as for an asynchronous schema. */
 export class SendOrder {
   readonly #roots = new Sequencer()
   readonly #waitingMax: number
@@ -224,7 +228,7 @@ export class BlobGate {
   }
 }
 
-/** A reset or fork carries its blobs in encoded form. */
+/** Returns the hashes of the blobs in an operation's point, where a reset or a fork carries them in encoded form. */
 function hashesInPoint(command: Command): readonly string[] {
   return command.kind === 'operator' && 'point' in command.order ? blobHashesIn(command.order.point) : []
 }

@@ -31,7 +31,7 @@ export class StateFollower {
   #newest = 0
   /** Where the listener would resume. The cursor also passes entries that yield no state. */
   #delivered = 0
-  /** Whether a first entry can only be that of another actor. */
+  /** Whether an entry with `seq` 1 can only belong to a new actor at this address. */
   #isPastFirst = false
   #seenAt: number | undefined
   /** The state after the cursor, if the subscription brought it. */
@@ -85,7 +85,10 @@ export class StateFollower {
     if (this.#isIdle) void this.#deliver(false)
   }
 
-  /** A first entry may also arrive after the history has shown it. */
+  /**
+   * Checks whether a first entry belongs to a new actor. It may also be this actor's, arriving after the history showed
+   * it.
+   */
   async #checkReplaced(): Promise<void> {
     const known = this.#delivered
     const watch = this.#service.watch(this.#address, { next() {} })
@@ -93,13 +96,18 @@ export class StateFollower {
     if (!this.#isStopped && (now?.seq ?? 0) < known) this.#replaced()
   }
 
-  /** The next actor at an address counts its entries from the beginning. The error is the one that a reader gets when it resumes. */
+  /**
+   * Fails the listener because a new actor has the address. The error is the one that a reader gets when it resumes.
+   */
   #replaced(): void {
     this.stop()
     this.#listener.failed(new LaterEntryError(this.#address, this.#delivered, 1))
   }
 
-  /** Runs synchronously as long as neither the history nor the listener has to be waited for. */
+  /**
+   * Delivers states up to the newest. It runs synchronously as long as it need not wait for the history or the
+   * listener.
+   */
   async #deliver(isHistoryFirst: boolean): Promise<void> {
     this.#isIdle = false
     try {

@@ -1,6 +1,9 @@
 /**
- * A reset, a fork or a retry rebuilds an earlier state with today's code, and a replay finds calls by their position. If that code makes
- * other calls, one of them would get the result or the idempotency key of a recorded call, and the recorded call would be made again.
+ * Detects whether changed code makes other calls than an actor's history has recorded.
+ *
+ * A reset, a fork or a retry rebuilds an earlier state with today's code, and a replay matches calls by their position.
+ * Suppose the history has a call of `charge`, and today's code calls `reserve` first. `reserve` would get the result or
+ * the idempotency key of `charge`, and `charge` would run again.
  */
 
 import { PerdureError } from '#actors/errors/errors.js'
@@ -26,9 +29,12 @@ interface Begun {
 export class ChangedCalls {
   /** The invocations whose activity or input is not that of their recorded key. */
   readonly others: Begun[] = []
-  /** Invocations without a key to compare, whose step had other effects: any of those may be a change of them. */
+  /**
+   * The invocations that have no key to compare, and began in a step whose effects have changed. Each may have changed
+   * too.
+   */
   readonly unkeyed: Begun[] = []
-  /** The positions of the steps that had other effects. */
+  /** The positions of the steps whose replayed effects differ from the recorded ones. */
   readonly positions = new Set<number>()
   /** The id of the first recorded call whose result has gone to a call of another name. */
   misdirected: string | undefined
@@ -64,7 +70,11 @@ export class ChangedCalls {
   }
 }
 
-/** @param then rebuilt from the history of `now`. @throws PerdureError `NotHandled` */
+/**
+ * Refuses a rebuilt state if today's code has given a finished call another input, or has added such a call.
+ * @param then the earlier state, rebuilt from the history of `now`
+ * @throws PerdureError `NotHandled`
+ */
 export async function assertSameCalls(
   then: ActorInstance,
   now: ActorInstance,
@@ -72,7 +82,7 @@ export async function assertSameCalls(
 ): Promise<void> {
   const { calls, reader } = then.binding.logic
   const isWorkflow = reader !== undefined
-  // Its definition accepts changed inputs.
+  // A workflow's logic has no `calls` if its definition accepts changed inputs.
   if (isWorkflow && (calls === undefined || now.binding.logic.calls === undefined)) return
   // An `each` that runs again keeps the results of its finished items.
   const partlyDone = itemsOf(then.record.invocations).filter(({ tasks }) =>
@@ -96,7 +106,10 @@ export async function assertSameCalls(
   )
 }
 
-/** For a machine, and for a run that a workflow has left, as by `continueAsNew`. The id of a finished call that has changed. */
+/**
+ * Returns the id of a finished call that has changed, by replaying the history. This serves machines, and runs that a
+ * workflow has left behind, as by `continueAsNew`.
+ */
 async function changedInHistory(
   { record, binding }: ActorInstance,
   partlyDone: readonly Invocation[],

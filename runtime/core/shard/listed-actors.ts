@@ -1,4 +1,7 @@
-/** What operations look up about one actor and its children in the journal's lists. */
+/**
+ * Looks up a root actor, or its retrying and suspended children, in the journal's lists, for operations such as a
+ * retry.
+ */
 
 import { type Address, idOf } from '#actors/model/address.js'
 import type { Journal, ListedActor, ListFilter, TimeSliced } from '#actors/ports/journal.js'

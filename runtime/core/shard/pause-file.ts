@@ -8,7 +8,10 @@ import { syncDirectory } from '#journal/index.js'
 
 const FILE = 'paused.json'
 
-/** @throws SetupError `JournalCorrupt` */
+/**
+ * Reads the stored pause, or returns undefined if there is none.
+ * @throws SetupError `JournalCorrupt`
+ */
 export function readPause(directory: string): Pause | undefined {
   const file = join(directory, FILE)
   if (!existsSync(file)) return undefined
@@ -22,7 +25,10 @@ export function readPause(directory: string): Pause | undefined {
   throw new SetupError('JournalCorrupt', `${file} is damaged: remove it, which ends the pause`, { file })
 }
 
-/** As `StorePause`. The caller holds the directory. */
+/**
+ * Stores a pause unless one is stored already, or removes it if `wanted` is undefined. Returns the pause that holds
+ * afterwards. The caller must hold the directory.
+ */
 export function writePause(directory: string, wanted: Pause | undefined): Pause | undefined {
   const file = join(directory, FILE)
   if (wanted === undefined) rmSync(file, { force: true })

@@ -19,7 +19,7 @@ export function storeRedactedFields(
   rmSync(journalFiles(directory).legacyRedact, { force: true })
 }
 
-/** Undefined if the last runtime had none. */
+/** Returns the names that the last runtime had in its option `redact`, or undefined if it had none. */
 export function storedRedactedFields(journal: Journal, directory: string): readonly string[] | undefined {
   const file = journalFiles(directory).legacyRedact
   const names: string[] = JSON.parse(existsSync(file) ? readFileSync(file, 'utf8') : rowsOf(journal).last)

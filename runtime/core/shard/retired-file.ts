@@ -1,4 +1,7 @@
-/** The marker of a data directory whose actors have moved elsewhere. No runtime starts on it. It is in no backup. */
+/**
+ * Reads and writes the marker file of a retired data directory, whose actors have moved elsewhere. No runtime starts on
+ * such a directory. The marker is in no backup.
+ */
 import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { SetupError } from '#actors/errors/errors.js'
@@ -19,7 +22,7 @@ export function readRetiredAt(directory: string): number {
   return Math.min(birthtimeMs || mtimeMs, mtimeMs)
 }
 
-/** Undefined removes the marker. The caller holds the directory. */
+/** Writes the marker, or removes it if `runId` is undefined. The caller must hold the directory. */
 export function writeRetiredBy(directory: string, runId: string | undefined): void {
   const file = join(directory, FILE)
   if (runId === undefined) rmSync(file, { force: true })

@@ -1,4 +1,4 @@
-/** A file that says that a source has run in a data directory. No backup or replica has it. */
+/** A marker file that says that a stream source has run in this data directory. It is in no backup or replica. */
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { syncDirectory } from '#journal/index.js'

@@ -4,7 +4,10 @@ import { UnavailableError } from '#actors/errors/errors.js'
 import type { ProblemGroup } from '#actors/model/problem.js'
 import type { ShardService } from './shard-service.js'
 
-/** A type may occur several times. A shard that ends meanwhile has none: its next owner counts them. */
+/**
+ * Returns counts by type, in which a type may occur several times. Returns none if the shard ends meanwhile, since its
+ * next owner counts its actors.
+ */
 export async function suspendedCounts(
   service: ShardService,
 ): Promise<Pick<ProblemGroup, 'type' | 'count'>[]> {

@@ -7,12 +7,13 @@ import type { RestorePoint } from '#actors/model/revision.js'
 import { commandHash } from '../engine/index.js'
 import type { History } from './replayed-steps.js'
 
-/** The reset's entry holds the ids, so only the newest are taken. */
+/** The most ids that a reset frees or restores. The reset's entry must hold them, so only the newest are taken. */
 const IDS_MAX = 1_000
 
 /** An event with an id of its sender, or a reset. */
 type Row = RecentCommand | { readonly seq: number; readonly toSeq: number }
 
+/** Returns the command ids that a reset to `toSeq` frees and restores, or undefined if there are none. */
 export async function idsAtReset(
   address: Address,
   toSeq: number,

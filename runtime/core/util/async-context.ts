@@ -7,8 +7,9 @@ import { AsyncResource } from 'node:async_hooks'
 const TYPE = 'Perdure'
 
 /**
- * This module may be loaded within a request too, and Node has no public way to leave all contexts. So the stores that the resource has
- * inherited are removed: all its symbols but those of its ids, since the names of the others change between versions of Node.
+ * A resource that belongs to no context. This module may be loaded within a request, and Node.js has no public way to
+ * leave all contexts. So the stores that the resource has inherited are removed. Their symbols change between versions
+ * of Node.js, so all symbols are cleared except those of the resource's ids.
  */
 let empty = new AsyncResource(TYPE)
 for (const key of Object.getOwnPropertySymbols(empty))
@@ -16,10 +17,13 @@ for (const key of Object.getOwnPropertySymbols(empty))
 
 const newScope = (): AsyncResource => new AsyncResource(TYPE)
 
-/** `(module (import "host" "run" (func)) (start 0))` */
+/** A WebAssembly module that calls its import when it starts: `(module (import "host" "run" (func)) (start 0))`. */
 const CALLS_ITS_IMPORT = '0061736d01000000010401600000020c0104686f73740372756e0000080100'
 
-/** Bun hides a resource's stores, and passes them to all timers and listeners. But it starts a WebAssembly module in no context. */
+/**
+ * Makes the empty context under Bun, which hides a resource's stores, and passes them to all timers and listeners. Bun
+ * does start a WebAssembly module in no context, so the resource is created there.
+ */
 function emptyUnderBun(): Promise<unknown> {
   const run = () => {
     empty = newScope()

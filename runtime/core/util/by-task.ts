@@ -4,7 +4,7 @@ import type { InvocationToken } from '#actors/model/command.js'
 type TaskName = Pick<InvocationToken, 'epoch' | 'task'>
 
 export class ByTask<Item> {
-  /** Older than the others. */
+  /** The oldest item. `#epoch` and `#task` are its key. */
   #first: Item | undefined
   #epoch = 0
   #task = 0
@@ -14,7 +14,7 @@ export class ByTask<Item> {
     return this.#first === undefined && this.#others === undefined
   }
 
-  /** A copy. */
+  /** Returns all items in a new array. */
   all(): Item[] {
     const first = this.#first === undefined ? [] : [this.#first]
     return this.#others === undefined ? first : [...first, ...this.#others.values()]

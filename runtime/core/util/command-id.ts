@@ -2,17 +2,17 @@
 import { randomUUID } from 'node:crypto'
 import { markedId } from '#actors/model/command-id.js'
 
-/** Unique across processes. For a client that may send a command again. */
+/** Makes an id for a client that may send a command again. It is unique across processes. */
 export function mintCommandId(): string {
   return markedId(randomUUID(), 'resent')
 }
 
-/** For a runtime that puts commands into its own inbox, and so never sends one again. */
+/** Makes an id for a runtime that puts commands into its own inbox, and so never sends one again. */
 export function mintLocalCommandId(): string {
   return markedId(randomUUID(), 'local')
 }
 
-/** For a person who may repeat the command with this id much later. It counts as a caller's. */
+/** Makes an id with which a person may repeat the command much later. It counts as an id that the caller has given. */
 export function mintLastingId(): string {
   return randomUUID()
 }

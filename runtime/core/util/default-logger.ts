@@ -25,7 +25,10 @@ export function quietLogger(): HostLogger {
   }
 }
 
-/** A clock never goes back, so one that was kept would stay ahead after a line at a test's time. */
+/**
+ * Returns the time for a log line. Each line gets a new clock: a clock never goes back, so one that was kept would stay
+ * ahead after a test has logged at a faked time.
+ */
 function now(): number {
   return new SystemClock().now()
 }
@@ -36,8 +39,9 @@ function loaded(): HostLogger {
 }
 
 /**
- * Undefined if pino cannot be loaded: it is not installed beside a bundle, or the process is out of file descriptors.
- * Bundlers do not follow this `require`. If they did, an ESM bundle without a `require` of its own would fail to load.
+ * Creates the pino logger. Returns undefined if pino cannot be loaded, because it is not installed beside a bundle, or
+ * the process is out of file descriptors. Bundlers do not follow this `require`. If they did, an ESM bundle without a
+ * `require` of its own would fail to load.
  */
 function pinoLogger(): HostLogger | undefined {
   let pino: typeof Pino.pino
@@ -86,7 +90,7 @@ function logAnyValue(
   Reflect.apply(method, this, isUnexplained ? [fields, fields.err?.message] : [fields, ...rest])
 }
 
-/** For a message, or a value that pino formats into it: as JSON by `%o`, or as text by `%s`. */
+/** Makes a value safe for pino to put into a message, either as JSON by `%o` or as text by `%s`. */
 function formattable(value: unknown): unknown {
   const safe = loggable(value)
   if (typeof safe !== 'object' || safe === null) return safe

@@ -1,6 +1,7 @@
 /**
- * A hot reload evaluates the program again, and its new runtime takes over from one in the same process. Nothing stops the consumers
- * and workers that the old code has started, so they would go on handling events and attempts with it. They are noted here.
+ * Stops the consumers and workers of old code after a hot reload. A reload evaluates the program again, and its new
+ * runtime takes over from one in the same process. The consumers and workers that the old code has started would go on
+ * handling events and attempts with that code. So each is noted here, with the data directory or cluster that it uses.
  */
 import { realpathSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
@@ -33,7 +34,7 @@ const takeovers = sharedByCopies('takeovers', new Map<string, Promise<unknown>>(
 export const RELOAD_WARNING =
   'a hot reload has stopped the consumers and workers of the old code: start them again after createRuntime'
 
-/** Returns a function to call when it has ended. */
+/** Notes a runtime, client or worker that a reload may have to stop. Returns a function to call when it has ended. */
 export function noteStarted(kind: Started['kind'], at: Location, stop: Started['stop']): () => void {
   const instance = { kind, keys: keysOf(at), workerId: at.workerId, missed: new Set<string>(), stop }
   started.add(instance)
@@ -48,7 +49,7 @@ export function noteWorkerRequest(workerId: string, at: Location): boolean {
   return worker.keys.some(key => worker.missed.has(key)) && stopOne(worker) > 0
 }
 
-/** A client stays noted: the program may keep it across reloads, and start consumers on it each time. */
+/** Stops what an instance runs. A client stays noted, since the program may keep it and start consumers on it again. */
 function stopOne(instance: Started): number {
   if (instance.kind !== 'client') started.delete(instance)
   return instance.stop()
@@ -88,7 +89,10 @@ export function hasRuntime(at: Location): boolean {
   return [...started].some(({ kind, keys }) => kind === 'runtime' && keys[0] === keysOf(at)[0])
 }
 
-/** Two lists of servers mean the same cluster if they share a server. */
+/**
+ * Returns the names under which a location is recognized. A cluster has one for each server, so two lists of servers
+ * mean the same cluster if they share a server.
+ */
 function keysOf({ path, servers = [], name = 'perdure' }: Location): string[] {
   if (typeof path === 'string') return [withoutLinks(resolve(path))]
   return (String(servers).match(/[^,\s]+/g) ?? []).map(server => {
@@ -97,7 +101,7 @@ function keysOf({ path, servers = [], name = 'perdure' }: Location): string[] {
   })
 }
 
-/** The same before and after the directory is created. */
+/** Resolves the symbolic links in a path. The result is the same before and after the directory is created. */
 function withoutLinks(path: string): string {
   try {
     return realpathSync(path)

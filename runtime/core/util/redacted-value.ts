@@ -37,7 +37,7 @@ function withoutToolInput(value: Fields): Fields {
   return value.type === 'tool' && typeof value.text === 'string' ? { ...value, text: REDACTED } : value
 }
 
-/** As of `Object.entries`, or of a map in a line of the log. */
+/** Returns true for a list of pairs of name and value, as `Object.entries` gives, or as a map appears in a log line. */
 function isEntries(value: object): value is [string, unknown][] {
   return (
     Array.isArray(value) &&
@@ -45,7 +45,9 @@ function isEntries(value: object): value is [string, unknown][] {
   )
 }
 
-/** A stack repeats the message of its error. The frames after it stay, also where the rest of the message cannot. */
+/**
+ * Redacts a stack, which repeats the message of its error. The frames stay, even if the message has to be cut short.
+ */
 export function inStack(stack: unknown, names: Names): unknown {
   if (typeof stack !== 'string') return redacted(stack, names)
   if (names.has('stack') || names.has('message')) return REDACTED
@@ -74,7 +76,10 @@ const FORM_VALUE = /(?!["'\\{[])[^&\s"]*/y
 /** Outside a query a value may have spaces, so it reaches to the next pair. */
 const SPACED_VALUE = /(?!["'\\{[])[^&\n"]*?(?=[&\n"]|\s[\w$-]{1,256}=|$)/y
 
-/** Fields in a string, such as the body of a request in the message of an error. Where the end of a value is not certain, the text ends. */
+/**
+ * Redacts the fields within a string, such as the body of a request in the message of an error. Where the end of a
+ * hidden value is not certain, the rest of the text is cut off.
+ */
 export function inText(text: string, names: Names): string {
   if (![...names].some(name => text.includes(name))) return text
   let shown = ''

@@ -2,7 +2,7 @@
 import { toErrorValue } from '#actors/codec/codec.js'
 import type { HostLogger } from './default-logger.js'
 
-/** Fewer are usual while a shard moves or a server restarts. */
+/** How many failures in a row are logged. Fewer are usual while a shard moves or a server restarts. */
 const FAILURES_MIN = 3
 
 export class RepeatedFailures {

@@ -5,7 +5,13 @@
  */
 import type { HostLogger } from './default-logger.js'
 
-/** Where commits are stored: the data directory, and the streams of a cluster, which may be full (`cluster`), missing (`streams`) or failing otherwise (`stalled`, as is a journal that waits for a lock). */
+/**
+ * The places in which storing commits can fail:
+ * - `journal`: the data directory is full.
+ * - `cluster`: the streams of a cluster are full.
+ * - `streams`: those streams are missing.
+ * - `stalled`: those streams fail in another way, or a journal waits for a lock.
+ */
 export const storageLocations = ['journal', 'cluster', 'streams', 'stalled'] as const
 
 export type StorageLocation = (typeof storageLocations)[number]

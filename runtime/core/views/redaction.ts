@@ -28,7 +28,9 @@ import {
 } from '../util/redacted-value.js'
 import { callByName, forwardingApi } from './forwarding-api.js'
 
-/** The verbs of workers are not redacted: an activity needs its real input. */
+/**
+ * Wraps an API so that its results and errors are redacted. Workers' verbs are not, since an activity needs its input.
+ */
 export function redactingApi(api: Api, names: Names): Api {
   if (names.size === 0) return api
   return forwardingApi((name, input) => {
@@ -52,7 +54,11 @@ async function* redactedItems(items: AsyncIterable<unknown>, schema: Schema, nam
   }
 }
 
-/** A filter, an order, a completion or the counts of a batch would reveal the values of a hidden attribute. @throws AccessError */
+/**
+ * Refuses a request that uses a hidden attribute. A filter, an order, a suggestion or the counts of a batch would
+ * reveal its values.
+ * @throws AccessError
+ */
 function assertNoHiddenName(verb: VerbName, input: Fields, names: Names): void {
   const { where, orderBy, attribute, address } = input
   const inBatches = typeof address === 'string' && isBuiltIn(address) ? queriedAttributes(input) : []
@@ -73,7 +79,10 @@ function assertNoHiddenName(verb: VerbName, input: Fields, names: Names): void {
     )
 }
 
-/** At any depth, since a schedule may start batches, and a batch may change schedules. */
+/**
+ * Returns the attributes that the queries in a value use. It searches at any depth, since a schedule may start batches,
+ * and a batch may change schedules.
+ */
 function queriedAttributes(value: unknown): string[] {
   if (!isPlain(value)) return []
   return [
@@ -82,7 +91,7 @@ function queriedAttributes(value: unknown): string[] {
   ]
 }
 
-/** The error of a failed step repeats what the actor's code has thrown. */
+/** Redacts an error. That of a failed step repeats what the actor's code has thrown. */
 function redactedError(error: unknown, names: Names): unknown {
   if (!(error instanceof PerdureError)) return error
   const { code, message, retryable, actorId, details, cause } = error
@@ -94,6 +103,9 @@ function redactedError(error: unknown, names: Names): unknown {
   })
 }
 
+/**
+ * Redacts a value by walking it along its schema. Parts that the schema does not describe are searched as user data.
+ */
 function along(schema: Schema, value: unknown, names: Names): unknown {
   const { items, properties, additionalProperties: others } = schema
   if (schema[NO_USER_DATA]) return value
@@ -118,14 +130,20 @@ function along(schema: Schema, value: unknown, names: Names): unknown {
   return schema === ProblemView ? withPatternsOfExample(shown as ProblemView) : shown
 }
 
-/** Whether a field of the contract may repeat a hidden one: a computed queue its input, the record of an approval its event. */
+/**
+ * Returns true if a field of the contract may repeat a hidden value. The name of a computed queue comes from an input,
+ * and the audit record of an approval from its event.
+ */
 function isCopied(schema: Schema, value: Fields, name: string, names: Names): boolean {
   if (schema === QueueView) return name === 'queue' && value.isComputed === true
   if (schema !== AuditView || value.operation !== 'send') return false
   return name === 'reason' ? names.has(name) : name === 'caller' && value.via === 'program' && names.has('by')
 }
 
-/** A pattern has lost the names of the fields in its message, but not always their values. So it is made again of the redacted example. */
+/**
+ * Makes the patterns of a problem's message again from its redacted example. The stored patterns cannot be searched,
+ * since they have lost the names of the fields, though not always the values.
+ */
 function withPatternsOfExample(group: ProblemView): ProblemView {
   const { address, error } = group.example
   const cause = error && causeOf('failed', address, undefined, error)
@@ -148,7 +166,10 @@ const PAYLOADS: Names = new Set([
   'migrated',
 ])
 
-/** Keeps the command's own fields, which may have names such as `token` or `order`. */
+/**
+ * Redacts the payloads in a command. Its own fields are kept, even if they have hidden names such as `token` or
+ * `order`.
+ */
 function inCommand(part: unknown, names: Names): unknown {
   if (!isPlain(part)) return redacted(part, names)
   return mapFields(part, (name, field) => {
@@ -159,7 +180,7 @@ function inCommand(part: unknown, names: Names): unknown {
   })
 }
 
-/** Keeps the name of the error. */
+/** Redacts an error, but keeps its name. */
 function inError(error: unknown, names: Names): unknown {
   const hidden = redacted(error, names)
   if (!isPlain(error) || typeof error.name !== 'string' || typeof error.message !== 'string') return hidden

@@ -1,6 +1,7 @@
 /**
- * Retries one member of a problem, on the owner of its actor. A batch may repeat the request after a crash: what is retried already is no
- * member any more, or has the batch's command id.
+ * Retries one member of a problem (a group of actors with the same failure), in the shard that owns the actor. A batch
+ * may repeat the request after a crash. That is safe, because an actor that was retried is no longer a member, or
+ * remembers the batch's command id.
  */
 
 import type { BatchOutcome } from '#actors/contract/views.js'
@@ -26,7 +27,10 @@ interface Retry {
   readonly harmless: readonly string[] | undefined
 }
 
-/** @param recipient is not asked for dead letters, whose type may be unknown, nor for children */
+/**
+ * Retries the actor at one address in the way that its kind of problem needs.
+ * @param recipient is not called for dead letters, whose type may be unknown, nor for children
+ */
 export async function retriedMember(
   retry: Retry,
   service: ShardService,
@@ -52,7 +56,10 @@ export function retryCommand(target: Address, commandId: string, caller: Caller 
   return { kind: 'operator', commandId, target, order: { type: 'retry' }, ...(caller && { caller }) } as const
 }
 
-/** Read before anything is retried, since a command that fails again makes a new dead letter. */
+/**
+ * Lists the problem's members at one address. They are read before any is retried, since a command that fails again
+ * makes a new dead letter.
+ */
 async function membersAt({ problem, address }: Retry, service: ShardService): Promise<Occurrence[]> {
   const members: Occurrence[] = []
   // This position is before the address and after all that precede it, which are printable ASCII.
@@ -66,7 +73,10 @@ async function membersAt({ problem, address }: Retry, service: ShardService): Pr
   }
 }
 
-/** Oldest first. @throws the last refusal or failure, after all were tried */
+/**
+ * Applies dead letters again, oldest first.
+ * @throws the last refusal or failure, after all were tried
+ */
 async function redrive(
   letters: readonly Occurrence[],
   service: ShardService,

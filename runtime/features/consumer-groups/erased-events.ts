@@ -35,12 +35,14 @@ export function eraseEvents(erased: readonly Address[], commit: ErasingCommit, j
   }
 }
 
-/** A history keeps its last entry, so the base is followed by one that holds nothing. */
+/** Returns a command that changes nothing. A history always keeps its last entry, so that entry must hold no event. */
 function noChangeOf(group: Address): Command {
   return { kind: 'message', commandId: ERASED, sender: group, target: group, event: { ...NO_MOVE } }
 }
 
-/** Undefined if the group has never read the types of those actors. */
+/**
+ * Returns the group's record without the copies of those actors' events, or undefined if it has never read their types.
+ */
 function withoutEvents(
   { record, binding }: ActorInstance,
   roots: ReadonlySet<Address>,

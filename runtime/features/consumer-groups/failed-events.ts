@@ -12,13 +12,18 @@ import type { GroupState } from './group-state.js'
 /** The state must have room for a reason in every pending event. The audit log has more of it. */
 const REASON_CHARS_MAX = 60
 
-/** A form of `SYNC`, because the event types are in the fingerprint. */
+/**
+ * The request to fail an event. It is sent as a `SYNC`, since a new event type would change the group's fingerprint.
+ */
 export interface FailEvent {
   readonly failedOffset: string
   readonly reason: string
 }
 
-/** @throws PerdureError `NotHandled` for any outcome but `failed` */
+/**
+ * Turns an operator's `settle` into the event for the group.
+ * @throws PerdureError `NotHandled` for any outcome but `failed`
+ */
 export function failingEvent(group: Address, { call, as, reason }: CallName & Settlement): ActorEvent {
   if (as !== 'failed') throw notSettled(group, call, "a consumer's event can only be failed")
   return { type: 'SYNC', failedOffset: call, reason }

@@ -1,9 +1,10 @@
 /**
- * Groups and consumers from before format 6. In a cluster they read the stream `EVENTS`, whose offsets are in their idempotency keys, and
- * they know of no actors that are behind. A group stays as they need it while one of them is at work.
+ * Supports groups and consumers from before format 6. In a cluster, such older consumers read the stream `EVENTS`,
+ * whose offsets are in their idempotency keys, and they know nothing of actors that are behind. A group stays as they
+ * need it for as long as one of them is at work.
  *
- * Then a consumer stores a cut: an offset in each journal, after all that the group has read. The group drains the stream of the events
- * before the cut, and continues in the journals.
+ * Afterwards a newer consumer stores a *cut*: an offset in each shard's journal, after all that the group has read. The
+ * group *drains* the stream of the events before the cut, and then continues in the journals.
  */
 import { PerdureError } from '#actors/errors/errors.js'
 import type { Address } from '#actors/model/address.js'
@@ -45,7 +46,10 @@ export function mayAwaitInStream({ shards, readAt, legacy }: GroupState, at: num
   return shards === undefined && at > (readAt ?? legacy?.readAt ?? 0)
 }
 
-/** A new group whose first consumer is an older one reads the stream. That of a type that is not exported has no offset there. */
+/**
+ * Returns true for a new group that can still be given to the stream, in case its first consumer is an older one. A
+ * group whose type is not exported has no offset in the stream.
+ */
 function mayReadStream({ syncedAt, offset }: GroupState): boolean {
   return syncedAt === undefined && isOfStream(offset)
 }

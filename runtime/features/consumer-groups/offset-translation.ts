@@ -1,9 +1,10 @@
 /**
- * Moves consumer groups to the event logs that a restore writes. It is given the events in their new order, and keeps only the offsets that
- * a group or one of its dead letters refers to.
+ * Moves consumer groups to the event logs that a restore writes. The restore passes in the events in their new order,
+ * and only the offsets that a group or one of its dead letters refers to are kept.
  *
- * What a group has read of several logs is no prefix of a new one. So its new offset is before the first event that it has not read, and
- * later ones that it has read are marked (`PublishedEvent.groups`).
+ * A group may have read several former logs to different points, so what it has read is no prefix of a new log. Its new
+ * offset is therefore before the first event that it has not read, and the later events that it has read are marked
+ * (`PublishedEvent.groups`).
  */
 import { type Address, idOf, typeOf } from '#actors/model/address.js'
 import type { Command } from '#actors/model/command.js'
@@ -29,7 +30,9 @@ interface Ids {
 }
 
 export interface OldEvent extends PublishedEvent {
-  /** In the log of an embedded runtime or in a cluster's stream, and in the log of a shard. */
+  /**
+   * The event's ids in the log of an embedded runtime or a cluster's stream (`inLog`), and in a shard's (`inJournal`).
+   */
   readonly inLog?: Ids | undefined
   readonly inJournal?: Ids
   /** For an event of the stream: as in `LoggedEvent`. */
@@ -60,7 +63,7 @@ interface Group {
   readonly source: GroupSource
   /** A group reads the stream if its consumers may know no other log of a cluster. */
   readonly log: keyof NewOffsets
-  /** By new log: the offset, and whether an unread event follows it. */
+  /** The group's offset in each new log. `stopped` has the logs in which an unread event has stopped that offset. */
   readonly offsets: string[]
   readonly stopped: Set<number>
   /** New offsets by old id, for pending events and dead letters; undefined until the event is found. */
@@ -112,13 +115,16 @@ export class OffsetTranslation {
     })
   }
 
-  /** After its group. */
+  /** Notes the event that a group's dead letter refers to. Call it after `addGroup` for that group. */
   addDeadLetter(command: Command): void {
     const offset = offsetToRead(command)
     if (offset !== undefined) this.#groups.get(command.target)?.referenced.set(eventIdOf(offset), undefined)
   }
 
-  /** @param shard the event's new shard */
+  /**
+   * Writes one event to the new logs through `write`, and advances the offsets of the groups that have read it.
+   * @param shard the event's new shard
+   */
   move(event: OldEvent, shard: number, write: Write): void {
     const { inLog, inJournal } = event
     const originalId = (inLog ?? inJournal)?.originalId
@@ -147,7 +153,10 @@ export class OffsetTranslation {
     }
   }
 
-  /** For an omission notice of the former stream. */
+  /**
+   * Notes that the former stream has left out events of that actor's type, so groups that have yet to read there lack
+   * them.
+   */
   addNotice(address: Address, id: string): void {
     for (const group of this.#groups.values()) {
       const { source, state } = group
@@ -187,14 +196,20 @@ export class OffsetTranslation {
     return { ...command, event: { ...command.event, offset: this.#translate(offset, group) } }
   }
 
-  /** The stream may have had only some of those events. */
+  /**
+   * Returns true if the group needs events from before the backup's history. The stream may have had only some of
+   * those.
+   */
   #lacksHistory(state: GroupState): boolean {
     return acknowledgedOffsets(state).some(
       offset => Math.max(1, parseOffset(offset)[0]) < (this.#logs.historyFrom[shardIn(offset) ?? -1] ?? 0),
     )
   }
 
-  /** An event that had left the former log gets an offset before all others, where it is not found either. */
+  /**
+   * Returns an event's new offset. An event that had left the former log gets one before all others, where it is not
+   * found.
+   */
   #translate(offset: string, { referenced, offsets: [first = ''] }: Group): string {
     return referenced.get(eventIdOf(offset)) ?? inShard(`0.${++this.#missing}`, shardIn(first))
   }
@@ -221,7 +236,10 @@ function referencedAs({ inLog, inJournal }: OldEvent, { referenced }: Group): Id
   return [inLog, inJournal].find(ids => ids !== undefined && referenced.has(ids.id))
 }
 
-/** Whether it is a consumer's command to its group. It names offsets of the former log, and the consumer repeats what it lacks. */
+/**
+ * Returns true for a consumer's command to its group. Such a command names offsets of the former log, and the consumer
+ * repeats whatever the group lacks.
+ */
 export function isConsumerCommand(command: Command): boolean {
   return (
     typeOf(command.target) === GROUP_TYPE && command.kind === 'message' && command.event.type !== 'REMOVE'

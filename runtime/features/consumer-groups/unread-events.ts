@@ -22,7 +22,7 @@ interface Deps {
   readonly bindings: Bindings
 }
 
-/** Of the groups whose actors are in this journal. */
+/** Returns the progress of the groups whose actors are in this journal. */
 export function progressOfGroups({ journal, bindings }: Deps): GroupProgress[] {
   return [...groupsIn(journal, 'active')].flatMap(address => {
     const { record } = journal.read(address)!
@@ -33,7 +33,10 @@ export function progressOfGroups({ journal, bindings }: Deps): GroupProgress[] {
   })
 }
 
-/** For an embedded runtime, whose journal has all groups. */
+/**
+ * Returns for each type the first position that a group still needs. The journal must have all groups, as when
+ * embedded.
+ */
 export function firstUnread(deps: Deps): FirstUnread {
   const end = deps.journal.position + 1
   const positions = new Map<string, number>()
@@ -71,7 +74,10 @@ export function* groupsIn(journal: Journal, status?: 'active'): Generator<Addres
   } while (after !== undefined)
 }
 
-/** Consumers store their progress over unwanted entries only now and then, so these are skipped here, up to a bound. */
+/**
+ * Returns the position of the next event that the group wants. Consumers store their progress over unwanted entries
+ * only now and then, so those entries are skipped here, up to a bound.
+ */
 function nextWanted(journal: Journal, source: GroupSource, offset: string): number {
   const [from, read] = parseOffset(offset)
   // A history that is fetched later applies the same removals.

@@ -1,11 +1,13 @@
 /**
- * Decides which waiting attempts begin, and where: it matches the backlogs of all shards with the polls of workers, within
- * the limits of queues, activities and keys (key-turns.ts).
- * There is one in a cluster. It stores nothing: a new one asks the shards, whose records
- * hold every offer and lease.
+ * Decides which waiting attempts begin, and where. It matches the backlogs of all shards with the polls of workers,
+ * within the limits of queues, activities and keys (key-turns.ts). A cluster has one coordinator. It stores nothing: a
+ * new coordinator asks the shards, whose records hold every offer and lease.
  *
- * Invariants: a shard has one sync in flight; grants count as running until their shard has replied again; nothing under a
- * concurrency limit is granted before every shard has reported all that runs there.
+ * The coordinator talks to a shard by a *sync*. The request carries *grants*, each of which lets some attempts begin.
+ * The reply has the tasks that were leased for them, and the shard's new backlogs.
+ *
+ * Invariants: a shard has one sync in flight; grants count as running until their shard has replied again; nothing
+ * under a concurrency limit is granted before every shard has reported all that runs there.
  */
 
 import TinyQueue from 'tinyqueue'
@@ -39,9 +41,9 @@ interface ShardView {
   readonly number: number
   reply: Omit<SyncReply, 'tasks'> | undefined
   repliedAt: number
-  /** Made since that reply. */
+  /** The grants that were made since the shard's last reply. */
   grants: (Demand & { readonly poll: Poll | undefined })[]
-  /** Their sums by poll; undefined stands for the shard's owner. */
+  /** The number of granted attempts by poll. The key undefined stands for those that the shard's owner runs itself. */
   readonly granted: Map<Poll | undefined, number>
   state: 'idle' | 'syncing' | 'failed'
   isStale: boolean
@@ -71,9 +73,9 @@ interface Limit {
 interface Round {
   readonly now: number
   readonly isComplete: boolean
-  /** By the keys of limits. */
+  /** The number of running attempts under each limit, by the limit's key. */
   readonly running: Map<string, number>
-  /** When time alone may allow more. */
+  /** The earliest time at which more attempts may begin without any other change. */
   wakeAt: number
 }
 
@@ -131,7 +133,10 @@ export class Coordinator {
     )
   }
 
-  /** The activities whose attempts wait for workers, and have none. Before its own start it knows of no worker. */
+  /**
+   * Returns the activities whose attempts wait for a worker and have none. Their time counts from this coordinator's
+   * start at the earliest, since it knows of no worker before that.
+   */
   unserved(): QueueState['unserved'] {
     const now = this.#deps.clock.elapsed()
     const backlogs = this.#shards.flatMap(({ reply }) => reply?.backlogs ?? [])
@@ -152,7 +157,10 @@ export class Coordinator {
     return this.#workers.open(request)
   }
 
-  /** A shard with waiting attempts repeats this, which also refreshes the shards that may be holding them back. */
+  /**
+   * Notes that a shard's backlogs have changed. A shard with waiting attempts repeats this call, which also refreshes
+   * old reports of other shards, since those may be holding its attempts back.
+   */
   changed(shard: number): void {
     const old = this.#deps.clock.elapsed() - this.#deps.limits.queueRefreshMs
     for (const view of this.#shards)
@@ -166,7 +174,7 @@ export class Coordinator {
     this.#workers.close()
   }
 
-  /** One round for all changes of a commit. */
+  /** Schedules a round. It runs in a microtask, so that all changes of a commit share one round. */
   #schedule(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true
@@ -215,7 +223,7 @@ export class Coordinator {
     }
   }
 
-  /** Undefined if none of its attempts can begin. */
+  /** Returns a backlog's place in the order of serving, or undefined if none of its attempts can begin. */
   #precedenceOf(
     view: ShardView,
     { activity, waiting, waitedMs }: Backlog,
@@ -237,7 +245,7 @@ export class Coordinator {
     return true
   }
 
-  /** Functions of the input may name ever new queues. */
+  /** Forgets idle rate limiters and old log marks, since functions of the input may name ever new queues. */
   #forgetIdle({ now }: Round): void {
     for (const [key, { idleAt }] of this.#rates) if (idleAt + WORKER_IDLE_MS <= now) this.#rates.delete(key)
     if (this.#logged.size === 0) return
@@ -306,7 +314,10 @@ export class Coordinator {
     return this.#grant(view, demand, Math.min(count, freeSlots), round)
   }
 
-  /** A poll is served by one shard, so it waits for one commit. */
+  /**
+   * Grants attempts to open polls, and returns their number. A poll is served by one shard, so it waits for only one
+   * commit.
+   */
   #serveWorkers(view: ShardView, demand: Demand, round: Round): number {
     const { queue, src } = demand.activity
     let left = demand.count
@@ -340,6 +351,7 @@ export class Coordinator {
     return count
   }
 
+  /** Uses up one start under each of the rate limits, and returns true. If one has no start left, it uses up none. */
   #takeStart(rates: readonly Limit[], round: Round): boolean {
     for (const { key, perSecond } of rates) {
       if (!this.#rates.has(key)) this.#rates.set(key, new RateLimiter())
@@ -352,7 +364,7 @@ export class Coordinator {
     return true
   }
 
-  /** Once for each period without a worker, and only after workers have had time to find this coordinator. */
+  /** Warns once for each period without a worker, and only after workers have had time to find this coordinator. */
   #logNoWorker({ id, queue, src }: QueuedActivity, round: Round): void {
     const from = this.#startedAt + WORKER_IDLE_MS
     if (round.now < from) round.wakeAt = Math.min(round.wakeAt, from)

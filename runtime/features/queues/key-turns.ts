@@ -13,7 +13,7 @@ import { RateLimiter } from './rate-limiter.js'
 /** Decides which attempt begins first. Times are those of `clock.elapsed()`. */
 export interface Precedence {
   readonly priority: number
-  /** When it joined the line, and a number for those that joined at the same time. */
+  /** When the key joined the line. `turn` orders the keys that joined at the same time. */
   readonly joinedAt: number
   readonly turn: number
   /** Since when the attempt waits. Decides between the shards of one key. */
@@ -32,7 +32,7 @@ interface Key {
   turn: number
   /** Number of its `ShardKey`s. */
   shards: number
-  /** Those that left their line because of a limit. */
+  /** The key's `ShardKey`s that have left their line because of a limit. */
   readonly blocked: Set<ShardKey>
   rate: RateLimiter | undefined
   wakeAt: number | undefined
@@ -68,7 +68,10 @@ export class KeyTurns {
   /** By shard, then by the id of the activity. */
   readonly #lines: readonly Map<string, Line>[]
   readonly #wakes = new TinyQueue<{ readonly at: number; readonly key: Key }>([], (a, b) => a.at - b.at)
-  /** Shards whose owners report no scopes. While there is one, all keys belong to the names of their activities, as its release has it. */
+  /**
+   * The shards whose owners run an earlier release, and report no scopes. While there is such a shard, every key is
+   * counted by the name of its activity, as that release does.
+   */
   readonly #legacyShards = new Set<number>()
   #turn = 0
 
@@ -106,6 +109,7 @@ export class KeyTurns {
     for (const [id, line] of lines) if (line.keys.size === 0) lines.delete(id)
   }
 
+  /** Removes all keys and adds them again, after the rule for their scopes has changed. */
   #countAgain(now: number): void {
     for (const lines of this.#lines)
       for (const line of lines.values())
@@ -211,6 +215,10 @@ export class KeyTurns {
     return of
   }
 
+  /**
+   * Returns a key's blocked entries to their lines, and forgets the key if it has no attempts and its rate has no
+   * effect.
+   */
   #review(key: Key, now: number): void {
     for (const of of key.blocked) enter(of)
     key.blocked.clear()

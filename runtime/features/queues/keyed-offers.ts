@@ -1,9 +1,11 @@
 /**
- * The attempts of one activity in one shard by key and priority, and which keys have changed since they were last
- * reported to the coordinator. A key without attempts is forgotten.
+ * Keeps the attempts of one activity in one shard by key and priority, and knows which keys have changed since they
+ * were last reported to the coordinator. A key without attempts is forgotten.
  *
- * When too many attempts wait, the longest backlogs are cut, so that every key keeps its first attempts. The others wait in the overflow.
- * Invariant: a key with attempts there is low, or has more waiting ones than its `refillAt`.
+ * When too many attempts wait, the longest backlogs are cut, so that every key keeps its first attempts. The others
+ * wait in the *overflow*. A key is *low* when it is running out of attempts in memory and should get some back.
+ *
+ * Invariant: a key with attempts in the overflow is low, or has more waiting attempts than its `refillAt`.
  */
 
 import TinyQueue from 'tinyqueue'
@@ -23,13 +25,13 @@ interface Key<Attempt> {
   offers: TinyQueue<Attempt>
   waiting: number
   running: number
-  /** If it has attempts in the overflow: the number of waiting ones at which some are taken back. */
+  /** Set if the key has attempts in the overflow: the number of waiting attempts at which some are taken back. */
   refillAt: number | undefined
 }
 
 interface LowKey {
   readonly name: string
-  /** Of its first attempt in the overflow. */
+  /** The priority of the key's first attempt in the overflow. */
   readonly priority: number
   readonly turn: number
 }
@@ -40,7 +42,7 @@ export class KeyedOffers<Attempt extends Offer> {
   readonly #overflow = new OfferOverflow()
   /** Keys with attempts in the overflow that are running out of others. */
   readonly #low = new Map<string, LowKey>()
-  /** The order in which they get them. Also holds removed entries until they are skipped. */
+  /** The order in which low keys are refilled. It also holds removed entries until they are skipped. */
   readonly #refills = new TinyQueue<LowKey>([], (a, b) => a.priority - b.priority || a.turn - b.turn)
   #turns = 0
   readonly #hasPriorities: boolean
@@ -76,7 +78,10 @@ export class KeyedOffers<Attempt extends Offer> {
     return offers?.peek()
   }
 
-  /** Puts the attempt in the overflow unless it goes before all that are there of its key. Nor does a new key pass those that were cut. */
+  /**
+   * Returns true if a new attempt may be kept in memory, and otherwise puts it into the overflow. An attempt must not
+   * pass those of its own key that are in the overflow, and a new key must not pass the keys that were cut.
+   */
   admits(attempt: Attempt): boolean {
     if (this.#overflow.size === 0) return true
     const [first] = this.#overflow.first(attempt.key, 1)
@@ -113,7 +118,10 @@ export class KeyedOffers<Attempt extends Offer> {
     this.#changed.add(attempt.key)
   }
 
-  /** Returns the attempts that it has moved to the overflow: first each key's best one stays, then its second best, and so on. */
+  /**
+   * Moves attempts to the overflow, and returns them. Each key's best attempt stays, then each key's second best, and
+   * so on until the space is used.
+   */
   cut(): Attempt[] {
     const ranked = [...this.#keys.values()]
       .flatMap(key =>
@@ -156,7 +164,10 @@ export class KeyedOffers<Attempt extends Offer> {
     }
   }
 
-  /** @param first of the key's attempts in the overflow, if there are any */
+  /**
+   * Lines a key up for a refill.
+   * @param first the key's first attempt in the overflow; if there is none, nothing happens
+   */
   #markLow(name: string, first: StoredPlace | undefined): void {
     if (first === undefined) return
     const low = { name, priority: first.priority, turn: this.#turns++ }

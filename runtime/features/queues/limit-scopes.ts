@@ -1,14 +1,16 @@
 /**
- * Names what the keys of a function as `limitKey` belong to. That is the activity under all its names, together with whatever has one of
- * those names in another version of the same type; or else its `limitGroup`.
+ * Names the *scope* of an activity whose `limitKey` is a function. Equal keys in one scope share a limit.
  *
- * Invariant: a scope depends only on the definitions, so all members with the same ones agree on it.
+ * A scope covers the activity under all its names, and every activity that has one of those names in another version of
+ * the same type. With a `limitGroup`, the scope is that group instead.
+ *
+ * Invariant: a scope depends only on the definitions, so all members with the same definitions agree on it.
  */
 import type { Behavior } from '#actors/model/definition.js'
 import type { ActivityPolicy, ActorLogic } from '#actors/model/logic.js'
 import { taskSource } from '#runtime/core/engine/index.js'
 
-/** The scope of each activity with such a function. An activity has one policy, wherever it is used. */
+/** Returns the scope of each such activity, by its policy. An activity has one policy, wherever it is used. */
 export function limitScopes(versions: readonly Behavior[]): ReadonlyMap<ActivityPolicy, string> {
   const scopes = new Map<ActivityPolicy, string>()
   const usedAt = new Map<string, ActivityPolicy>()
@@ -22,7 +24,7 @@ export function limitScopes(versions: readonly Behavior[]): ReadonlyMap<Activity
   return withGroups(scopes)
 }
 
-/** An activity without a group is in the one that another version gives it. */
+/** Replaces scopes by limit groups. An activity without a group is in the group that another version gives it. */
 function withGroups(scopes: ReadonlyMap<ActivityPolicy, string>): ReadonlyMap<ActivityPolicy, string> {
   const groups = new Map<string, string | undefined>()
   for (const [{ throttle }, scope] of scopes) groups.set(scope, groups.get(scope) ?? throttle?.group)

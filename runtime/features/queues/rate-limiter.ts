@@ -15,7 +15,7 @@ export class RateLimiter {
   /** Times of recent starts, oldest first; at most two windows. */
   readonly #starts: number[] = []
 
-  /** From when its starts no longer delay any other. */
+  /** The time from which the earlier starts no longer delay any further start. */
   idleAt = Number.NEGATIVE_INFINITY
 
   /** The earliest time of the next start. */

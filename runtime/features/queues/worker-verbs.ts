@@ -118,13 +118,16 @@ export function releaseOf({ token, lease }: Lease): WorkerReport {
   return { type: 'release', token, lease }
 }
 
-/** Returns attempts that cannot be delivered to their queue. */
+/** Releases leased attempts that cannot be delivered to their worker, so that they go back into their queue. */
 export async function releaseAll(api: Pick<Api, 'report'>, tasks: readonly Lease[]): Promise<[]> {
   if (tasks.length > 0) await api.report({ reports: tasks.map(releaseOf) })
   return []
 }
 
-/** @throws the error itself if it is an internal one. */
+/**
+ * Turns an error into the result of a refused report.
+ * @throws the error itself if it is an internal one
+ */
 export function refusedReport(thrown: unknown): ReportResult {
   const error = asPublicError(thrown)
   if (error === undefined) throw thrown
@@ -136,7 +139,7 @@ function applyReports(input: Input<'report'>, deps: ReportDeps): Promise<ReportR
   return Promise.all(input.reports.map((report, at) => applyReport(report, tokens[at]!, deps)))
 }
 
-/** For the response to a heartbeat. */
+/** Returns `{ stop: true }` for the response to a heartbeat if the attempt is being stopped. */
 export function stopRequestFor(attempt: string, { host }: Shard): { readonly stop?: true } {
   if (host.refusal !== undefined) return {}
   const token = readAttemptToken(attempt)
@@ -144,7 +147,7 @@ export function stopRequestFor(attempt: string, { host }: Shard): { readonly sto
   return record !== undefined && isStopping(record, token) ? { stop: true } : {}
 }
 
-/** Submits before its first `await`, which keeps the order of reports. */
+/** Applies one report of a worker. It submits before its first `await`, which keeps the order of reports. */
 async function applyReport(
   report: WorkerReport,
   token: InvocationToken,
@@ -185,7 +188,7 @@ async function applyReport(
   }
 }
 
-/** Returns false if that is unknown, as when the shard has ended. */
+/** Returns true if the attempt's call is over, so that no attempt follows. Returns false if that is unknown. */
 function hasNoFurtherAttempt(token: InvocationToken, { host }: Shard): boolean {
   if (host.refusal !== undefined) return false
   const record = host.read(token.actor)?.record

@@ -16,7 +16,7 @@ const NAMED_MAX = 1_000
 
 export interface Poll {
   readonly request: PollRequest
-  /** While attempts are claimed for it, it stays open even if its time is over. */
+  /** Set while attempts are being claimed for the poll. The poll then stays open, even if its time is over. */
   isClaiming: boolean
   isExpired: boolean
   end(result: readonly LeasedTask[] | UnavailableError): void
@@ -96,7 +96,10 @@ export class Workers {
     return [...new Set(names)].sort()
   }
 
-  /** @param activities undefined stands for all. */
+  /**
+   * Notes that a worker of the queue is there.
+   * @param activities those that the worker runs; undefined stands for all
+   */
   noteActive(queue: string, activities: readonly string[] | undefined): void {
     for (const src of activities ?? [undefined]) this.#seenAt.keep(keyOf(queue, src), this.#clock.elapsed())
   }

@@ -10,8 +10,8 @@ import type { ScheduleAccess } from './types.js'
 /** Timeout of one wait for an actor to end, after which the wait is repeated. */
 const WAIT_MS = 3_600_000
 /**
- * Actors for which a wait of format 4 has just ended at once. Its result lets the schedule go on in format 5, without an activity.
- * Only a schedule that asks again has to stay in format 4.
+ * The actors whose last wait was answered at once, without waiting. That result lets the schedule make a step, in which
+ * it can convert to format 5 and go on without this activity. Only a schedule that asks again really waits here.
  */
 const endedAtOnce = new WeakMap<ActorService, Set<Address>>()
 

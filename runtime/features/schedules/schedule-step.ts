@@ -1,9 +1,12 @@
 /**
- * One step of a schedule. It has three parts that work side by side: the clock plans ticks, which become runs; backfills are
- * counted and become runs too; and runs are started, one activity at a time. Where `overlap` makes ticks wait, the schedule
- * watches the active actor, which reports its end as a linked actor does.
+ * One step of a schedule. A *run* is a series of ticks that wait to be started. Three parts work side by side:
+ * - The clock plans the ticks that are due, and they become a run.
+ * - Backfills are counted, and become runs too.
+ * - Runs are started, one activity at a time. Where `overlap` makes ticks wait, the schedule watches the active actor,
+ *   which reports its end as a linked actor does.
  *
- * Invariant: state values and the fields of `ScheduleContext` are those of format 4, which clients of every release read.
+ * Invariant: state values and the fields of `ScheduleContext` are those of format 4, which clients of every release
+ * read.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { ErrorValue } from '#actors/errors/errors.js'
@@ -19,11 +22,11 @@ import {
 import type { Planned, PlanRequest } from './ticks.js'
 import type { Run, RunsContext, ScheduleEvent, SchedulePlan } from './types.js'
 
-/** Followed by a type, the source that waits for an actor of that type. */
+/** The prefix of the source that waits for an actor to end. The actor's type follows it. */
 export const WATCH = 'watch:'
 /** The id of the invocation that starts a tick before format 5. */
 const FORMAT_4_START = '0.schedule.starts.starting'
-/** After a watch was refused, as for an actor whose version is not registered. */
+/** How long to wait before a refused watch is repeated, as for an actor whose version is not registered. */
 const WATCH_AGAIN_MS = 5_000
 
 export interface ScheduleValue {
@@ -148,7 +151,7 @@ export class ScheduleStep {
     return true
   }
 
-  /** Triggers that were accepted are still started. */
+  /** Removes the schedule. Triggers that were already accepted are still started. */
   #remove(): true {
     this.#stopWatching()
     this.effects.push({ type: 'stop', id: 'countTicks' })
@@ -180,7 +183,10 @@ export class ScheduleStep {
     return { pattern: plan.pattern, missed: plan.missed, after, until: this.#now }
   }
 
-  /** Replaces any planning in progress, so a result is always for the oldest period. */
+  /**
+   * Plans the oldest unplanned period. Any planning in progress is replaced, so a result is always for the oldest
+   * period.
+   */
   #plan(): void {
     const period = this.context.unplanned[0] ?? (this.#clock === 'planning' ? this.#period() : undefined)
     this.effects.push({ type: 'cancel', id: 'tick' })
@@ -197,6 +203,10 @@ export class ScheduleStep {
     this.effects.push({ type: 'timer', id: 'tick', delayMs: next - this.#now, event: { type: 'TICK' } })
   }
 
+  /**
+   * Removes the oldest unplanned period once its planning has ended. Returns false if the clock's own period was
+   * planned.
+   */
   #endsUnplanned(): boolean {
     const [ended, ...unplanned] = this.context.unplanned
     if (ended === undefined) return false
@@ -205,7 +215,7 @@ export class ScheduleStep {
     return true
   }
 
-  /** Regular ticks that follow each other stay one run. */
+  /** Adds a run, or extends the last one if the new ticks follow it directly and are of the same kind. */
   #addRun(run: Omit<Run, 'id'>): void {
     const { runs, lastRunId } = this.context
     const index = runs.findLastIndex(({ kind }) => kind !== 'backfill')
@@ -263,7 +273,10 @@ export class ScheduleStep {
     this.#invoke('startTicks', { id, type, input, ticks, ...(overlap !== 'allow' && { exclusive }) })
   }
 
-  /** Backfills come last. Regular ticks come first, except in a queue, which is in the order of time. */
+  /**
+   * Returns the run to start next. Backfills come last. Regular ticks come first, except with `overlap: 'queue'`, where
+   * ticks start in the order of their times.
+   */
   #nextRun(): Run | undefined {
     const { plan, paused, watching } = this.context
     const runs = this.context.runs.filter(run => paused === undefined || run.runsInPause === true)
@@ -311,7 +324,10 @@ export class ScheduleStep {
     else if (id === FORMAT_4_START) this.#started({ ...NOTHING, [output ? 'started' : 'skipped']: 1 })
   }
 
-  /** An activity that has used up its attempts is invoked again, so that no tick is lost. */
+  /**
+   * Handles the failure of an activity or a watch. Planning and starting are invoked again unless the error is final,
+   * so that no tick is lost.
+   */
   #failed(id: string, error: ErrorValue): void {
     const isFinal = NON_RETRYABLE.includes(error.name) || NON_RETRYABLE.includes(error.code ?? '')
     if (id === 'countTicks') return this.#counted(error)

@@ -6,7 +6,7 @@ import { TICKS_SKIPPED } from '#actors/model/problem.js'
 import type { Started } from './activities.js'
 import type { ScheduleStep } from './schedule-step.js'
 
-/** Fewer ticks in a row are what `overlap: 'skip'` is for. */
+/** How many ticks must be skipped in a row to be reported. Skipping fewer is what `overlap: 'skip'` is for. */
 const REPORTED_FROM = 3
 
 /** Updates `skipping` in a step that has taken the stimulus. Returns the fields of the step's result that report it. */

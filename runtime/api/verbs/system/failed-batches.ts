@@ -11,7 +11,7 @@ import { BATCH_TYPE } from '#runtime/features/batches/batch-workflow.js'
 
 /** Nothing marks a failure as handled, so a batch is reported for this long after its start. */
 const RECENT_MS = 7 * 24 * 3_600_000
-/** Each batch takes a read. */
+/** The most batches that are checked. Each takes a read. */
 const READ_MAX = 100
 const NAMED_MAX = 3
 

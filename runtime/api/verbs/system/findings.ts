@@ -47,7 +47,7 @@ export const FILES_NOT_CHECKED: Finding = {
   advice: "'perdure doctor --path DIR' reads all files, also while the runtime is running",
 }
 
-/** Never rejects: a cluster with a shard that does not respond gives a finding. */
+/** Runs the checks of actors and versions. It never rejects: a shard that does not respond becomes a finding. */
 export async function findingsOf(
   api: Pick<Api, 'describe' | 'stats' | 'get' | 'list' | 'count' | 'deadLetters' | 'problems' | 'system'>,
   hasDefinitions = true,
@@ -130,8 +130,9 @@ export function formatPause({ since, by, reason }: Pause): string {
 }
 
 /**
- * Counts as `problems` does: also in children, and while the next attempt runs.
- * @param listed those that wait for their next attempt, in case groups are left out
+ * Counts the retrying actors as `problems` does, which includes children, and actors whose next attempt is running.
+ * @param listed the actors that wait for their next attempt; used if that count is no lower, as when problems are left
+ *   out
  */
 export function retryingIn(problems: ActorFigures['problems'], listed: Found): Found {
   const groups = problems.filter(({ kind }) => kind === 'retrying')

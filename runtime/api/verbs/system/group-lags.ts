@@ -9,7 +9,9 @@ import type { ShardService } from '#runtime/core/shard/shard-service.js'
 import type { LagCounter } from './lag.js'
 import { acknowledgedGroups } from './shard-system.js'
 
-/** Of the groups whose actors are in this shard. A shard that ends meanwhile has none: its next owner measures them. */
+/**
+ * Returns the lags of the groups in this shard. Returns none if the shard ends meanwhile: its next owner measures them.
+ */
 export async function groupLags(service: ShardService, counter: LagCounter): Promise<GroupLag[]> {
   const groups = await groupsOf(service)
   const counted = await counter.withLag(groups)

@@ -27,7 +27,7 @@ const TICKS_SHOWN = 3
 interface SystemDeps {
   journal(): Journal
   now(): number
-  /** Of a running runtime, which counts lags only until a deadline. */
+  /** The clock of a running runtime. With it, lags are counted only until a deadline. */
   readonly clock?: Clock
   scan<Result>(slices: TimeSliced<Result>): Promise<Result>
 }

@@ -15,8 +15,9 @@ import type { ActorInstance } from '../../engine/index.js'
 import { NotResumable, type ReplayedStep } from '../replayed-steps.js'
 
 /**
- * The index of the step that began the failure of an actor. That is where it got the error that it ended with, the earliest
- * such step that can be undone. If it got no such error, it is the last step that did more than wait for stopped work.
+ * Returns the index of the step in which an actor's failure began. Usually a step has given the actor the error that it
+ * ended with, and the earliest such step that can be undone is taken. If no step gave that error, the actor's own code
+ * has thrown it (`throwingStep`).
  */
 export function failingStep(
   steps: readonly ReplayedStep[],
@@ -35,9 +36,11 @@ export function failingStep(
 }
 
 /**
- * The step in which the actor's own code threw. Corrected code no longer stops other work there, so a step that differs counts too, if
- * after it the actor began nothing and only got results.
- * @throws NotResumable if an earlier step reaches the outside in another way now: the throw may have been there, and a clean-up followed
+ * Returns the index of the step in which the actor's own code threw. That is the last step that did more than wait for
+ * stopped work or buffer an event. But corrected code no longer throws, and so has other effects. A step with other
+ * effects therefore counts too, if the actor afterwards began nothing and only got results.
+ * @throws NotResumable if an earlier step now sends or publishes something else, since the code may have thrown there,
+ *   and a clean-up may have followed
  */
 function throwingStep(steps: readonly ReplayedStep[], { address, epoch }: ActorRecord): number {
   const last = steps.findLastIndex(step => !endsStoppedWork(step) && !onlyBuffers(step))
@@ -105,6 +108,7 @@ export function failedItemsOf(step: ReplayedStep): readonly ErrorValue[] {
   return items.flatMap(item => (item.status === 'rejected' ? [toErrorValue(item.reason)] : []))
 }
 
+/** Returns true if the step only takes the result of work that a workflow was already stopping. */
 export function endsStoppedWork(step: ReplayedStep): boolean {
   const result = resultIn(step)
   if (result === undefined || step.before === undefined) return false
@@ -113,7 +117,7 @@ export function endsStoppedWork(step: ReplayedStep): boolean {
   return binding.logic.reader?.ending(record.state).includes(result.token.id) === true
 }
 
-/** The end of an attempt, an invocation or a child that the step has applied. */
+/** Returns the result that the step has applied, if it ends an attempt, an invocation or a child. */
 export function resultIn({ entry: { command, outcome } }: ReplayedStep): ResultCommand | undefined {
   const isApplied = outcome === 'applied' || outcome === 'unhandled'
   return isApplied && command.kind === 'result' && command.outcome.status !== 'snapshot' ? command : undefined
@@ -135,7 +139,8 @@ export function isUndoneStop(command: Command, waiter: Waiter | undefined): bool
 }
 
 /**
- * @param undone the step that the failure reached the actor in, and those up to its end
+ * Returns the reason why the steps after a failure cannot be undone, or undefined if they can.
+ * @param undone the step in which the failure reached the actor, and those up to its end
  * @param harmless the names or ids of the calls that an operator has declared harmless
  */
 export function whyNotUndone(
@@ -172,7 +177,9 @@ function repliedCall(earlier: Uint8Array | undefined, later: Uint8Array): string
   return undefined
 }
 
-/** It has no id if it got no result, and changed code may make another call in its place. */
+/**
+ * A call that began after the failure. It has no id if it got no result and changed code may make another call instead.
+ */
 interface LaterCall {
   readonly id?: string
   readonly name?: string

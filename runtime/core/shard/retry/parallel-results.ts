@@ -8,7 +8,7 @@ import type { ReplayedStep } from '../replayed-steps.js'
 import { endsStoppedWork, invocationOf, resultIn } from './failure.js'
 
 interface ParallelResults {
-  /** In the state before the first step, the items that succeeded later are done. */
+  /** The undone steps. In the state before the first of them, the items that succeeded later are already done. */
   readonly undone: readonly ReplayedStep[]
   /** The results that complete an invocation. The resumed actor gets them again. */
   readonly results: ReadonlySet<ResultCommand>
