@@ -1,6 +1,7 @@
 /**
- * Keeps a client's number of shards up to date. A client may outlive its cluster, which is then restored with another number. It is read
- * again after a reconnect, when a shard gets an owner, and before a group of commands is sent if it was not read lately.
+ * Keeps a client's number of shards up to date. A client may outlive its cluster, which may then be restored with
+ * another number of shards. So the number is read again after a reconnect, and when a shard gets an owner. It is also
+ * read before a group of commands is sent, unless it was read lately.
  */
 
 import { UnavailableError } from '#actors/errors/errors.js'

@@ -1,5 +1,6 @@
 /**
- * Publishes messages to the log as one atomic publish (in NATS's terms, an atomic batch): all are written or none. A single message is published plainly.
+ * Publishes messages to the log as one **atomic publish**, which NATS calls an atomic batch: either all of them are
+ * written, or none. A single message is published in the ordinary way.
  *
  * All messages are published without waiting in between; the server replies once, to the last.
  */

@@ -13,7 +13,10 @@ import { followCommits, type ReaderDeps } from './commit-reader.js'
 import { logState } from './stream-reads.js'
 
 export interface LogSurvey {
-  /** Position at which the log begins; undefined: it has nothing. Above 1: earlier entries were purged, or are only in journals. */
+  /**
+   * The position at which the log begins, or undefined if it has nothing. If it is above 1, the earlier entries were
+   * purged, or exist only in journals.
+   */
   readonly first: number | undefined
   /** Position at which the log ends; below `first` if it has no entry. */
   readonly last: number

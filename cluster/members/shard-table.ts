@@ -36,7 +36,10 @@ export interface ShardRecord {
 
 /** In which state the last owner that processed commands left a shard. Owners that only claimed it do not count. */
 export interface LastRelease {
-  /** It did not stop cleanly, or took over after a crash and may not have read all commands that were left. */
+  /**
+   * Whether the owner did not stop cleanly, or took over after a crash and may not have read all commands that were
+   * left.
+   */
   readonly wasKilled: boolean
   /** The log records where each of its running attempts continues. */
   readonly isInOrder: boolean

@@ -21,7 +21,11 @@ export interface AwaitedReply {
 /** Gets the replies to one request, in order, until it ends the feed. */
 export interface FeedListener {
   next(reply: Uint8Array): void
-  /** No more replies will come. @param error UnavailableError, TooLargeError. @param hasNoResponder nobody serves the subject, so nobody has received the request. */
+  /**
+   * Called when no more replies will come.
+   * @param error an UnavailableError or a TooLargeError
+   * @param hasNoResponder whether nobody serves the subject, so that nobody has received the request
+   */
   lost(error: unknown, hasNoResponder: boolean): void
 }
 

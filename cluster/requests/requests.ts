@@ -100,7 +100,10 @@ export class Requests {
     })
   }
 
-  /** A subject for one reply, and the wait for it. The caller sends the request itself. @param what who is asked, for errors. */
+  /**
+   * Makes a subject for one reply, and waits for that reply. The caller sends the request itself.
+   * @param what names who is asked, for error messages
+   */
   expect(what: string, timeoutMs: number, sentTo?: string): AwaitedReply {
     const expected = this.#expectReply(what, timeoutMs)
     expected.feed.sentTo = sentTo
@@ -108,8 +111,9 @@ export class Requests {
   }
 
   /**
-   * A subject for several replies; the caller sends the request itself. The listener gets them until it ends the feed or the time is
-   * over. @param what who is asked, for errors.
+   * Makes a subject for several replies. The caller sends the request itself. The listener gets the replies until it
+   * ends the feed, or the time is over.
+   * @param what names who is asked, for error messages
    */
   listen(what: string, listener: FeedListener, timeoutMs?: number): Feed {
     return this.#wait(what, timeoutMs, listener)
@@ -122,7 +126,11 @@ export class Requests {
     return feed
   }
 
-  /** @throws UnavailableError when the request cannot be sent. Without a subscriber, or a reply in time, `reply` is rejected. */
+  /**
+   * Sends a request, and waits for one reply. `reply` is rejected if nobody serves the subject, or if no reply comes in
+   * time.
+   * @throws UnavailableError when the request cannot be sent.
+   */
   ask(subject: string, what: string, body: Uint8Array, timeoutMs: number): AwaitedReply {
     const expected = this.#expectReply(what, timeoutMs)
     this.#ask(subject, body, expected.feed)
@@ -361,7 +369,7 @@ interface ReplyGroup {
 class OutgoingReplies {
   readonly #nc: NatsConnection
   readonly #clock: Clock
-  /** By subject without the token. */
+  /** The replies that wait for the end of the turn, by their client's subject without the token. */
   readonly #groups = new Map<string, ReplyGroup>()
   readonly #own: OwnReplies
   #toOwn: GroupedReply[] = []
@@ -377,7 +385,7 @@ class OutgoingReplies {
     return (this.#nc.info?.max_payload ?? 1024 * 1024) - HEADROOM_BYTES
   }
 
-  /** Without effect when the client is gone. */
+  /** Sends a reply, or adds it to its client's group. If the client is gone, nothing happens. */
   send(subject: string, body: Uint8Array): void {
     if (this.#nc.isClosed()) return
     const dot = subject.lastIndexOf('.')

@@ -148,7 +148,7 @@ function subjectOf(verb: PublicVerb, names: Names): string {
   return isAboutAttempt(verb) ? names.attempt(verb, '*') : names.request(verb, '*/*')
 }
 
-/** Without effect when the client is gone. */
+/** Sends the reply to a public request. If the client is gone, nothing happens. */
 function respond(message: Msg, { body, contentType, error }: PublicReply): void {
   const head: MsgHdrs = headers()
   head.set(HEADER.contentType, contentType)

@@ -22,7 +22,10 @@ export const HEADER = {
   reply: 'Perdure-Reply',
   /** A state's path, `#tag` or `done`: the owner may wait for that state before it answers. */
   until: 'Perdure-Until',
-  /** Only Perdure's own clients send it: they decode the state themselves, so the reply need not show its contents. */
+  /**
+   * Asks for a reply without the state's decoded contents. Only Perdure's own clients send it, since they decode the
+   * state themselves.
+   */
   bare: 'Perdure-Bare',
   /** With a reply subject: an actor that has failed keeps the event, as it does without one. */
   hold: 'Perdure-Hold',

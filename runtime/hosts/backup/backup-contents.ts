@@ -1,4 +1,7 @@
-/** Checks a backup of a cluster or of an embedded runtime, and presents both alike to a restore. The backup itself is only read. */
+/**
+ * Checks a backup of a cluster or of an embedded runtime, and presents both kinds to a restore in the same form. The
+ * backup itself is only read.
+ */
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
@@ -34,7 +37,7 @@ export function cacheKibEach(journals: number): number {
 export interface BackupContents {
   /** Whether no attempt was running, as after a stop or during a pause. */
   readonly isOrderly?: boolean
-  /** By shard. */
+  /** The journals, by the number of their shard. */
   readonly journals: readonly JournalSource[]
   events(): Iterable<BackupEvent | NoticeInLog>
   messages(): Iterable<SavedCommand>

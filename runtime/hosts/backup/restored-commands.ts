@@ -1,7 +1,8 @@
 /**
- * Commands that a cluster had acknowledged and not applied when it was backed up. A restore leaves them in a file of the data directory,
- * since only a runtime can validate and apply them. It does so before it accepts new ones, and reads the file like a stream: each commit
- * stores how far it has come, so every command is applied once.
+ * Applies the commands that a cluster had acknowledged, but not yet applied, when it was backed up. A restore into a
+ * data directory leaves them in a file, since only a runtime can validate and apply them. The runtime does so before it
+ * accepts new commands. It reads the file like a stream: each commit stores how far it has come, so every command is
+ * applied once.
  */
 import { existsSync, rmSync } from 'node:fs'
 import { encodedLength } from '#actors/codec/codec.js'

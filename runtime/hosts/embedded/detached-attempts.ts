@@ -1,11 +1,13 @@
 /**
- * Attempts that were running when their runtime handed its data directory over. They end in the old process, and their results go to
- * whichever runtime owns the directory by then.
+ * Lets the attempts that are running when a runtime hands its data directory over end in the old process. Their results
+ * go to whichever runtime owns the directory by then.
  *
- * As when a shard moves in a cluster, the actors' records name a session in which these attempts run. Here a session lasts while the
- * old process holds a lock in the directory. Once that is free, the owner counts the attempts without a result as lost.
+ * As when a shard moves in a cluster, the actors' records name a **session** in which these attempts run. Here a
+ * session lasts while the old process holds a lock in the directory. Once that lock is free, the owner counts the
+ * attempts without a result as lost.
  *
- * Invariant: the old process releases the lock only when the owner has stored all that it had to send, or when it gives up.
+ * Invariant: the old process releases the lock only when the owner has stored all that it had to send, or when it gives
+ * up.
  */
 
 import { toErrorValue } from '#actors/codec/codec.js'

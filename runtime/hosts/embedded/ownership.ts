@@ -1,10 +1,11 @@
 /**
- * Decides which of the runtimes with `ifHeld` on one data directory owns it. The owner holds the directory's lock; the others stand by and
- * poll it.
+ * Decides which of the runtimes with `ifHeld` on one data directory owns it. The owner holds the directory's lock, and
+ * the others stand by and poll that lock.
  *
- * A runtime opens the directory only while it holds a second lock, the election lock. One that takes over holds that lock from before it
- * asks the owner until it has started or failed, so no standby gets in between; if it fails or is killed, the former owner opens the
- * directory again. Both are locks of the operating system, which end with their process.
+ * A runtime opens the directory only while it holds a second lock, the **election lock**. A runtime that takes over
+ * holds the election lock from before it asks the owner until it has started or failed, so no standby gets in between.
+ * If it fails or is killed, the former owner opens the directory again. Both are locks of the operating system, which
+ * end with their process.
  */
 
 import { toErrorValue } from '#actors/codec/codec.js'

@@ -1,8 +1,9 @@
 /**
- * Sends the events of an actor's entries to a subscriber in another process. It ends after `changesWaitMs` as a `Feed` does, or after one
- * page of the history if more follow.
+ * Sends the events of an actor's entries to a subscriber in another process. Like a `Feed` (feed.ts), it ends by itself
+ * after `changesWaitMs`, and the subscriber then asks again. If the subscriber is far behind, the feed ends after one
+ * page of the history.
  *
- * Invariant: once it has caught up, it sends each entry when that is dispatched, before retention can remove it.
+ * Invariant: once the feed has caught up, it sends each entry when that is dispatched, before retention can remove it.
  */
 
 import { HistoryPrunedError } from '#actors/errors/errors.js'

@@ -1,7 +1,8 @@
 /**
- * Sends an actor's states to a subscriber in another process, each as soon as it is durable. A feed ends by itself after
- * `changesWaitMs` or `readAheadEntriesMax` states, so that nothing is sent for long to a subscriber that is gone; a subscriber that
- * is still there asks the current owner of the shard again, and continues after the last state it had.
+ * Sends an actor's states to a subscriber in another process, each as soon as it is durable. A feed ends by itself
+ * after `changesWaitMs`, or after `readAheadEntriesMax` states, so that nothing is sent for long to a subscriber that
+ * is gone. A subscriber that is still there asks the shard's current owner again, and continues after the last state
+ * that it had.
  */
 
 import { hasFailedTimer } from '#actors/contract/views.js'

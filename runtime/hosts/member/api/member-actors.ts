@@ -1,6 +1,6 @@
 /**
- * The actors of the shards that a member owns now, for the inspector. Listeners are also notified of shards that are taken over later, and are
- * notified when a shard leaves.
+ * Gives the inspector the actors of the shards that a member owns now. Its listeners also get the steps of shards that
+ * are taken over later, and are notified when a shard leaves.
  */
 import type { Address } from '#actors/model/address.js'
 import type { Journal } from '#actors/ports/journal.js'

@@ -1,6 +1,6 @@
 /**
- * What one member reports to the command line about its copies of shards, and the operations it accepts from there. What all members agree on
- * (which are alive, which shard is whose) is read from the buckets instead.
+ * Answers the requests about one member: it reports the member's copies of shards, and runs operations such as a drain.
+ * What all members agree on, such as who is alive and who owns each shard, is read from the buckets instead.
  */
 
 import { decodeReceived, encode, toErrorValue } from '#actors/codec/codec.js'

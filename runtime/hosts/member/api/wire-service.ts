@@ -1,8 +1,10 @@
 /**
  * Handles public requests in the wire protocol (docs/reference/wire-protocol.md), as JSON or MessagePack.
  *
- * Invariants: a reply fits one message, since other clients cannot join parts: a history is shortened, and an `ask` that was applied is
- * answered without its state. Replies hold no encoded states, which only our own clients can read.
+ * Invariants:
+ * - A reply fits one message, since other clients cannot join parts. If necessary, a history is shortened, and an `ask`
+ *   that was applied is answered without its state.
+ * - Replies hold no encoded states, which only Perdure's own clients can read.
  */
 
 import { encode, toErrorValue, toReplyJson } from '#actors/codec/codec.js'

@@ -1,6 +1,7 @@
 /**
- * Digests of a range of a shard's journal, to compare copies on several members without sending them: of the entries as stored, and of
- * the records of actors that nothing has changed since.
+ * Computes digests of a range of a shard's journal, so that copies on several members can be compared without sending
+ * them. One digest covers the entries in the range. The others cover the records of their actors, unless an actor has
+ * changed since.
  */
 
 import { digest } from '#actors/codec/digest.js'

@@ -1,12 +1,16 @@
 /**
- * Attempts that were still running when their shard moved from this member to another. They end here, and their results are
- * sent to the new owner.
+ * Keeps track of the attempts that were still running when their shard moved from this member to another. They end
+ * here, and their results are sent to the new owner.
  *
- * At the move the operation `away` writes into each actor's record that the attempt runs on this member, in this session of it.
- * When the session is over for everyone, the new owner submits the operation `gone`: the attempt counts as lost and is made again,
- * or ends as `OutcomeUnknown` if it runs `once`. `gone` takes the same way as results and so arrives after all of them. An
- * owner that had no time to write `away` leaves that to its successor. A member that stops aborts these attempts first, and
- * submits the operation `gone` itself for those without a result: they are due again as the same attempt.
+ * 1. At the move, the operation `away` writes into each actor's record that the attempt runs on this member, in its
+ *    current session. If the owner had no time to write `away`, its successor does so.
+ * 2. When an attempt ends, its result goes through the log to the new owner.
+ * 3. If this member's session ends for everyone, the new owner submits the operation `gone`. An attempt without a
+ *    result then counts as lost and is made again, or ends as `OutcomeUnknown` if it runs `once`. `gone` takes the same
+ *    way as the results, and so arrives after all of them.
+ *
+ * A member that stops aborts these attempts first, and submits `gone` itself for those without a result. They are then
+ * due again as the same attempt.
  *
  * Invariant: while the member's session lasts, a result is sent again until it is stored.
  */

@@ -10,7 +10,10 @@ import { isWanted } from '#runtime/features/consumer-groups/group-actor.js'
 import type { GroupSource } from '#runtime/features/consumer-groups/group-state.js'
 
 const HOUR_MS = 3_600_000
-/** Such a group may be long forgotten, so it holds back retention only for as long as the stream keeps events by default. */
+/**
+ * A group that reads the stream may be long forgotten. So it holds back retention only for as long as the stream keeps
+ * events by default.
+ */
 const HOLD_MS = 7 * 24 * HOUR_MS
 
 interface Deps {
@@ -34,7 +37,7 @@ export async function heldSince(
   { client, clock, limits }: Deps & { readonly client: ClusterClient },
 ): Promise<number> {
   const now = clock.now()
-  // Without the stream, it may need anything.
+  // If the stream cannot be read, or has a gap, the group may need any entry.
   const page = await client.eventPage(source.type, offset).catch(() => undefined)
   if (page === undefined || page.gap) return now - HOLD_MS
   const next = page.events.find(({ event }) => isWanted(source, event.type))

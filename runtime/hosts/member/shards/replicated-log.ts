@@ -1,9 +1,10 @@
 /**
- * Where an owned shard commits in a cluster: first to the log, which makes the commit durable, or refuses it when another member owns the
- * shard; then to this member's journal, which knows the commit at once and writes it to disk soon after.
- *
- * Invariant: the journal never holds what the log does not. When its disk is full, appending is retried for as long as necessary, and
+ * Writes the commits of an owned shard in a cluster. A commit first goes to the log, which makes it durable, or refuses
+ * it if another member owns the shard. It then goes to this member's journal, which knows the commit at once, and
+ * writes it to disk soon after. If the journal's disk is full, appending is retried for as long as necessary, and
  * nothing of that commit is dispatched meanwhile.
+ *
+ * Invariant: the journal never holds what the log does not.
  */
 
 import { isJournalFull, LogMismatchError } from '#actors/errors/errors.js'
