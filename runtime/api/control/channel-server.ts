@@ -40,7 +40,7 @@ export class ChannelServer {
     this.#deps = deps
   }
 
-  /** For the event `connect` of an HTTP server. */
+  /** Opens a channel on a worker's `CONNECT` request. Call it for the event `connect` of an HTTP server. */
   accept({ url }: IncomingMessage, socket: Socket, head: Uint8Array): void {
     const { requestBytesMax } = this.#deps.limits
     socket.on('error', () => socket.destroy())

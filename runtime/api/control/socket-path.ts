@@ -80,7 +80,7 @@ function nameOf(directory: string): string {
   return createHash('sha256').update(resolve(directory)).digest('hex').slice(0, 16)
 }
 
-/** Undefined when no process on this machine owns it. */
+/** Returns the running process that owns a data directory, or undefined if no process on this machine does. */
 export function runningHolder(path: string): Holder | undefined {
   const holder = namedHolder(path)
   return holder?.host === hostname() && isAlive(holder.pid) ? holder : undefined

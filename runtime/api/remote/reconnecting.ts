@@ -150,7 +150,9 @@ export class Reconnecting {
   }
 }
 
-/** For a stream that ended although it should continue: the runtime is stopping. */
+/**
+ * Returns the error for a stream that has ended although it should continue, which means that the runtime is stopping.
+ */
 export function streamEnded(): PerdureError {
   return new UnavailableError('the runtime closed the stream because it is stopping or has stopped')
 }

@@ -49,7 +49,9 @@ export interface FeedRequest {
 export interface FeedListener {
   /** Called with each response: the runtime is there. */
   answered(): void
-  /** Undefined if the actor does not exist, or if the one that had the entry `after` was removed. */
+  /**
+   * Gets each state, or undefined if the actor does not exist, or if the actor that had the entry `after` was removed.
+   */
   next(view: StateView | undefined): void
   /** The feed has expired, or the actor has moved: open another to continue. */
   ended(): void

@@ -40,7 +40,10 @@ export function startInEmptyContext<Result>(start: () => Promise<Result>): Promi
   return emptied?.then(() => inEmptyContext(start)) ?? inEmptyContext(start)
 }
 
-/** Each call has a scope of its own, so that a store which `work` sets with `enterWith` reaches nobody else. */
+/**
+ * Runs `work` outside every `AsyncLocalStorage` of the caller. Each call has a scope of its own, so that a store which
+ * `work` sets with `enterWith` reaches nobody else.
+ */
 export function inEmptyContext<Result>(work: () => Result): Result {
   return empty.runInAsyncScope(newScope).runInAsyncScope(work)
 }

@@ -4,7 +4,10 @@ import type { Clock } from '#actors/ports/clock.js'
 
 const WAIT_MS_MAX = 1_000
 
-/** For those two verbs, `last` takes the place of a description that fails or is slow. Every other verb needs the current one. */
+/**
+ * Returns the current description of the runtime. For `system` and `doctor`, `last` takes its place if it fails or is
+ * slow. Every other verb needs the current description.
+ */
 export function currentOrLast<Known>(
   verb: VerbName,
   current: Promise<Known>,

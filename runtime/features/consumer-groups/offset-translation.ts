@@ -165,7 +165,7 @@ export class OffsetTranslation {
     }
   }
 
-  /** After the last event: the commands that give each group its new offsets. */
+  /** Returns the commands that give each group its new offsets. Call it after the last event was moved. */
   commands(mintId: () => string, now: number): Command[] {
     const { cluster } = this.#logs
     return [...this.#groups].map(([target, group]) => {
@@ -188,7 +188,7 @@ export class OffsetTranslation {
     })
   }
 
-  /** After the last event: the command of a dead letter, with the new offset of the event that it refers to. */
+  /** Returns a dead letter's command with the new offset of its event. Call it after the last event was moved. */
   deadLetter(command: Command): Command {
     const offset = offsetToRead(command)
     const group = this.#groups.get(command.target)
