@@ -10,6 +10,6 @@ export function progressOnStderr(): NonNullable<ExploreOptions['onProgress']> {
   return ({ done, total }) => {
     if (realTime.elapsed() - shownAt < EVERY_MS) return
     shownAt = realTime.elapsed()
-    process.stderr.write(`explore: ${done} of ${total} disturbances passed\n`)
+    process.stderr.write(`explore: tried ${done} of ${total} disturbances so far, and found no failure\n`)
   }
 }
