@@ -317,7 +317,8 @@ function readStartCommand(
   const { type, input, event } = body
   const refused = (expected: string, found: string) => new InvalidEventError(target, expected, found)
   const unknown = Object.keys(body).find(key => !START_KEYS.includes(key))
-  if (unknown !== undefined) return refused(`'input' and 'event' with '${type}'`, `'${unknown}'`)
+  if (unknown !== undefined)
+    return refused(`only the fields 'input' and 'event' with '${type}'`, `'${unknown}'`)
   if (start !== undefined) return refused(`one input with '${type}'`, 'another in Perdure-Start')
   if (event !== undefined) {
     if (!isEvent(event) || event.type.startsWith('$'))
