@@ -21,7 +21,7 @@ export class DeadLetterLog {
     this.#options = options
   }
 
-  note({ kind, message, address, event, error }: FailureReport): void {
+  note({ kind, message, address, event, error, fields }: FailureReport): void {
     // A failure with a message of its own, as when the actor's code has thrown, is logged already.
     if (kind !== 'deadLetter' || message !== undefined) return
     const { clock, logger } = this.#options
@@ -32,6 +32,9 @@ export class DeadLetterLog {
     const letterKind = `${typeOf(address)} ${nameOrCode(error)} ${event}`
     if (this.#logged.has(letterKind) || this.#logged.size >= LINES_PER_PERIOD_MAX) return
     this.#logged.add(letterKind)
-    logger.warn({ actor: address, event, error }, "a command became a dead letter: see 'perdure dead list'")
+    logger.warn(
+      { actor: address, event, ...fields, error },
+      "a command became a dead letter: see 'perdure dead list'",
+    )
   }
 }

@@ -23,8 +23,8 @@ const rider = defineMachine({
 async function openKitchen(t: TestContext) {
   const named: string[] = []
   const warn = (fields: object, message: string) => {
-    const { actor, event } = fields as { actor: string; event: string }
-    if (message.includes('became a dead letter')) named.push(`${actor} ${event}`)
+    const { actor, event, sender } = fields as Record<string, string>
+    if (message.includes('became a dead letter')) named.push(`${actor} ${event} from ${sender}`)
   }
   const rt = await engineFixture([meal, rider], {}, { warn, error() {} })
   t.after(() => rt.stop())
@@ -39,16 +39,16 @@ test('a message that reaches nobody is logged while the clock stands still', asy
   const { named, tell } = await openKitchen(t)
   await tell('m-1', 'TAKEN')
   await tell('m-1', 'DELIVERED')
-  assert.deepEqual(named, ['meal/m-1 TAKEN', 'meal/m-1 DELIVERED'])
+  assert.deepEqual(named, ['meal/m-1 TAKEN from rider/r', 'meal/m-1 DELIVERED from rider/r'])
 })
 
 test('in 10 s, one letter of each kind is logged, and at most ten kinds', async t => {
   const { rt, named, tell } = await openKitchen(t)
   for (const key of ['m-1', 'm-2', 'm-3']) await tell(key, 'TAKEN')
-  assert.deepEqual(named, ['meal/m-1 TAKEN'])
+  assert.deepEqual(named, ['meal/m-1 TAKEN from rider/r'])
   for (let index = 0; index < 20; index++) await tell('m-1', `EVENT_${index}`)
   assert.equal(named.length, 10)
   await rt.advance('10s')
   await tell('m-4', 'TAKEN')
-  assert.deepEqual(named.slice(10), ['meal/m-4 TAKEN'])
+  assert.deepEqual(named.slice(10), ['meal/m-4 TAKEN from rider/r'])
 })
