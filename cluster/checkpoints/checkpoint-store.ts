@@ -1,7 +1,7 @@
 /**
  * Stores the checkpoints of shards in a stream of their own. A **checkpoint** is a packed copy of a shard's journal,
- * from which a member can start the shard once the beginning of the log has been purged. Its chunks are written first,
- * and then a **manifest**, which completes it.
+ * usually without the actors' earlier entries. A member can start the shard from it once the beginning of the log has
+ * been purged. Its chunks are written first, and then a **manifest**, which completes it.
  *
  * Invariants:
  * - A manifest is written only if no other was written since its journal was packed. So if two members make a

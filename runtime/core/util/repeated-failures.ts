@@ -2,7 +2,7 @@
 import { toErrorValue } from '#actors/codec/codec.js'
 import type { HostLogger } from './default-logger.js'
 
-/** How many failures in a row are logged. Fewer are usual while a shard moves or a server restarts. */
+/** After how many failures in a row a warning is logged. Fewer are usual while a shard moves or a server restarts. */
 const FAILURES_MIN = 3
 
 export class RepeatedFailures {

@@ -387,8 +387,8 @@ function waitsOf(instance: ActorInstance): readonly Wait[] {
 }
 
 /**
- * Returns the waits for an attempt that runs in an external worker: one for its result, and one for its next heartbeat.
- * Each heartbeat is a commit, which restarts the second wait.
+ * Returns the waits for an attempt that runs on a worker or is completed from outside: one for its result, and one for
+ * its next heartbeat if that is due earlier. Each heartbeat is a commit, which restarts the second wait.
  */
 function waitsElsewhere(silent: ResultCommand, invocation: Invocation, task: Task, at: number): Wait[] {
   const { commandId: id } = silent

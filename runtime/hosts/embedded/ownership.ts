@@ -84,8 +84,8 @@ export class Ownership<Owner extends Resigning> {
   }
 
   /**
-   * Starts with `ifHeld: 'share'`. This runtime becomes the owner, or a standby if an owner responds. @throws
-   * SetupError
+   * Starts with `ifHeld: 'share'`. This runtime becomes the owner, or a standby if an owner responds.
+   * @throws SetupError
    */
   async share(): Promise<void> {
     await this.#poll(async () => {
@@ -98,8 +98,9 @@ export class Ownership<Owner extends Resigning> {
   }
 
   /**
-   * Starts with `ifHeld: 'take'`. This runtime becomes the owner, and asks a present owner to hand over. @throws
-   * SetupError
+   * Starts with `ifHeld: 'take'`. If the directory has an owner, this runtime asks it to hand over, and then becomes
+   * the owner.
+   * @throws SetupError
    */
   async take(): Promise<void> {
     const { path, control, assertAccepted, assertRunsReplay } = this.#deps

@@ -131,8 +131,8 @@ export function formatPause({ since, by, reason }: Pause): string {
 
 /**
  * Counts the retrying actors as `problems` does, which includes children, and actors whose next attempt is running.
- * @param listed the actors that wait for their next attempt; used if that count is no lower, as when problems are left
- *   out
+ * @param listed the actors that wait for their next attempt. They are returned instead if they are at least as many,
+ * which happens when the list of problems is incomplete.
  */
 export function retryingIn(problems: ActorFigures['problems'], listed: Found): Found {
   const groups = problems.filter(({ kind }) => kind === 'retrying')

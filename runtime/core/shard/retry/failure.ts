@@ -16,8 +16,8 @@ import { NotResumable, type ReplayedStep } from '../replayed-steps.js'
 
 /**
  * Returns the index of the step in which an actor's failure began. Usually a step has given the actor the error that it
- * ended with, and the earliest such step that can be undone is taken. If no step gave that error, the actor's own code
- * has thrown it (`throwingStep`).
+ * ended with. The earliest such step that can be undone is taken, or the last such step if none can. If no step gave
+ * that error, the actor's own code has thrown it (`throwingStep`).
  */
 export function failingStep(
   steps: readonly ReplayedStep[],
