@@ -5,8 +5,8 @@
  * The journal keeps the **original** policies, with which the version first ran. An entry holds the values that its
  * step read and that differ from those. So entries of an unchanged definition, and of earlier releases, hold none.
  *
- * That is the rule of edition 1. For activities, an entry of edition 2 holds the values that differ from
- * `EDITION_2_POLICY` instead.
+ * The original policies have the defaults of edition 1. For activities, an entry of edition 2 holds the values that
+ * differ from `EDITION_2_POLICY` instead.
  */
 
 import { digest } from '#actors/codec/digest.js'
