@@ -24,7 +24,7 @@ interface Origin {
 /**
  * Turns a decoded error into the instance in its `classInstance`, and copies the error's name, message, causes and
  * other fields to that instance. Returns the error itself if it has no instance.
- * @param error is changed, so no other code may hold its instance
+ * @param error is changed in place, and so is its instance. No other code may hold that instance.
  */
 export function withDefinedClass(error: Error): Error {
   storedErrors.add(error)

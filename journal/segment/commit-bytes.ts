@@ -122,8 +122,8 @@ class CommitWriter {
 }
 
 /**
- * Decodes a commit from the log, except for its records, which `whole` decodes. @throws Error if the bytes are no
- * commit.
+ * Decodes a commit from the log, except for its records and removals, which `whole` decodes.
+ * @throws Error if the bytes are not a commit
  */
 function commitOf(stored: Buffer): LoggedCommit {
   const bytes = decompressed(stored, DECOMPRESSED_BYTES_MAX)

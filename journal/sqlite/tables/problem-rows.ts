@@ -3,7 +3,7 @@
  *
  * After a downgrade, a release of schema 12 may open the journal, and that release knows no detailed groups. So the key
  * of a detailed group begins with `DETAILED`, which is outside the ranges that the release lists. The JSON has the id
- * that this release would have given.
+ * that the older release would have given.
  */
 
 import { type Cause, isDetailed, messageGroupOf } from '#actors/model/problem.js'

@@ -26,8 +26,8 @@ const CHANGES_SHOWN = 50
 const VALUE_CHARS_SHOWN = 120
 
 /**
- * Loads the actor's state after an entry. That state never changes, so the address is joined with other text in the
- * query's key: `useChanges` repeats only the queries that have the address as a part of its own.
+ * Loads the actor's state after an entry. `useChanges` repeats each query whose key contains the address as a separate
+ * string. A past state never changes, so this key joins the address with other text.
  */
 export function usePast(address: string, seq: number | undefined): Query<ActorView | undefined> {
   const load = (signal: AbortSignal) => call('get', { address, atSeq: seq }, signal)

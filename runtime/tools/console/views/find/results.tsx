@@ -87,8 +87,8 @@ interface SelectableProps {
 }
 
 /**
- * Puts a checkbox that selects the actors before its children. Schedules and batches have buttons of their own, so they
- * cannot be selected.
+ * Shows a checkbox that selects the actors, followed by `children`. Schedules and batches have buttons of their own, so
+ * they cannot be selected.
  */
 function Selectable({ label, actors, selection, children }: SelectableProps) {
   const own = actors.filter(({ id }) => !isBuiltIn(id))
