@@ -16,7 +16,8 @@ import { addIncident } from './case-causes.js'
 import { firstRefund, openReleases, type Release } from './context.js'
 import { onMessages } from './messages.js'
 import { applyGatewayAnswers, buildReservationRequest, partKeyOf } from './money.js'
-import { afterSaleSetup, createEntry, rereadMs } from './setup.js'
+import { rereadMs } from './polling.js'
+import { afterSaleSetup, createEntry } from './setup.js'
 
 const isFound = ({ event }: { event: DoneActorEvent<OrderSearch> }): boolean => Boolean(event.output)
 

@@ -4,7 +4,6 @@ import { and, assign, enqueueActions, or, setup, stateIn } from 'xstate'
 import type { CaseKind } from '../common/cases.js'
 import type { OrderFollowUp, ReservationRequest, Sale } from '../common/messages.js'
 import { roundToCents } from '../common/money.js'
-import { dayMs } from '../common/time.js'
 import { type FraudReport, riskProfileType } from '../fraud/risk-profile.js'
 import { profileKeysOf, signalProfileType } from '../fraud/signal-features.js'
 import type { Counted } from '../order/events.js'
@@ -24,7 +23,6 @@ import {
   openReleases,
   type Refund,
   type Release,
-  unmatchedClaims,
   unreversedChargebacks,
 } from './context.js'
 import { earlyPayments, incidentsWithNotices } from './gateway-notices.js'
@@ -36,12 +34,7 @@ import {
   removeFailedParts,
   summarizeRefunds,
 } from './money.js'
-
-/** `retainMs` counts from an order's last entry. Each ask adds one, so asking this often prevents its deletion. */
-const keepOrderMs = 7 * dayMs
-
-/** How long a cancelled order's history is polled for late messages from the stream. */
-export const rereadMs = 30 * dayMs
+import { isWatching, nextQuestionMs, nextRereadMs } from './polling.js'
 
 export function createEntry(
   { orderId }: AfterSale,
@@ -50,43 +43,6 @@ export function createEntry(
   payload: object,
 ) {
   return { type, orderId, agent, payload: { ...payload }, timestamp: Date.now() }
-}
-
-/**
- * Whether the actor must poll the order. An order does not announce its purchase or its charge, and one of version 3
- * does not announce its end.
- */
-function isWatching(context: AfterSale): boolean {
-  const { sale } = context
-  const isUntold =
-    sale?.hasEnded === false && unreversedChargebacks(context).length > 0 && !sale.noted?.isChargedBack
-  if (sale?.isCharged && context.refunds.some(one => one.isUntold)) return true
-  if (earlyPayments(context).length > 0) return true
-  return isUntold || unmatchedClaims(context).length > 0 || firstRefund(context, 'waiting') !== undefined
-}
-
-/**
- * The delay before the next poll: half the time since the latest message, between a second and a day. It is cut short
- * when an unmatched message becomes a day old, so that its case opens on time.
- */
-function nextQuestionMs(context: AfterSale): number {
-  if (!isWatching(context)) return keepOrderMs
-  const early = earlyPayments(context)
-  const polled = early.filter(one => !one.isUpdatedAtCharge)
-  const latest = Math.max(...[context.refunds, context.chargebacks, polled].map(list => list.at(-1)?.at ?? 0))
-  const dueMs = [...unmatchedClaims(context), ...early].map(({ at }) => at + dayMs - Date.now())
-  return Math.min(
-    Math.max(1_000, Math.round((Date.now() - latest) / 2)),
-    dayMs,
-    ...dueMs.filter(ms => ms > 0),
-  )
-}
-
-/** The delay before the history is read again. It doubles each time, until `rereadMs` has passed. */
-function nextRereadMs({ rereadsSince }: AfterSale): number {
-  if (rereadsSince === undefined) return Number.POSITIVE_INFINITY
-  const passedMs = Date.now() - rereadsSince
-  return Math.max(1_000, Math.min(passedMs, rereadMs - passedMs))
 }
 
 /** Refers to another action by name. Inside `setup`, XState's types do not know those names yet. */
