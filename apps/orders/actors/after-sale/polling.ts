@@ -13,7 +13,7 @@ export const rereadMs = 30 * dayMs
  * Whether the actor must poll the order. An order does not announce its purchase or its charge, and one of version 3
  * does not announce its end.
  */
-export function isWatching(context: AfterSale): boolean {
+export function mustPollOrder(context: AfterSale): boolean {
   const { sale } = context
   const isUntold =
     sale?.hasEnded === false && unreversedChargebacks(context).length > 0 && !sale.noted?.isChargedBack
@@ -26,8 +26,8 @@ export function isWatching(context: AfterSale): boolean {
  * The delay before the next poll: half the time since the latest message, between a second and a day. It is cut short
  * when an unmatched message becomes a day old, so that its case opens on time.
  */
-export function nextQuestionMs(context: AfterSale): number {
-  if (!isWatching(context)) return keepOrderMs
+export function nextAskMs(context: AfterSale): number {
+  if (!mustPollOrder(context)) return keepOrderMs
   const early = earlyPayments(context)
   const polled = early.filter(one => !one.isUpdatedAtCharge)
   const latest = Math.max(...[context.refunds, context.chargebacks, polled].map(list => list.at(-1)?.at ?? 0))

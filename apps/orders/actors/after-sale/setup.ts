@@ -34,7 +34,7 @@ import {
   removeFailedParts,
   summarizeRefunds,
 } from './money.js'
-import { isWatching, nextQuestionMs, nextRereadMs } from './polling.js'
+import { mustPollOrder, nextAskMs, nextRereadMs } from './polling.js'
 
 export function createEntry(
   { orderId }: AfterSale,
@@ -69,7 +69,7 @@ export const afterSaleSetup = setup({
     hasRefundToPay: ({ context }) => firstRefund(context, 'paying') !== undefined,
     hasHoldToRelease: ({ context }) => openReleases(context).length > 0,
     isRereading: ({ context }) => context.rereadsSince !== undefined,
-    isWatching: ({ context }) => isWatching(context),
+    isWatching: ({ context }) => mustPollOrder(context),
     isAtRest: and([
       or([stateIn({ order: 'idle' }), stateIn({ order: 'waiting' }), stateIn({ order: 'rereading' })]),
       ({ context }) => !hasOpenWork(context) && earlyPayments(context).length === 0,
@@ -77,7 +77,7 @@ export const afterSaleSetup = setup({
     keepsOrder: ({ context }) =>
       openCases(context).length > 0 || firstRefund(context, 'paying') !== undefined,
   },
-  delays: { nextQuestion: ({ context }) => Math.min(nextQuestionMs(context), nextRereadMs(context)) },
+  delays: { nextQuestion: ({ context }) => Math.min(nextAskMs(context), nextRereadMs(context)) },
   actions: {
     count: (_, _counted: Counted) => {},
     /** Stores a refund's new status. If that is final, publishes it and lets the next refund begin. */
