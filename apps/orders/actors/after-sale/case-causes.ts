@@ -1,4 +1,11 @@
-/** The causes of the after-sale actor's cases. */
+/**
+ * Works out which cases the staff must see for an order after its sale. A cause is the id of a case that should be open
+ * now, such as `chargeback:cb-1`. `updateCases` in setup.ts opens a case for each new cause, and closes each case whose
+ * cause is gone. ../common/cases.ts says what each kind of case means.
+ *
+ * Most causes follow from the context: a chargeback is a cause only until the shop has won or lost it. A cause that the
+ * context would not show later, such as a hold that could not be released, is stored in `incidents`.
+ */
 import type { CaseKind } from '../common/cases.js'
 import type { Sale } from '../common/messages.js'
 import { roundToCents, sumAmounts } from '../common/money.js'
@@ -21,41 +28,73 @@ type CaseId = CaseKind | `${CaseKind}:${string}`
 export function findCaseCauses(context: AfterSale, now: number): string[] {
   const { sale, refunds, cases, incidents = [] } = context
   if (sale?.isShadow) return []
+  // When the staff closes the case of a refund that found no charge, the refund is refused. That needs no second case.
   const wasGivenUp = ({ id }: Refund) =>
-    cases.some(one => one.id === `unmatched:refund:${id}` && one.closed?.by)
+    cases.some(stored => stored.id === `unmatched:refund:${id}` && stored.closed?.by)
   const unpaid = refunds.filter(refund => refund.problem !== undefined && !wasGivenUp(refund))
-  const late = unmatchedClaims(context).filter(({ at }) => now - at >= dayMs)
-  const doubtful = refunds.filter(one => one.status === 'paid' && reviewReasonOf(one, context) !== undefined)
+  const unmatchedForADay = unmatchedClaims(context).filter(({ at }) => now - at >= dayMs)
+  const doubtful = refunds.filter(
+    refund => refund.status === 'paid' && reviewReasonOf(refund, context) !== undefined,
+  )
   const causes = new Set([
-    ...late.map(({ id }) => id),
+    ...unmatchedForADay.map(({ id }) => id),
     ...unpaid.map(({ id }) => `unpaidRefund:${id}`),
     ...doubtful.map(({ id }) => `gatewayRefund:${id}`),
     ...incidents,
     ...(sale?.isCharged ? findSaleCauses(sale, context) : []),
   ])
-  const { closesRefundCasesFrom: from } = context
-  if (from === undefined || amountHeld(context) !== 0) return [...causes]
-  const earlier = openCases(context).filter(({ since }) => since < from)
-  return [...causes].filter(id => !id.startsWith('unpaidRefund') || earlier.some(one => one.id === id))
+  return dropSettledRefundCauses([...causes], context)
 }
 
+/**
+ * Drops the `unpaidRefund` causes if the shop holds no money of the order, since the customer is then owed nothing. The
+ * rule applies from `closesRefundCasesFrom` on, so a case that was opened before that time stays open.
+ */
+function dropSettledRefundCauses(causes: string[], context: AfterSale): string[] {
+  const { closesRefundCasesFrom: ruleFrom } = context
+  if (ruleFrom === undefined || amountHeld(context) !== 0) return causes
+  const olderCases = openCases(context).filter(({ since }) => since < ruleFrom)
+  return causes.filter(id => !id.startsWith('unpaidRefund') || olderCases.some(older => older.id === id))
+}
+
+/** The causes that follow from the order's latest answer. The order must have finished charging. */
 function* findSaleCauses(sale: Sale, context: AfterSale): Generator<CaseId> {
-  const [disputes, refunded] = [openDisputeIds(context), sumAmounts(countedParts(context.refunds))]
+  const disputes = openDisputeIds(context)
+  const refunded = sumAmounts(countedParts(context.refunds))
   for (const id of disputes) yield `chargeback:${id}`
   if (sale.isShippedUnpaid) yield 'shippedUnpaid'
+  // A refund that has failed since the order's answer no longer counts, so the full amount is checked again.
   if (sale.isRefundedUnshipped && refunded >= sumAmounts(sale.kept)) yield 'refundedUnshipped'
   if (disputes.length === 0 && owedByPlatform(context) > 0) yield 'platformRefund'
   if (sale.isRefundUnclear) yield 'unclearRefund'
+  // `sale.refunded` is what the order's cancellation has refunded.
   if (isChargedBack(context) && sale.refunded > 0) yield 'refundedTwice'
+  const debtCause = findCancellationDebtCause(sale, context, refunded)
+  if (debtCause !== undefined) yield debtCause
+}
 
+/**
+ * The cause for money that a cancellation has not refunded, either because a chargeback stood or because the gateway had
+ * less. `refunded` is the sum of this actor's own refunds.
+ */
+function findCancellationDebtCause(sale: Sale, context: AfterSale, refunded: number): CaseId | undefined {
   const notPaid = sale.withheld + (sale.unpaid ?? 0)
+  // The cancellation has allowed for the refunds that the order had noted. Only further refunds reduce the debt.
   const owed = roundToCents(notPaid + (sale.noted?.refunded ?? 0) - refunded)
-  if (notPaid === 0 || owed <= 0) return
-  const disputed =
+  if (notPaid === 0 || owed <= 0) return undefined
+
+  // The shop has won every chargeback, so it has the money of a cancelled order again.
+  if (!isChargedBack(context) && context.reversals.length > 0) return `reversal:${context.reversals.at(-1)}`
+
+  const takenByChargebacks = roundToCents(
     sumAmounts(remainingCharges([], context, sale)) -
-    sumAmounts(remainingCharges(unreversedChargebacks(context), context, sale))
-  if (!isChargedBack(context) && context.reversals.length > 0) yield `reversal:${context.reversals.at(-1)}`
-  else if (owed > roundToCents(disputed) || (!sale.isStopped && disputes.length > 0)) yield 'unpaidRefund'
+      sumAmounts(remainingCharges(unreversedChargebacks(context), context, sale)),
+  )
+  // The chargebacks give the customer less than the cancellation owes.
+  if (owed > takenByChargebacks) return 'unpaidRefund'
+  // The order was not cancelled by the chargeback alone, and the dispute that holds up its refund is still open.
+  if (!sale.isStopped && openDisputeIds(context).length > 0) return 'unpaidRefund'
+  return undefined
 }
 
 /** What the shop's platform has yet to refund, after the refunds and chargebacks that were reported. */
@@ -66,9 +105,13 @@ export function owedByPlatform(context: AfterSale): number {
   return roundToCents(platformRefund - (sumAmounts(sale.kept) - left))
 }
 
-/** Adds a cause that only the staff can end. If they have closed such a case before, this one gets a number. */
+/**
+ * Returns `incidents` with one more cause. If the staff has already closed a case with this id, the new cause gets a
+ * number, as in `unreleased:2`, because a case that the staff has closed never opens again.
+ */
 export function addIncident({ cases, incidents = [] }: AfterSale, id: CaseId): readonly string[] {
-  let free: string = id
-  for (let nth = 2; cases.some(one => one.id === free && one.closed?.by); nth++) free = `${id}:${nth}`
-  return incidents.includes(free) ? incidents : [...incidents, free]
+  const isClosedByStaff = (caseId: string) => cases.some(stored => stored.id === caseId && stored.closed?.by)
+  let freeId: string = id
+  for (let nth = 2; isClosedByStaff(freeId); nth++) freeId = `${id}:${nth}`
+  return incidents.includes(freeId) ? incidents : [...incidents, freeId]
 }

@@ -1,4 +1,15 @@
-/** What is left of an order's charges, and what each refund and chargeback takes from them. */
+/**
+ * The bookkeeping of the after-sale actor: what is left of an order's charges, and what each refund and chargeback takes
+ * from them. The share that a refund takes from one charge is called a part.
+ *
+ * Suppose an order was paid by a voucher of 20 and then by a card with 80:
+ * 1. The shop asks for a refund of 90. `decideRefund` takes from the newest charge first, so the refund has two parts: 80
+ *    of the card and 10 of the voucher. Each part is one call to the gateway.
+ * 2. The gateway pays the voucher's part, and the card's part fails. `applyGatewayAnswers` marks the refund as failed and
+ *    keeps only the paid part, so the card's 80 can be refunded again.
+ * 3. The staff refunds the 80 in the gateway's dashboard. Such an external refund is already paid and cannot be refused.
+ *    `allocateExternalRefunds` finds its parts, and flags it for review if it does not fit.
+ */
 import { isDeepStrictEqual } from 'node:util'
 import type { RefundSummary, ReservationRequest, Sale } from '../common/messages.js'
 import {
@@ -32,11 +43,15 @@ export const countedParts = (refunds: readonly Refund[]): Charge[] => refunds.fl
 const originalCharges = ({ kept, purchase }: Sale): Charge[] =>
   kept.map((charge, index) => ({ ...charge, amount: purchase!.instruments[index]!.amount }))
 
+/** The key of the gateway call that pays this refund's part of this charge. */
 export const partKeyOf = ({ key }: Charge, { id }: Refund): string => `${key}:refund:${id}`
 
-const hasCurrencyOf = ({ currency }: Refund | Chargeback, sale: Sale | undefined): boolean =>
-  currency === undefined ||
-  (sale?.purchase !== undefined && (sale.purchase.currency ?? currency) === currency)
+/** Whether a refund or chargeback is in the purchase's currency. If either names no currency, they count as equal. */
+function hasCurrencyOf({ currency }: Refund | Chargeback, sale: Sale | undefined): boolean {
+  if (currency === undefined) return true
+  if (sale?.purchase === undefined) return false
+  return (sale.purchase.currency ?? currency) === currency
+}
 
 /** The charges with this reference. Returns all if none is given, or if the purchase had no references. */
 function filterByReference(
@@ -44,8 +59,8 @@ function filterByReference(
   charges: readonly Charge[],
   sale: Sale,
 ): readonly Charge[] {
-  const isNamed = reference !== undefined && sale.purchase?.instruments.some(one => one.reference)
-  return isNamed ? charges.filter(one => one.reference === reference) : charges
+  const canFilter = reference !== undefined && sale.purchase?.instruments.some(payment => payment.reference)
+  return canFilter ? charges.filter(charge => charge.reference === reference) : charges
 }
 
 /** Like `allocateNewestFirst`, but a charge of just that amount comes first. */
@@ -86,18 +101,26 @@ export function remainingCharges(
 export function amountHeld(context: AfterSale): number | undefined {
   const { sale, refunds, failures = [] } = context
   if (!sale?.isCharged) return undefined
-  const isUnknown = ({ reference, returned }: Failure) =>
-    filterByReference(reference, sale.kept, sale).length > 0 ? !returned : !isReturned(context, reference)
-  if (failures.some(isUnknown)) return undefined
-  const replacements = refunds.filter(one => one.isReplacement && one.status === 'paid')
-  const unreplaced = replacements.reduce(
-    (left, { amount }) => left - amount,
-    failedCancellationAmount(context),
-  )
+  if (failures.some(failure => hasUnknownEffect(failure, context, sale))) return undefined
+  // A failed refund of the cancellation is missing from `kept`, but the shop has that money until it replaces the refund.
+  const unreplaced = refunds
+    .filter(isPaidReplacement)
+    .reduce((rest, { amount }) => rest - amount, failedCancellationAmount(context))
   const left = sumAmounts(remainingCharges(unreversedChargebacks(context), context, sale))
   return roundToCents(left + Math.max(0, unreplaced))
 }
 
+/** Whether the books cannot tell how much money a failed refund has left with the shop. */
+function hasUnknownEffect({ reference, returned }: Failure, context: AfterSale, sale: Sale): boolean {
+  const belongsToCharge = filterByReference(reference, sale.kept, sale).length > 0
+  if (belongsToCharge) return !returned
+  // The books know nothing of a payment that the order never charged, unless the gateway has given all of it back.
+  return !isReturned(context, reference)
+}
+
+const isPaidReplacement = ({ isReplacement, status }: Refund) => isReplacement && status === 'paid'
+
+/** What remains of each charge after the refunds, and after the chargebacks that the shop has lost. */
 function refundableCharges(context: AfterSale, sale: Sale): Charge[] {
   return remainingCharges(
     unreversedChargebacks(context).filter(({ id }) => isLost(context, id)),
@@ -112,7 +135,9 @@ function refundableCharges(context: AfterSale, sale: Sale): Charge[] {
  */
 export function summarizeRefunds(context: AfterSale, sale = context.sale): RefundSummary {
   const taken = countedParts(context.refunds)
-  const [refunded, charges] = [sumAmounts(taken), sale && !sale.isClosed ? originalCharges(sale) : []]
+  const refunded = sumAmounts(taken)
+  // Only an open order needs the parts. Without charges to compare, they are left out.
+  const charges = sale && !sale.isClosed ? originalCharges(sale) : []
   const isNewestFirst = isDeepStrictEqual(
     subtractAmounts(charges, taken),
     subtractAmounts(charges, allocateNewestFirst(charges, refunded)),
@@ -121,21 +146,26 @@ export function summarizeRefunds(context: AfterSale, sale = context.sale): Refun
   return { refunded, isChargedBack: isChargedBack(context), ...(!isNewestFirst && { parts }) }
 }
 
-/**
- * Builds the event that updates the order and asks it to reserve the next refund. Refunds are paid one at a time, so
- * nothing is requested while one is being paid.
- */
+/** The oldest refund that waits. Refunds are paid one at a time, so there is none while another is being paid. */
+export function findRefundToJudge(context: AfterSale): Refund | undefined {
+  return firstRefund(context, 'paying') ? undefined : firstRefund(context, 'waiting')
+}
+
+/** Builds the event that tells the order the sum of the refunds, and asks it to reserve the next refund. */
 export function buildReservationRequest(context: AfterSale): ReservationRequest {
-  const next = firstRefund(context, 'paying') ? undefined : firstRefund(context, 'waiting')
-  const wanted =
-    next && openDisputeIds(context).length === 0 && hasCurrencyOf(next, context.sale) ? next.amount : 0
+  const next = findRefundToJudge(context)
+  // An open dispute or another currency makes `decideRefund` refuse the refund, so the order need not reserve it.
+  const mayBeAccepted = next && openDisputeIds(context).length === 0 && hasCurrencyOf(next, context.sale)
+  const wanted = mayBeAccepted ? next.amount : 0
   const { refunded, ...summary } = summarizeRefunds(context)
   return { type: 'AFTER_SALE', refunded, wanted, ...summary }
 }
 
 /** Whether the order is still open, and the refunds have changed since it was last told about them. */
 export function isOrderOutdated(context: AfterSale, sale: Sale): boolean {
-  if (sale.isClosed || sale.hasEnded || sale.noted === undefined) return false
+  if (sale.isClosed || sale.hasEnded) return false
+  // An order of version 3 stores no summary, so telling it again would change nothing.
+  if (sale.noted === undefined) return false
   const { refunded, parts } = summarizeRefunds(context, sale)
   return refunded !== context.asked?.refunded || !isDeepStrictEqual(parts, context.asked.parts)
 }
@@ -151,12 +181,18 @@ export function decideRefund(refund: Refund, context: AfterSale, sale: Sale): Re
   if (context.isErasing) return refuse('the order is being erased')
   if (openDisputeIds(context).length > 0) return refuse('a chargeback stands')
   if (!hasCurrencyOf(refund, sale)) return refuse(`the order was charged in ${sale.purchase?.currency}`)
-  if (refund.amount > sumAmounts(left))
-    return refuse(`${sumAmounts(left) > 0 ? `only ${sumAmounts(left)}` : 'nothing'} is left of the charges`)
+  const amountLeft = sumAmounts(left)
+  if (refund.amount > amountLeft) {
+    return refuse(`${amountLeft > 0 ? `only ${amountLeft}` : 'nothing'} is left of the charges`)
+  }
+
+  // The order was asked for another amount, or the refunds have changed while its answer was under way.
   if (wanted !== refund.amount || isOrderOutdated(context, sale)) return undefined
-  // An open order must have reserved it, or its cancellation would refund the same money.
-  if (!sale.isClosed && sale.noted?.refunded !== roundToCents(refunded + wanted))
+  // An open order must have reserved the refund, or its cancellation would refund the same money.
+  const isReserved = sale.noted?.refunded === roundToCents(refunded + wanted)
+  if (!sale.isClosed && !isReserved) {
     return refuse('the order is open on an earlier version: upgrade it, and send the refund with a new id')
+  }
   return { ...refund, status: 'paying', parts: allocateNewestFirst(left, refund.amount) }
 }
 
@@ -174,7 +210,7 @@ export function applyGatewayAnswers(
     return amount > 0 ? { part: { ...part, amount }, id: answer.refundId } : []
   })
   const parts = answers.map(({ part }) => part)
-  // Without a reference, the context stays as 1.0 stored it.
+  // The gateway's ids are stored only for parts with a reference, so that other contexts stay as release 1.0 stored them.
   const ids = answers.filter(({ part, id }) => part.reference && id).map(({ part, id }) => [part.key, id])
   const answered = { ...refund, ...(ids.length > 0 && { gatewayIds: Object.fromEntries(ids) }) }
   const paid = sumAmounts(parts)
@@ -188,7 +224,9 @@ export function applyGatewayAnswers(
 export function removeFailedParts(refund: Refund, failure: Failure, sale: Sale | undefined): Refund {
   const { id, reference, amount, reason } = failure
   const failed = { ...refund, status: 'failed', problem: `the gateway reports a failure: ${reason}` } as const
+  // An external refund is a single refund at the gateway, so it fails as a whole.
   if (refund.isExternal) return { ...failed, parts: [], paid: 0, isUntold: false }
+  // A report names the whole refund by the shop's id, or one part by the key of its call or by the gateway's id.
   const named = filterByReference(reference, refund.parts, sale!).filter(part =>
     [refund.id, partKeyOf(part, refund), refund.gatewayIds?.[part.key]].includes(id),
   )
@@ -205,50 +243,54 @@ export function fitsFailedCancellation(
   { id, amount, reference }: Pick<Refund, 'id' | 'amount' | 'reference'>,
   context: AfterSale,
 ): boolean {
-  const isOfPayment = (one: Refund | Failure) => !reference || !one.reference || one.reference === reference
-  const failures = context.failures?.filter(one => isOfPayment(one) && one.refundId !== id)
-  const replaced = context.refunds.filter(
-    one => one.isReplacement && one.status === 'paid' && isOfPayment(one),
-  )
-  return (
-    roundToCents(replaced.reduce((sum, one) => sum + one.amount, amount)) <=
-    failedCancellationAmount({ ...context, failures })
-  )
+  // A refund or failure without a reference may belong to any payment.
+  const mayBeSamePayment = (other: Refund | Failure) =>
+    !reference || !other.reference || other.reference === reference
+  // If this refund's own failure was reported first, that failure is not one of the cancellation's.
+  const failures = context.failures?.filter(failure => mayBeSamePayment(failure) && failure.refundId !== id)
+  const earlier = context.refunds.filter(refund => isPaidReplacement(refund) && mayBeSamePayment(refund))
+  const replacedAmount = roundToCents(earlier.reduce((sum, refund) => sum + refund.amount, amount))
+  return replacedAmount <= failedCancellationAmount({ ...context, failures })
 }
 
 /** Returns all refunds, after allocating to the charges each external refund that the order does not know yet. */
 export function allocateExternalRefunds(context: AfterSale, sale: Sale): Refund[] {
-  const refunds = context.refunds.map(one => (one.isUntold ? { ...one, parts: [] } : one))
-  for (const [index, refund] of refunds.entries())
-    if (refund.isUntold)
-      refunds[index] = { ...refund, ...allocateExternalRefund(refund, { ...context, refunds }, sale) }
+  // Parts from an earlier allocation are dropped. Then each refund is allocated in turn, from what the others have left.
+  const refunds = context.refunds.map(refund => (refund.isUntold ? { ...refund, parts: [] } : refund))
+  for (const [index, refund] of refunds.entries()) {
+    if (!refund.isUntold) continue
+    refunds[index] = { ...refund, ...allocateExternalRefund(refund, { ...context, refunds }, sale) }
+  }
   return refunds
 }
 
+/** Finds the parts of one external refund, and the reason why the staff must review it (`doubt`), if there is one. */
 function allocateExternalRefund(
   refund: Refund,
   context: AfterSale,
   sale: Sale,
 ): Pick<Refund, 'parts' | 'doubt' | 'isReplacement'> {
   const named = (charges: readonly Charge[]) => filterByReference(refund.reference, charges, sale)
-  const [charges, left] = [named(originalCharges(sale)), named(refundableCharges(context, sale))]
+  const charges = named(originalCharges(sale))
+  const left = named(refundableCharges(context, sale))
   if (charges.length === 0) return { parts: [], doubt: 'it belongs to no charge of this order' }
-  if (!hasCurrencyOf(refund, sale))
+  if (!hasCurrencyOf(refund, sale)) {
     return { parts: [], doubt: `the order was charged in ${sale.purchase?.currency}, so it is not counted` }
-  // The failed refund still counts against the charge, so its replacement must not count as well.
-  if (
-    refund.isReplacement &&
-    refund.amount <= roundToCents(sumAmounts(charges) - sumAmounts(named(sale.kept)))
-  )
-    return { parts: [] }
+  }
+  if (refund.isReplacement) {
+    // The cancellation's failed refund still counts against the charge, so its replacement must not count as well.
+    const takenByCancellation = roundToCents(sumAmounts(charges) - sumAmounts(named(sale.kept)))
+    if (refund.amount <= takenByCancellation) return { parts: [] }
+  }
 
   // The gateway has already paid this refund. So take free money first, then money that is set aside for a cancellation
   // or a chargeback, and last the money of other refunds, which may still fail.
   const parts: Charge[] = []
-  for (const source of [left, subtractAmounts(charges, countedParts(context.refunds)), charges])
-    parts.push(
-      ...allocateNewestFirst(subtractAmounts(source, parts), roundToCents(refund.amount - sumAmounts(parts))),
-    )
+  const notRefunded = subtractAmounts(charges, countedParts(context.refunds))
+  for (const source of [left, notRefunded, charges]) {
+    const missing = roundToCents(refund.amount - sumAmounts(parts))
+    parts.push(...allocateNewestFirst(subtractAmounts(source, parts), missing))
+  }
   return {
     parts,
     doubt: findReviewReason(refund, context, sale, sumAmounts(left)),
@@ -256,17 +298,18 @@ function allocateExternalRefund(
   }
 }
 
+/** Why an external refund may give the customer too much, or undefined if it fits. `left` was refundable before it. */
 function findReviewReason(
   { amount }: Refund,
   context: AfterSale,
   sale: Sale,
   left: number,
 ): string | undefined {
-  const planned = roundToCents(
+  const plannedByCancellation = roundToCents(
     sumAmounts(originalCharges(sale)) - sumAmounts(sale.kept) + sale.withheld + (sale.unpaid ?? 0),
   )
   if (openDisputeIds(context).length > 0) return 'a chargeback stood'
-  if (planned > 0) return 'the cancellation had planned its own refunds'
+  if (plannedByCancellation > 0) return 'the cancellation had planned its own refunds'
   if (amount > left) return `only ${left} was left of the charges`
   if (!sale.isClosed && !sale.noted)
     return 'the order is open on an earlier version, which would refund it again'

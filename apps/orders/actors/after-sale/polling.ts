@@ -1,7 +1,12 @@
-/** When the after-sale actor next asks its order, or reads the order's history. */
+/**
+ * When the after-sale actor next asks its order, or reads the order's history. It must poll, since an order announces
+ * neither its purchase nor its charge, and an order of version 3 does not announce its end.
+ */
 import { dayMs } from '../common/time.js'
 import { type AfterSale, firstRefund, unmatchedClaims, unreversedChargebacks } from './context.js'
 import { earlyPayments } from './gateway-notices.js'
+
+const delayMsMin = 1_000
 
 /** `retainMs` counts from an order's last entry. Each ask adds one, so asking this often prevents its deletion. */
 const keepOrderMs = 7 * dayMs
@@ -9,39 +14,46 @@ const keepOrderMs = 7 * dayMs
 /** How long a cancelled order's history is polled for late messages from the stream. */
 export const rereadMs = 30 * dayMs
 
-/**
- * Whether the actor must poll the order. An order does not announce its purchase or its charge, and one of version 3
- * does not announce its end.
- */
+/** Whether the actor waits for something that only the order can tell it, or has news that the order lacks. */
 export function mustPollOrder(context: AfterSale): boolean {
-  const { sale } = context
-  const isUntold =
-    sale?.hasEnded === false && unreversedChargebacks(context).length > 0 && !sale.noted?.isChargedBack
-  if (sale?.isCharged && context.refunds.some(one => one.isUntold)) return true
+  const { sale, refunds } = context
+  // A captured payment waits for its purchase.
   if (earlyPayments(context).length > 0) return true
-  return isUntold || unmatchedClaims(context).length > 0 || firstRefund(context, 'waiting') !== undefined
+  // A refund or a chargeback waits for the order's charge, or a refund for its reservation.
+  if (unmatchedClaims(context).length > 0 || firstRefund(context, 'waiting') !== undefined) return true
+  if (sale === undefined) return false
+  // The order has not recorded an external refund.
+  if (sale.isCharged && refunds.some(refund => refund.isUntold)) return true
+  // The order has neither ended nor recorded a chargeback.
+  return !sale.hasEnded && unreversedChargebacks(context).length > 0 && !sale.noted?.isChargedBack
+}
+
+/** The delay of the state `waiting`. */
+export function nextPollMs(context: AfterSale): number {
+  return Math.min(nextAskMs(context), nextRereadMs(context))
 }
 
 /**
- * The delay before the next poll: half the time since the latest message, between a second and a day. It is cut short
- * when an unmatched message becomes a day old, so that its case opens on time.
+ * The delay before the next ask: half the time since the latest message, between a second and a day. After a refund of
+ * 12:00, an ask at 12:10 is followed by one at 12:15.
  */
-export function nextAskMs(context: AfterSale): number {
+function nextAskMs(context: AfterSale): number {
   if (!mustPollOrder(context)) return keepOrderMs
-  const early = earlyPayments(context)
-  const polled = early.filter(one => !one.isUpdatedAtCharge)
-  const latest = Math.max(...[context.refunds, context.chargebacks, polled].map(list => list.at(-1)?.at ?? 0))
-  const dueMs = [...unmatchedClaims(context), ...early].map(({ at }) => at + dayMs - Date.now())
-  return Math.min(
-    Math.max(1_000, Math.round((Date.now() - latest) / 2)),
-    dayMs,
-    ...dueMs.filter(ms => ms > 0),
-  )
+  const now = Date.now()
+  const payments = earlyPayments(context)
+  const polledPayments = payments.filter(payment => !payment.isUpdatedAtCharge)
+  const messageLists = [context.refunds, context.chargebacks, polledPayments]
+  const latestMessageAt = Math.max(...messageLists.map(list => list.at(-1)?.at ?? 0))
+  const backoffMs = Math.max(delayMsMin, Math.round((now - latestMessageAt) / 2))
+
+  // An unmatched message gets a case when it is a day old, and the backoff must not delay that.
+  const untilCasesMs = [...unmatchedClaims(context), ...payments].map(({ at }) => at + dayMs - now)
+  return Math.min(backoffMs, dayMs, ...untilCasesMs.filter(ms => ms > 0))
 }
 
 /** The delay before the history is read again. It doubles each time, until `rereadMs` has passed. */
-export function nextRereadMs({ rereadsSince }: AfterSale): number {
+function nextRereadMs({ rereadsSince }: AfterSale): number {
   if (rereadsSince === undefined) return Number.POSITIVE_INFINITY
   const passedMs = Date.now() - rereadsSince
-  return Math.max(1_000, Math.min(passedMs, rereadMs - passedMs))
+  return Math.max(delayMsMin, Math.min(passedMs, rereadMs - passedMs))
 }

@@ -1,11 +1,18 @@
 /**
- * Cancels an order: runs the compensations, newest first. If one fails for good (activities.ts), the others still
- * run. Unless it was only a mail, the order then waits for the staff. While a chargeback stands, it refunds nothing.
+ * Cancels an order. Before each booking, mail and charge, the order has recorded a compensation, which says how to undo
+ * that call. These states run the compensations, newest first. If a compensation fails for good (activities.ts), the
+ * others still run, and the order then waits for the staff, unless only a mail has failed.
  *
  *   next ⇄ cancellingBooking, retracting, checking → refunding
  *     ├─nothing left→ cancelled
  *     └─failures left→ unresolved ─RETRY_UNDO→ next
  *                          └─SETTLED_BY_HAND→ cancelled
+ *
+ * Suppose an order was charged 100 and is cancelled before its handover. It cancels the booking and retracts the
+ * confirmation mail. Then `checking` reads the after-sale actor, which may know more than the order does:
+ * - Usually nothing has happened, and the order refunds 100.
+ * - If a chargeback stands, the bank has already taken money back. The order withholds this refund and all that follow.
+ * - If 30 were refunded in the gateway's dashboard, the order lowers its refund to 70, and records 30 as a shortfall.
  */
 import { and, assign, type DoneActorEvent, enqueueActions } from 'xstate'
 import type { RefundLookup, RefundStatus } from '../common/messages.js'
@@ -33,6 +40,7 @@ import {
   type WithContext,
 } from './setup.js'
 
+/** The compensation that is running, or runs next. The caller knows its kind from the state, and passes that as `By`. */
 function newestCompensation<By extends Compensation['by']>({ compensations }: OrderContext) {
   return compensations.at(-1) as Extract<Compensation, { by: By }>
 }
@@ -41,26 +49,35 @@ function newestCompensation<By extends Compensation['by']>({ compensations }: Or
 const chargeOf = (context: OrderContext) =>
   context.charges.find(({ key }) => key === newestCompensation(context).key)
 
-/** A sum with the newest refund added, if its charge was made. */
+/** Returns `sum` plus the amount of the newest refund. A refund of a charge that was never confirmed adds nothing. */
 const addNewestRefund = (context: OrderContext, sum = 0): number =>
   chargeOf(context) ? roundToCents(sum + newestCompensation<'refund'>(context).amount) : sum
 
+/**
+ * Whether the order cannot tell what the customer owes for the shipments that were delivered. Tax, a coupon for the whole
+ * order and an earlier refund do not say which shipment they belong to.
+ */
+function isDeliveredValueUnclear(
+  { purchase, bookings, facts }: OrderContext,
+  hasEarlierRefund: boolean,
+): boolean {
+  if (purchase === undefined || purchase.intake?.isPaidElsewhere) return false
+  if (deliveredShipments(purchase, bookings, facts).length === 0) return false
+  const differsFromListedPrices = (purchase.listed ?? purchase.amount) !== purchase.amount
+  return hasEarlierRefund || purchase.intake?.hasSpreadCoupon === true || differsFromListedPrices
+}
+
 /** Plans the compensations. Delivered goods and earlier refunds reduce what is refunded. */
-const plan = update(({ compensations, purchase, bookings, facts, charges, afterSale, reason }) => {
-  const before = afterSaleRefundParts(afterSale, charges)
-  const begun = compensations.flatMap((one): Compensation[] =>
-    one.by === 'refund' ? subtractAmounts([one], before) : [one],
+const plan = update(context => {
+  const { compensations, purchase, bookings, facts, charges, afterSale, reason } = context
+  const earlierRefunds = afterSaleRefundParts(afterSale, charges)
+  const begun = compensations.flatMap((compensation): Compensation[] =>
+    compensation.by === 'refund' ? subtractAmounts([compensation], earlierRefunds) : [compensation],
   )
-  // Tax, a coupon for the whole order and an earlier refund do not say which shipment they belong to.
-  const isRefundUnclear =
-    purchase !== undefined &&
-    !purchase.intake?.isPaidElsewhere &&
-    deliveredShipments(purchase, bookings, facts).length > 0 &&
-    (before.length > 0 ||
-      purchase.intake?.hasSpreadCoupon === true ||
-      (purchase.listed ?? purchase.amount) !== purchase.amount)
+  const isRefundUnclear = isDeliveredValueUnclear(context, earlierRefunds.length > 0)
   return {
     compensations: planCompensations(begun, purchase, bookings, facts),
+    // Any value of `withheld`, even 0, makes the state `next` withhold the refunds.
     ...(afterSale?.isChargedBack && { withheld: 0, reason: reason ?? chargebackReason }),
     ...(isRefundUnclear && { isRefundUnclear }),
   }
@@ -81,7 +98,10 @@ function refundStatusIn(event: object): Partial<RefundStatus> {
   return 'output' in event && typeof event.output === 'object' ? { ...event.output } : {}
 }
 
-/** AFTER_SALE is ignored while compensating, so the total of other refunds comes with the results of calls. */
+/**
+ * Removes the newest compensation from the list. Also stores the total of the after-sale actor's refunds, if the finished
+ * call has returned it. The order ignores AFTER_SALE while it compensates, so it has no other way to learn that total.
+ */
 function finishNewest({ compensations }: OrderContext, event: object): Partial<OrderContext> {
   const { otherRefunds } = refundStatusIn(event)
   return { compensations: compensations.slice(0, -1), ...(otherRefunds !== undefined && { otherRefunds }) }
@@ -89,9 +109,11 @@ function finishNewest({ compensations }: OrderContext, event: object): Partial<O
 
 const dropNewest = update(finishNewest)
 
+/** The actions for a compensation that has succeeded. */
 const compensated = (agent: string) =>
   [publish('UNDONE', agent, context => ({ ...newestCompensation(context) })), dropNewest] as const
 
+/** The transition for a compensation that has failed for good. It moves to `unresolved`, and the others go on. */
 const onFailure = (agent: string) =>
   ({
     target: 'next',
@@ -121,9 +143,11 @@ const isRefundNext = { type: 'isNext', params: 'refund' } as const
 function leftOfCharge(context: OrderContext, event: object): number | undefined {
   const charge = chargeOf(context)
   const { isChargedBack, taken } = refundStatusIn(event)
-  return charge && taken && !isChargedBack ? subtractAmounts([charge], taken)[0]!.amount : undefined
+  if (!charge || !taken || isChargedBack) return undefined
+  return subtractAmounts([charge], taken)[0]!.amount
 }
 
+/** Whether the result of `checking` forbids paying the next refund in full. */
 function mustWithhold({
   context,
   event,
@@ -131,21 +155,30 @@ function mustWithhold({
   const { amount } = newestCompensation<'refund'>(context)
   // An operator may settle the call as done without an answer.
   if (!event.output) return false
-  if (event.output === true) return true
-  return event.output.isChargedBack || (leftOfCharge(context, event) ?? amount) < amount
+  // A plain `true` means that a chargeback stands.
+  if (event.output === true || event.output.isChargedBack) return true
+  // Other refunds have left less of the charge than this refund needs.
+  const left = leftOfCharge(context, event)
+  return left !== undefined && left < amount
 }
 
-/** A chargeback withholds this refund and all that follow. A refund that was made elsewhere only lowers this one. */
+/**
+ * Holds back all or part of the next refund. A chargeback withholds this refund and all that follow. A refund that was
+ * made elsewhere only lowers this refund. If `checking` has just finished, `event` is its result.
+ */
 const withhold = [
   publish('REFUND_WITHHELD', 'shop', (context, event) => {
-    const [refund, left] = [newestCompensation<'refund'>(context), leftOfCharge(context, event)]
-    return { ...refund, ...(left && { amount: roundToCents(refund.amount - left) }) }
+    const refund = newestCompensation<'refund'>(context)
+    const left = leftOfCharge(context, event)
+    return left ? { ...refund, amount: roundToCents(refund.amount - left) } : { ...refund }
   }),
   update((context, event) => {
     const left = leftOfCharge(context, event)
+    // A chargeback stands. `withheld` stays set, so the following refunds are withheld without a check.
     if (left === undefined) return { withheld: addNewestRefund(context, context.withheld) }
     return { ...lowerRefund(context, left), withheld: undefined }
   }),
+  // If something is left of the charge, the lowered refund stays in the list, and is checked again and paid.
   update((context, event) => (leftOfCharge(context, event) ? {} : finishNewest(context, event))),
 ] as const
 
@@ -205,9 +238,10 @@ export const compensating = state({
       invoke: {
         src: 'refund',
         input: ({ context }) => {
-          const [{ key, amount }, charge] = [newestCompensation<'refund'>(context), chargeOf(context)]
+          const { key, amount } = newestCompensation<'refund'>(context)
+          const charge = chargeOf(context)
           const receipt = charge && { receiptId: charge.receiptId }
-          // A charge without a receipt is the one after the last that was made.
+          // Instruments are charged in turn, so a charge that was never confirmed is that of the next instrument.
           const { reference } = charge ?? context.purchase!.instruments[context.charges.length]!
           const request = { key, orderId: context.orderId, amount, ...currencyOf(context), ...receipt }
           return reference ? { ...request, reference } : request
@@ -216,6 +250,7 @@ export const compensating = state({
           target: 'next',
           actions: [
             enqueueActions(({ context, event, enqueue }) => {
+              // The gateway had nothing to refund, as when the charge never took effect.
               if (!event.output.refunded) return
               const { amount } = newestCompensation<'refund'>(context)
               const paid = paidAmountOf(event.output, amount)

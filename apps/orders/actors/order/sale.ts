@@ -1,7 +1,15 @@
-/** What an order of any version tells its after-sale actor: the selector `sale`. */
+/**
+ * Computes the selector `sale`: what an order of any version tells its after-sale actor about its money. The fields are
+ * explained at `Sale` in ../common/messages.ts.
+ *
+ * Suppose an order was charged 100, the after-sale actor has refunded 30, and the order is then cancelled. The
+ * cancellation refunds the other 70. From the moment that it plans this refund, `kept` is 30, so the after-sale actor
+ * cannot refund the 70 as well. That actor subtracts its own 30 from `kept`, and finds that nothing is left.
+ */
 import type { StateValue } from 'xstate'
 import type { Sale } from '../common/messages.js'
 import {
+  type Amount,
   allocateNewestFirst,
   type Charge,
   roundToCents,
@@ -34,7 +42,10 @@ export function handedOverShipments({ purchase, facts }: OrderContext): Shipment
   )
 }
 
-/** The shop's platform may have taken the payments of an order that never came to its charge. */
+/**
+ * The charges of an order that is being cancelled or has ended. If the shop's platform takes the payments, all of them
+ * count as charged, since the platform may have taken them although the order never reached its charge.
+ */
 function finalCharges({ orderId, purchase, charges }: OrderContext): readonly Charge[] {
   if (!purchase?.intake?.isPaidElsewhere) return charges
   return purchase.instruments.map((_, index) => ({
@@ -43,29 +54,38 @@ function finalCharges({ orderId, purchase, charges }: OrderContext): readonly Ch
   }))
 }
 
+/** The refunds that the cancellation has yet to make, or has left to the staff. Only confirmed charges count. */
+function findOwedRefunds(context: OrderContext, isCompensating: boolean): Amount[] {
+  // Until a cancellation begins, `compensations` only lists what a cancellation would have to undo.
+  const planned = isCompensating ? context.compensations : []
+  return [...planned, ...context.unresolved]
+    .filter(compensation => compensation.by === 'refund')
+    .filter(refund => context.charges.some(({ key }) => key === refund.key))
+}
+
 export function saleOf({ context, value, status }: OrderSnapshot): Sale {
   const { purchase, charges, facts, refunded, withheld = 0, afterSale, shortfalls = [] } = context
   const isCompensating = typeof value === 'object' && 'compensating' in value
-  // An order that has failed may be retried, but not one that was terminated.
+  // An order that has failed may be retried, so it has not ended. A terminated order has the status `stopped`.
   const hasEnded = status === 'done' || status === 'stopped'
-  const owed = [...(isCompensating ? context.compensations : []), ...context.unresolved].flatMap(one =>
-    one.by === 'refund' && charges.some(({ key }) => key === one.key) ? one : [],
-  )
-  const atCancellation = subtractAmounts(charges, afterSaleRefundParts(afterSale, charges))
+  const isClosed = isCompensating || hasEnded
+
+  // The order stores only the total that its cancellation has refunded, so the share of each charge is worked out again.
+  const leftAtCancellation = subtractAmounts(charges, afterSaleRefundParts(afterSale, charges))
+  const owed = sumAmounts(findOwedRefunds(context, isCompensating))
   const unpaid = sumAmounts(shortfalls)
-  const cancellationParts = allocateNewestFirst(
-    atCancellation,
-    roundToCents(refunded + sumAmounts(owed) + unpaid),
-  )
+  const cancellationParts = allocateNewestFirst(leftAtCancellation, roundToCents(refunded + owed + unpaid))
+  // A shortfall was planned as a refund but never paid, so the cancellation has not taken it from its charge.
+  const takenByCancellation = subtractAmounts(cancellationParts, shortfalls)
+
   const shipped = handedOverShipments(context)
   const shippedValue = roundToCents(shipped.reduce((sum, shipment) => sum + shipment.value, 0))
-  const isClosed = isCompensating || hasEnded
+  const leftAfterCancellation = sumAmounts(subtractAmounts(leftAtCancellation, cancellationParts))
+  // An order that was closed before any handover has stopped its goods, so its full refund needs no attention.
+  const areGoodsStopped = isClosed && shipped.length === 0
   return {
     purchase,
-    kept: subtractAmounts(
-      isClosed ? finalCharges(context) : charges,
-      subtractAmounts(cancellationParts, shortfalls),
-    ),
+    kept: subtractAmounts(isClosed ? finalCharges(context) : charges, takenByCancellation),
     isCharged: isClosed || (isFullyCharged(context) && charges.length > 0),
     isClosed,
     hasEnded,
@@ -73,11 +93,9 @@ export function saleOf({ context, value, status }: OrderSnapshot): Sale {
     refunded,
     withheld,
     isStopped: context.reason === chargebackReason && facts.CANCEL === undefined,
-    isShippedUnpaid:
-      cancellationParts.length > 0 &&
-      shippedValue > sumAmounts(subtractAmounts(atCancellation, cancellationParts)),
+    isShippedUnpaid: cancellationParts.length > 0 && shippedValue > leftAfterCancellation,
     ...(unpaid > 0 && { unpaid }),
-    ...(context.isRefundedUnshipped && (!isClosed || shipped.length > 0) && { isRefundedUnshipped: true }),
+    ...(context.isRefundedUnshipped && !areGoodsStopped && { isRefundedUnshipped: true }),
     ...(context.isRefundUnclear && { isRefundUnclear: true }),
     ...shadowFlagOf(context),
   }
