@@ -87,7 +87,10 @@ const refundAtGateway =
 const refundAtPlatform =
   'A refund was not paid, and the service moves no money for this order. If the customer is still owed it, refund it at the shop’s platform.'
 
-/** No `chargeback` case opens for a payment that the purchase does not name. */
+/**
+ * No `chargeback` case opens for a payment that the purchase does not name, so the payment's own case mentions the
+ * dispute.
+ */
 const disputedPayment: CaseDetails = {
   title: 'Disputed payment',
   text: 'Stripe has captured a payment that no purchase names, and the customer has disputed it. Accept or answer the dispute at Stripe. Refund the payment only if the shop has won.',
@@ -98,6 +101,7 @@ function describeUnpaidRefund(id: string, context: AfterSale): CaseDetails {
   // A case that has opened again ends with its number.
   const ids = [id, id.replace(/:\d+$/, '')]
   const failure = context.failures?.find(one => ids.includes(`unpaidRefund:${one.refundId}`))
+  // The failed refund is one that the order's end has made, or the replacement of such a refund.
   const isOfEnding =
     failure && !context.refunds.some(one => one.id === failure.refundId && !one.isReplacement)
   const atGateway = isOfEnding ? refundAtGateway : caseKinds.unpaidRefund
@@ -111,6 +115,7 @@ function describeUnpaidRefund(id: string, context: AfterSale): CaseDetails {
   return { text: `${advice} ${held}`, reference: failure?.reference, amount, currency }
 }
 
+/** Returns the text of a case for the staff, with the payment, the amount and the deadline where it has them. */
 export function describeCase(
   { id, kind }: Case,
   context: AfterSale | undefined,

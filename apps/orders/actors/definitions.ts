@@ -16,10 +16,13 @@ export const currentOrder = {
   ...orderOptions,
   machine: orderMachine,
   version: '4',
-  // From outside, `order.paid` would charge an order that nobody has paid.
+  // These events must not come from outside: `order.paid` would charge an order that nobody has paid.
   internalEvents: ['order.*'] as const,
   previous: earlierOrders(),
-  /** An order that waits has acted on all its facts, and the states and the context have kept their names. */
+  /**
+   * Upgrades an order of an earlier version, but only while it waits. It has then acted on all its facts, and the
+   * states and the context have kept their names, so nothing needs to be converted.
+   */
   migrate(old: { readonly context: OrderContext; hasTag(tag: 'waiting'): boolean }) {
     if (!old.hasTag('waiting'))
       throw new Error('the order is in the middle of a call: upgrade it again later')
@@ -80,7 +83,7 @@ export const riskProfile = defineStore({
   version: '2',
   previous: [riskProfileV1],
   migrate: ({ context }) => ({ context }),
-  // A bug makes the orders that ask wait for its fix. An error would cancel them.
+  // If a bug makes a profile fail, the orders that ask it wait for the fix. An error as the answer would cancel them.
   onBug: 'wait',
   schemas: { events: markSchemas },
   attributes: ({ context }) => ({ customer: context.customer, ...markAttributes(context) }),

@@ -1,4 +1,8 @@
-/** Remembers since when a setting has been on, such as the shop's webhook. It exists only if that has ever been so. */
+/**
+ * A small actor that remembers since when something has been on, such as the shop's webhook. It exists only if that
+ * thing has ever been on. The service also uses it to store other single times, such as that of the earliest erased
+ * order.
+ */
 import { defineStore } from 'perdure'
 
 export interface Feed {
@@ -8,7 +12,7 @@ export interface Feed {
 
 export const releasesFeed = 'releases'
 
-/** By the name of the consumer group that does the work (service/feeds/feeds.ts). */
+/** The key of a setting's actor is the name of the consumer group that does its work (../service/feeds/feeds.ts). */
 export const feed = defineStore({
   type: 'feed',
   version: '1',

@@ -9,7 +9,9 @@ import { feed, releasesFeed } from './feed.js'
 import { planFollowUp, readEnd } from './order/follow-up.js'
 import { saleOf } from './order/sale.js'
 
-/** The service `lookUps`. It takes a function, since a runtime's services are made before the runtime. */
+/**
+ * Creates the service `lookUps`. It takes the runtime as a function, since the services are made before the runtime.
+ */
 export function lookUpsIn(runtime: () => Client | Promise<Client>): LookUps {
   return {
     hasOrder: async orderId => (await (await runtime()).actor(order, orderId).getSnapshot()) !== undefined,
@@ -17,6 +19,8 @@ export function lookUpsIn(runtime: () => Client | Promise<Client>): LookUps {
       const client = await runtime()
       const afterSaleState = (await client.actor(afterSale, orderId).getSnapshot())?.context
       if (afterSaleState === undefined) return false
+      // Usually the order only needs to know whether a chargeback stands. If a refund was external, has failed or was
+      // refused, the order's own summary may be out of date, so it gets the full status.
       if (!afterSaleState.refunds.some(one => one.isExternal || one.problem))
         return isChargedBack(afterSaleState)
       const orderSnapshot = await client.actor(order, orderId).getSnapshot()
@@ -31,7 +35,7 @@ export function lookUpsIn(runtime: () => Client | Promise<Client>): LookUps {
   }
 }
 
-/** The follow-up is empty unless the order was cancelled or rejected. */
+/** Reads what an ended order leaves to do. The result is empty unless the order was cancelled or rejected. */
 export async function readFollowUp(client: Client, orderId: string): Promise<OrderFollowUp> {
   const actor = client.actor(order, orderId)
   const snapshot = await actor.getSnapshot()

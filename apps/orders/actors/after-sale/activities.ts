@@ -3,7 +3,10 @@ import { type ActivityArguments, activity, each } from 'perdure'
 import { alwaysRetry, quickRetries } from '../common/retries.js'
 import type { ChargeRequest } from '../order/activities.js'
 
-/** Unlike `refund`, it may come several times for one charge, so it has a key of its own: `<chargeKey>:refund:<id>`. */
+/**
+ * Refunds a part of one charge. Unlike the order's `refund`, this call may be made several times for one charge, so
+ * each has a key of its own: `<chargeKey>:refund:<id>`.
+ */
 export interface PartRefundRequest {
   readonly key: string
   readonly orderId: string
@@ -46,6 +49,7 @@ export const findEnding = activity(
   quickRetries,
 )
 
+/** Releases the payments that an ended order has never charged, with one call for each. */
 export const releaseAll = each(
   activity(
     ({ input, services }: ActivityArguments<ReleaseRequest>) =>
@@ -57,7 +61,10 @@ export const releaseAll = each(
   ),
 )
 
-/** Retried like the order's own refund (../order/activities.ts). */
+/**
+ * Pays the parts of a refund, with one call for each. They are retried like the order's own refund
+ * (../order/activities.ts).
+ */
 export const refundParts = each(
   activity(
     ({ input, services }: ActivityArguments<PartRefundRequest>) =>

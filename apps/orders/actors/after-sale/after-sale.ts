@@ -70,7 +70,7 @@ export const afterSaleMachine = afterSaleSetup.createMachine({
             onError: 'finding',
           },
         },
-        // A refund or chargeback must create no order, as an ask would.
+        // An ask would create the order if it did not exist, so the actor first checks with a read that it does.
         finding: {
           entry: assign({ hasNews: false }),
           invoke: {
@@ -81,6 +81,7 @@ export const afterSaleMachine = afterSaleSetup.createMachine({
                 guard: isFound,
                 target: 'asking',
                 actions: enqueueActions(({ event, enqueue }) => {
+                  // Release 1.2 recorded `true` instead of 'found', and its histories must replay without this action.
                   if (event.output === 'found') enqueue('beginClosingRefundCases')
                 }),
               },
@@ -97,9 +98,11 @@ export const afterSaleMachine = afterSaleSetup.createMachine({
             onDone: {
               target: 'idle',
               actions: enqueueActions(({ context, event: { output: sale }, enqueue }) => {
-                // A late message, or this ask, has begun an empty order in place of the deleted one.
+                // The order had a purchase and now has none. So it was deleted, and a late message or this ask has
+                // created an empty order in its place.
                 if (context.sale?.purchase && !sale.purchase) return enqueue('goOnWithoutOrder')
-                // ORDER_CANCELLED may have overtaken this answer.
+                // ORDER_CANCELLED may have overtaken this answer. An answer from before the order's end must not
+                // replace the `sale` of that event.
                 if (sale.hasEnded || !context.sale?.hasEnded) enqueue.assign({ sale })
                 enqueue('placeExternal')
                 enqueue({ type: 'judgeNext', params: sale })
@@ -138,6 +141,7 @@ export const afterSaleMachine = afterSaleSetup.createMachine({
                   type: 'setRefund',
                   params: applyGatewayAnswers(firstRefund(context, 'paying')!, event.output),
                 })
+                // Apply the failures that the gateway reported while the refund was still being paid.
                 for (const failure of context.failures ?? [])
                   if (failure.returned === undefined) enqueue({ type: 'applyFailure', params: failure })
                 enqueue('updateCases')

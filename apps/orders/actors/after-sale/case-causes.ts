@@ -74,8 +74,8 @@ function* findSaleCauses(sale: Sale, context: AfterSale): Generator<CaseId> {
 }
 
 /**
- * The cause for money that a cancellation has not refunded, either because a chargeback stood or because the gateway had
- * less. `refunded` is the sum of this actor's own refunds.
+ * The cause for money that a cancellation has not refunded, either because a chargeback stood or because the gateway
+ * had less. `refunded` is the sum of this actor's own refunds.
  */
 function findCancellationDebtCause(sale: Sale, context: AfterSale, refunded: number): CaseId | undefined {
   const notPaid = sale.withheld + (sale.unpaid ?? 0)

@@ -19,7 +19,10 @@ export type FailureReport = Fact & { readonly amount?: number; readonly reason: 
 
 export type AfterSaleMessage =
   | ({ readonly type: 'REFUND' } & Claim)
-  /** A refund that was made elsewhere, as in the gateway's dashboard. Those that 1.1 stored lack `mayReplace`. */
+  /**
+   * A refund that was made elsewhere, as in the gateway's dashboard. With `mayReplace`, it may replace a failed refund
+   * of the cancellation. The events that release 1.1 stored lack that field.
+   */
   | ({ readonly type: 'REFUNDED'; readonly mayReplace?: boolean } & Claim & Fact)
   /** With `asksOrderFirst`, no case opens before the order has said whether it is a shadow run's. */
   | ({ readonly type: 'REFUND_FAILED'; readonly asksOrderFirst?: boolean } & FailureReport)
@@ -28,7 +31,10 @@ export type AfterSaleMessage =
   /** The shop has won. It may come before its chargeback. */
   | { readonly type: 'CHARGEBACK_REVERSED'; readonly id: string }
 
-/** These come as GATEWAY_ALERT, which a member of 1.2 does not take. It would store them, but open no case. */
+/**
+ * Notices with these causes are sent as GATEWAY_ALERT, which a cluster member of release 1.2 does not handle. As a
+ * GATEWAY_NOTICE, such a member would store them but open no case.
+ */
 export const alertCauses = [
   'missedPayment',
   'missedCancellation',
@@ -61,7 +67,10 @@ export interface GatewayNotice {
   readonly currency?: string
   /** By when the shop must answer the bank. */
   readonly dueAt?: number
-  /** The order's charge sends a new revision, so the actor need not poll for the purchase. */
+  /**
+   * When the order is charged, the service sends a new revision of this notice. So the actor need not poll for the
+   * purchase.
+   */
   readonly isUpdatedAtCharge?: boolean
   /** The payment was not yet captured when the daily check left it to the staff. */
   readonly isMissedHold?: boolean
@@ -117,7 +126,7 @@ export interface Refund extends Claim, Fact {
 }
 
 export interface Failure extends FailureReport {
-  /** The id of the refund that it is about. */
+  /** The id of the refund that has failed. If no known refund matches the report, this is the report's own `id`. */
   readonly refundId: string
   /** The amount that the REFUND_FAILED entries credit back to the shop. Absent while the refund is being paid. */
   readonly returned?: number
@@ -136,7 +145,7 @@ export interface Chargeback extends Claim, Fact {
 }
 
 export interface AfterSaleCase extends Case {
-  /** `by` is absent if it closed itself. */
+  /** `by` is absent if the case was closed because its cause went away. */
   readonly closed?: { readonly at: number; readonly by?: string; readonly note?: string }
 }
 
@@ -171,7 +180,7 @@ export interface AfterSale {
    * The time from which the profiles of its customer and its signals count the order as fraud; absent if they do not.
    */
   readonly fraudAt?: number
-  /** It is about to be erased, and so accepts no refund. */
+  /** The actor is about to be erased, and so accepts no refund. */
   readonly isErasing?: boolean
 }
 
@@ -192,10 +201,14 @@ export function openDisputeIds(context: AfterSale): string[] {
   )
 }
 
+/** Whether a chargeback stands, which means that it is open or that the shop has lost it. */
 export const isChargedBack = (context: AfterSale): boolean =>
   unreversedChargebacks(context).length > 0 || openDisputeIds(context).length > 0
 
-/** Such as `fraud` or `Fraudulent`. Other chargebacks, as for goods that never came, teach the fraud model nothing. */
+/**
+ * Whether a chargeback's reason means fraud, as `fraud` and `Fraudulent` do. Other chargebacks, as for goods that never
+ * came, teach the fraud model nothing.
+ */
 export const isForFraud = (reason: string): boolean => /^\s*fraud/i.test(reason)
 
 export const openCases = ({ cases }: AfterSale): AfterSaleCase[] => cases.filter(({ closed }) => !closed)
@@ -203,7 +216,7 @@ export const openCases = ({ cases }: AfterSale): AfterSaleCase[] => cases.filter
 export const firstRefund = ({ refunds }: AfterSale, status: Refund['status']): Refund | undefined =>
   refunds.find(refund => refund.status === status)
 
-/** What has reached the customer. */
+/** Returns how much of a refund has reached the customer. */
 export const amountPaid = ({ status, amount, paid = 0 }: Refund): number =>
   status === 'paid' ? amount : paid
 
@@ -258,7 +271,7 @@ export function unmatchedClaims(context: AfterSale): { readonly id: string; read
   ].filter(({ id }) => !context.cases.some(one => one.id === id && one.closed))
 }
 
-/** Whether it has an open refund, release or case, or a message that waits for the charge. */
+/** Whether the actor has an open refund, release or case, or a message that waits for the order's charge. */
 export function hasOpenWork(context: AfterSale): boolean {
   const refund = firstRefund(context, 'waiting') ?? firstRefund(context, 'paying')
   return (

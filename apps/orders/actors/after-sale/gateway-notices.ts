@@ -1,4 +1,7 @@
-/** Notices of the gateway that change no balance, such as fraud warnings, and when they need the staff. */
+/**
+ * Decides when a notice of the gateway needs the staff. A notice, such as a fraud warning, changes no balance.
+ * `GatewayNotice` in context.ts lists the causes, and ../case-details.ts says what they mean.
+ */
 
 import { dayMs } from '../common/time.js'
 import { type AfterSale, alertCauses, type GatewayNotice, isReturned, type StoredNotice } from './context.js'
@@ -12,16 +15,21 @@ export const isAlert = ({ cause }: GatewayNotice): boolean => alertCauses.some(o
 export const isNewNotice = (notice: GatewayNotice, known: readonly GatewayNotice[] = []): boolean =>
   !known.some(one => caseIdOf(one) === caseIdOf(notice) && one.revision >= notice.revision)
 
+/** Whether a notice calls for a case, given the other notices and what is known of the order. */
 function needsStaff({ cause, id, reference, isOver }: GatewayNotice, context: AfterSale): boolean {
   if (isOver || cause === 'dispute' || cause === 'returned') return false
   if (cause === 'missedCancellation' || cause === 'unnamedDispute') return true
+  // These end when the shop wins the dispute.
   if (cause === 'finalDispute' || cause === 'appeal') return !context.reversals.includes(id)
   const { notices = [], sale, releases = [] } = context
   const disputes = notices.filter(one => one.cause === 'dispute' && one.reference === reference)
+  // An inquiry ends when it becomes a dispute, which has the same id.
   if (cause === 'inquiry') return !disputes.some(one => one.id === id)
+  // The remaining causes are settled once the customer has the whole payment back.
   if (isReturned(context, reference)) return false
   if (cause === 'review' || cause === 'fraudWarning') return disputes.length === 0
-  // The dispute's case takes the place of the payment's, until the shop has won.
+  // If the customer disputes a payment that the purchase does not name, the dispute's case takes the place of the
+  // payment's case until the shop has won.
   if (notices.some(one => one.cause === 'unnamedDispute' && one.reference === reference && !one.isOver))
     return false
   // If the purchase came after the order had ended, its references are known only from the releases.
@@ -42,7 +50,11 @@ export const hasPurchase = ({ sale, releases }: AfterSale): boolean =>
 export const earlyPayments = (context: AfterSale): StoredNotice[] =>
   hasPurchase(context) ? [] : openNotices(context).filter(({ cause }) => cause === 'unnamedPayment')
 
-/** The cases of notices are stored as incidents, since a member of 1.1 would close a case whose cause it cannot see. */
+/**
+ * Returns `incidents` with the ids of the notices that need a case now. A payment without a purchase gets its case only
+ * after a day. These cases are stored as incidents, since a cluster member of release 1.1 would close a case whose
+ * cause it cannot see.
+ */
 export function incidentsWithNotices(context: AfterSale, now: number): string[] {
   const waiting = earlyPayments(context).filter(({ at }) => now - at < dayMs)
   const due = openNotices(context).filter(one => !waiting.includes(one))

@@ -1,4 +1,7 @@
-/** The transitions that record the messages of an after-sale actor. They leave no state. */
+/**
+ * The transitions that record the messages of an after-sale actor. They have no target, so the actor stays in its
+ * states and no running call is interrupted.
+ */
 import { assign, enqueueActions, raise, stateIn } from 'xstate'
 import { addIncident } from './case-causes.js'
 import {
@@ -32,11 +35,15 @@ function isNewExternal({ context, event }: Step): boolean {
   )
 }
 
+/** Whether a REFUNDED repeats the id of a known refund with another amount, and has no case for that yet. */
 const hasOtherAmount = ({ context, event }: Step<Pick<Refund, 'id' | 'amount'>>): boolean =>
   context.refunds.some(({ id, amount }) => id === event.id && amount !== event.amount) &&
   !context.incidents?.includes(`gatewayRefund:${event.id}`)
 
-/** The parts of a refund can fail separately. A report that differs only by a missing field is a repeat. */
+/**
+ * Whether a REFUND_FAILED is new. The parts of a refund can fail separately, so its id alone does not tell. A report
+ * that differs from a known one only by a missing field is a repeat.
+ */
 const isNewFailure = ({ context: { failures = [] }, event }: Step<FailureReport>): boolean =>
   !failures.some(
     ({ id, reference = event.reference, amount }) =>
@@ -75,6 +82,7 @@ export const onMessages = afterSaleSetup.createStateConfig({
             })
             enqueue.emit(createEntry(context, 'REFUNDED', 'payment', fact))
             enqueue({ type: 'count', params: { what: 'refund', outcome: 'paid', by: 'gateway' } })
+            // The failure of this refund may have been reported before the refund itself.
             for (const failure of context.failures ?? [])
               if (failure.refundId === id) enqueue({ type: 'applyFailure', params: failure })
           },
@@ -165,7 +173,8 @@ export const onMessages = afterSaleSetup.createStateConfig({
         if (check(stateIn({ order: 'waiting' }))) enqueue.assign({ hasNews: true })
       }),
     },
-    // The check and the mark are one step, so no refund is accepted between the check and the erasure.
+    // The check and the setting of `isErasing` are one step, so no refund is accepted between the check and the
+    // erasure.
     ORDER_ERASED: [
       { guard: 'isAtRest', actions: assign({ isErasing: true }) },
       { actions: assign(({ context, event }) => ({ sale: context.sale ?? event.sale, hasNews: true })) },
@@ -176,7 +185,8 @@ export const onMessages = afterSaleSetup.createStateConfig({
         const closed = { at: Date.now(), by, note }
         enqueue.assign({ cases: context.cases.map(one => (one.id === id ? { ...one, closed } : one)) })
         enqueue.emit(createEntry(context, 'CASE_CLOSED', `operator:${by}`, { case: id, by, note }))
-        // The staff has dealt with it, so it must not be paid when the charge comes after all.
+        // If the case was about a refund that found no charge, the staff has now dealt with that refund. It must not be
+        // paid when the charge comes after all.
         const early = context.refunds.find(
           one => id === `unmatched:refund:${one.id}` && one.status === 'waiting',
         )

@@ -1,14 +1,14 @@
 /**
- * The bookkeeping of the after-sale actor: what is left of an order's charges, and what each refund and chargeback takes
- * from them. The share that a refund takes from one charge is called a part.
+ * The bookkeeping of the after-sale actor: what is left of an order's charges, and what each refund and chargeback
+ * takes from them. The share that a refund takes from one charge is called a part.
  *
  * Suppose an order was paid by a voucher of 20 and then by a card with 80:
- * 1. The shop asks for a refund of 90. `decideRefund` takes from the newest charge first, so the refund has two parts: 80
- *    of the card and 10 of the voucher. Each part is one call to the gateway.
- * 2. The gateway pays the voucher's part, and the card's part fails. `applyGatewayAnswers` marks the refund as failed and
- *    keeps only the paid part, so the card's 80 can be refunded again.
- * 3. The staff refunds the 80 in the gateway's dashboard. Such an external refund is already paid and cannot be refused.
- *    `allocateExternalRefunds` finds its parts, and flags it for review if it does not fit.
+ * 1. The shop asks for a refund of 90. `decideRefund` takes from the newest charge first, so the refund has two parts:
+ *    80 of the card and 10 of the voucher. Each part is one call to the gateway.
+ * 2. The gateway pays the voucher's part, and the card's part fails. `applyGatewayAnswers` marks the refund as failed
+ *    and keeps only the paid part, so the card's 80 can be refunded again.
+ * 3. The staff refunds the 80 in the gateway's dashboard. Such an external refund is already paid and cannot be
+ *    refused. `allocateExternalRefunds` finds its parts, and flags it for review if it does not fit.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { RefundSummary, ReservationRequest, Sale } from '../common/messages.js'
@@ -102,7 +102,8 @@ export function amountHeld(context: AfterSale): number | undefined {
   const { sale, refunds, failures = [] } = context
   if (!sale?.isCharged) return undefined
   if (failures.some(failure => hasUnknownEffect(failure, context, sale))) return undefined
-  // A failed refund of the cancellation is missing from `kept`, but the shop has that money until it replaces the refund.
+  // A failed refund of the cancellation is missing from `kept`, but the shop has that money until it replaces the
+  // refund.
   const unreplaced = refunds
     .filter(isPaidReplacement)
     .reduce((rest, { amount }) => rest - amount, failedCancellationAmount(context))
@@ -210,7 +211,8 @@ export function applyGatewayAnswers(
     return amount > 0 ? { part: { ...part, amount }, id: answer.refundId } : []
   })
   const parts = answers.map(({ part }) => part)
-  // The gateway's ids are stored only for parts with a reference, so that other contexts stay as release 1.0 stored them.
+  // The gateway's ids are stored only for parts with a reference, so that other contexts stay as release 1.0 stored
+  // them.
   const ids = answers.filter(({ part, id }) => part.reference && id).map(({ part, id }) => [part.key, id])
   const answered = { ...refund, ...(ids.length > 0 && { gatewayIds: Object.fromEntries(ids) }) }
   const paid = sumAmounts(parts)
@@ -255,7 +257,8 @@ export function fitsFailedCancellation(
 
 /** Returns all refunds, after allocating to the charges each external refund that the order does not know yet. */
 export function allocateExternalRefunds(context: AfterSale, sale: Sale): Refund[] {
-  // Parts from an earlier allocation are dropped. Then each refund is allocated in turn, from what the others have left.
+  // Parts from an earlier allocation are dropped. Then each refund is allocated in turn, from what the others have
+  // left.
   const refunds = context.refunds.map(refund => (refund.isUntold ? { ...refund, parts: [] } : refund))
   for (const [index, refund] of refunds.entries()) {
     if (!refund.isUntold) continue

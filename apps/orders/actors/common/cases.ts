@@ -3,7 +3,10 @@
  * others. Both have the same attributes, by which the cases are listed.
  */
 
-/** What has happened in each kind, and what the staff should do. CLOSE_CASE closes all but the first two. */
+/**
+ * For each kind of case, what has happened and what the staff should do. CLOSE_CASE closes all kinds except `review`
+ * and `unresolved`, which need a decision.
+ */
 export const caseKinds = {
   // Of the order.
   review: 'The order waits for your decision. Without an answer in time, it is rejected.',

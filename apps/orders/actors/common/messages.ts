@@ -26,13 +26,14 @@ export interface ReservationRequest extends RefundSummary {
   readonly wanted: number
 }
 
+/** What an order tells its after-sale actor about its money. ../order/sale.ts computes it. */
 export interface Sale {
   readonly purchase: Purchase | undefined
   /** The charges, without what the order's cancellation has refunded, will refund, or has left to the staff. */
   readonly kept: readonly Charge[]
   /** No further charge will follow. */
   readonly isCharged: boolean
-  /** It is being cancelled or has ended, so it will plan no further refund. */
+  /** The order is being cancelled or has ended, so it will plan no further refund. */
   readonly isClosed: boolean
   readonly hasEnded: boolean
   /** The last summary that the order got while it was open, plus its reservation. Version 3 stores none. */
@@ -42,12 +43,13 @@ export interface Sale {
   readonly withheld: number
   /** What its cancellation has not refunded, because the gateway had less. */
   readonly unpaid?: number
-  /** It was cancelled by a chargeback alone. */
+  /** A chargeback has stopped the order, and nobody has sent a CANCEL. */
   readonly isStopped: boolean
   /** Its cancellation has refunded goods that a carrier has, or has delivered. */
   readonly isShippedUnpaid: boolean
-  /** It was refunded in full before any handover, and no cancellation has stopped its goods. */
+  /** The order was refunded in full before any handover, and no cancellation has stopped its goods. */
   readonly isRefundedUnshipped?: boolean
+  /** A part was delivered before the cancellation, and the order cannot tell what the customer owes for it. */
   readonly isRefundUnclear?: boolean
   readonly isShadow?: boolean
 }
@@ -57,6 +59,7 @@ export interface Hold extends Payment {
   readonly currency?: string
 }
 
+/** What a rejected or cancelled order leaves for its after-sale actor to do (../order/follow-up.ts). */
 export interface OrderFollowUp {
   /** What the gateway is to release. */
   readonly holds: readonly Hold[]

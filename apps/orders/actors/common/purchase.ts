@@ -15,7 +15,7 @@ export interface TrialMode {
 
 /** What the service's intake, and never its caller, adds to a purchase. */
 export interface Intake extends TrialMode {
-  /** `provider`: the shop's own fraud model. None means the bundled model 2. */
+  /** With `provider`, the shop's own fraud model scores the order. Otherwise the bundled model 2 does. */
   readonly scorer?: 'provider'
   /** A hash of what was bought and how it is paid, which tells a repeat from a second purchase. */
   readonly digest?: string
@@ -27,7 +27,9 @@ export interface Intake extends TrialMode {
   readonly isLarge?: boolean
   /** A person must decide if the customer has an unreversed chargeback for fraud. */
   readonly reviewsAfterFraud?: boolean
-  /** A person must decide if one of these holds. They are the setting REVIEW_IF at the time of the purchase. */
+  /**
+   * A person must decide if one of these conditions holds. They are the setting REVIEW_IF at the time of the purchase.
+   */
   readonly reviewIf?: readonly Condition[]
   /** The time for a review, if the shop has set one. */
   readonly reviewMs?: number

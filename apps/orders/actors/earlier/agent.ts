@@ -2,8 +2,8 @@
  * An agent as a machine: it perceives, reasons and acts in a loop until it has an answer.
  *
  *   perceiving   computes a percept from the task and the results of earlier actions
- *   reasoning    computes a thought from the percept: by a function, or by an activity that calls an external service such
- *                as a language model; the journal stores its answer, so a replay does not call it again
+ *   reasoning    computes a thought from the percept: by a function, or by an activity that calls an external service
+ *                such as a language model; the journal stores its answer, so a replay does not call it again
  *   acting       runs the action that the thought requests, as an activity, and returns to perceiving
  *   concluded    the thought contained the answer, which is the output
  *
@@ -36,7 +36,10 @@ interface AgentParts<Task, Percept, Answer, Action, Result> {
   readonly reason:
     | PromiseActorLogic<Thought<Answer, Action>, Percept>
     | ((percept: Percept) => Thought<Answer, Action>)
-  /** For the percepts that it `covers`, a pure function takes the place of `reason`, and saves the commit of an activity. */
+  /**
+   * For the percepts that it `covers`, a pure function takes the place of `reason`, and saves the commit of an
+   * activity.
+   */
   readonly shortcut?: {
     readonly covers: (percept: Percept) => boolean
     readonly reason: (percept: Percept) => Thought<Answer, Action>

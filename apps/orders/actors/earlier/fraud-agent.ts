@@ -1,8 +1,9 @@
 /**
  * The fraud agent: it combines a purchase with the customer's features, and returns a verdict.
  *
- * The bundled model is pure arithmetic, so its verdict is committed together with the purchase. A shop's own model is called in an
- * activity, whose answer is recorded: a replay does not ask again, and a new model needs no new version of the order.
+ * The bundled model is pure arithmetic, so its verdict is committed together with the purchase. A shop's own model is
+ * called in an activity, whose answer is recorded: a replay does not ask again, and a new model needs no new version of
+ * the order.
  */
 import { type ActivityArguments, activity } from 'perdure'
 import { alwaysRetry } from '../common/retries.js'

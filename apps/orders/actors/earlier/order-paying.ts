@@ -1,6 +1,6 @@
 /**
- * From the verdict to the confirmation. The payment instruments are charged one after the other, each with its own key. If
- * one is declined, the order is cancelled and the earlier charges are refunded.
+ * From the verdict to the confirmation. The payment instruments are charged one after the other, each with its own key.
+ * If one is declined, the order is cancelled and the earlier charges are refunded.
  *
  *   awaitingPayment ─PAYMENT_APPROVED→ charging.next ⇄ charging.instrument
  *                                          └─all→ notifying → notified → booking

@@ -1,6 +1,6 @@
 /**
- * Shared parts of the order machine: types, activities, guards and delays for XState's `setup`, and the actions that record
- * and publish.
+ * Shared parts of the order machine: types, activities, guards and delays for XState's `setup`, and the actions that
+ * record and publish.
  */
 import { asks } from 'perdure'
 import { assign, type ErrorActorEvent, type EventObject, emit, setup } from 'xstate'

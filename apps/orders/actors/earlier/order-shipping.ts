@@ -1,7 +1,7 @@
 /**
  * From the confirmation to the delivery. The shipments of all sellers are booked in parallel (`each`), and the order is
- * delivered when all of them are. `bookAll` itself never fails: its output has one result for each shipment, and a failed
- * one cancels the order.
+ * delivered when all of them are. `bookAll` itself never fails: its output has one result for each shipment, and a
+ * failed one cancels the order.
  *
  *   booking ─all booked→ awaitingCarrier ─one handed over→ partlyShipped ─all→ inTransit ─all delivered→ delivered
  *                               └──────────────all handed over───────────────↗

@@ -1,5 +1,6 @@
 /**
- * The order machine of versions 1 to 3. It is frozen, since stored orders replay with it. Its states are in four files, in the order in which an order goes through them.
+ * The order machine of versions 1 to 3. It is frozen, since stored orders replay with it. Its states are in four files,
+ * in the order in which an order goes through them.
  *
  *   judging       awaitingPurchase → enriching → assessing → assessed (→ reviewing)        order-judging.ts
  *   paying        → awaitingPayment → charging → notifying → notified                       order-paying.ts
@@ -8,13 +9,13 @@
  *   from anywhere → compensating (⇄ unresolved) → cancelled                                 order-compensating.ts
  *   in parallel   unpromised → promised → overdue: the delivery date, below
  *
- * The shop's events may arrive in any order, early or twice. So an event does not cause a transition directly. It is recorded
- * as a fact in every state, and each state has `always` transitions that check the facts. If HANDED_TO_CARRIER arrives first,
- * it takes effect when the order is purchased, paid and booked.
+ * The shop's events may arrive in any order, early or twice. So an event does not cause a transition directly. It is
+ * recorded as a fact in every state, and each state has `always` transitions that check the facts. If HANDED_TO_CARRIER
+ * arrives first, it takes effect when the order is purchased, paid and booked.
  *
- * CANCEL is a fact too, and is checked first. A waiting state exits at once. A state with a running activity exits when that
- * has ended, because its result would be lost otherwise. The compensation of an activity is recorded before the activity
- * starts. An activity that fails for good cancels the order in the same way.
+ * CANCEL is a fact too, and is checked first. A waiting state exits at once. A state with a running activity exits when
+ * that has ended, because its result would be lost otherwise. The compensation of an activity is recorded before the
+ * activity starts. An activity that fails for good cancels the order in the same way.
  *
  * Every decision and every result is published as an entry (../order/events.ts).
  */

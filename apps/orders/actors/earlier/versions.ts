@@ -29,8 +29,8 @@ import { createAgent } from './agent.js'
 import { orderMachine } from './order.js'
 
 /**
- * Retried for half an hour; then the order is cancelled. The limit is a time and not a number of attempts, since attempts
- * lost in a crash count too.
+ * Retried for half an hour; then the order is cancelled. The limit is a time and not a number of attempts, since
+ * attempts lost in a crash count too.
  */
 const policy = {
   retry: { attempts: 1_000, initialMs: 50, factor: 2, maxMs: 2_000, nonRetryable: ['CardDeclined'] },
@@ -100,7 +100,10 @@ export function earlierOrders(shared: SharedOptions = {}) {
   ] as const
 }
 
-/** It does not count the purchases that have overtaken one. */
+/**
+ * Version 1 of the risk profile. Unlike version 2, it does not count a purchase that has a later time but arrived
+ * earlier.
+ */
 export const riskProfileV1 = defineStore({
   store: createStore({
     context: emptyProfile,

@@ -1,6 +1,6 @@
 /**
- * A trained model: a piecewise linear curve for each number, and a weight for each category. They add up to the
- * log-odds, so each is a reason.
+ * Scores a purchase with a trained model. The model has a piecewise linear curve for each numeric input, and a weight
+ * for each category. Their values add up to the log-odds of fraud, so each value can be shown as a reason.
  */
 import { rounded } from './fading-count.js'
 import { type FraudVerdict, type Reason, type Thresholds, verdictOf } from './scoring.js'
@@ -23,7 +23,7 @@ export interface Curve {
 export interface Categories {
   readonly input: string
   readonly weights: readonly (readonly [category: string, weight: number])[]
-  /** Of all rare and new categories. */
+  /** The weight of all rare and new categories. */
   readonly other: number
   readonly missing: number
 }
@@ -97,6 +97,6 @@ export function weighInputs(model: TrainedModel, inputs: Inputs): Reason[] {
 
 export function scoreCurves(model: TrainedModel, inputs: Inputs): FraudVerdict {
   const verdict = verdictOf(model, model.bias, weighInputs(model, inputs))
-  // Nearly half of the curves are a little above 0 for any order.
+  // Nearly half of the curves are a little above 0 for any order, so only the strongest count as reasons.
   return { ...verdict, reasons: verdict.reasons.filter(({ weight }) => weight >= 0.25).slice(0, 5) }
 }

@@ -1,7 +1,7 @@
 /** Remembers what `npm run import` has loaded, so that the next import can check its file. */
 import { defineStore } from 'perdure'
 
-/** Both ends belong to it. They are in milliseconds since 1970. */
+/** A period that includes both its ends, which are in milliseconds since 1970. */
 export interface Period {
   readonly since: number
   readonly until: number
@@ -22,10 +22,13 @@ export interface ImportRecord {
 
 export const historyImportType = 'history-import'
 
-/** The `feed` whose `since` is the time of the earliest order that was erased. Members of 1.1 can store that too. */
+/**
+ * The key of the `feed` actor whose `since` is the time of the earliest order that was erased. It is a `feed` because
+ * cluster members of release 1.1 know that type too.
+ */
 export const erasedOrdersFeed = 'erased-orders'
 
-/** A service has one, from its first import on. */
+/** A service has one such actor, from its first import on. */
 export const historyImport = defineStore({
   type: historyImportType,
   version: '1',

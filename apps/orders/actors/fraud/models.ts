@@ -1,9 +1,10 @@
 /**
- * The bundled fraud models, of which new orders use the second: logistic regressions with weights that were chosen and not trained, so that each can be
- * explained. `probability = 1 / (1 + e^-z)`, `z = bias + Σ weight × signal`.
+ * The bundled fraud models, of which new orders use the second: logistic regressions with weights that were chosen and
+ * not trained, so that each can be explained. `probability = 1 / (1 + e^-z)`, `z = bias + Σ weight × signal`.
  *
- * A bias of -6 gives a first, ordinary order 0.3 %. Only many orders in a short time lead to a rejection. No other signal
- * can reach a threshold alone, since honest customers too make expensive first orders, use many vouchers or buy at night.
+ * A bias of -6 gives a first, ordinary order 0.3 %. Only many orders in a short time lead to a rejection. No other
+ * signal can reach a threshold alone, since honest customers too make expensive first orders, use many vouchers or buy
+ * at night.
  */
 import type { SignalFeatures } from './risk-features.js'
 import { type FraudModel, type FraudVerdict, type Reason, scoreFraud } from './scoring.js'
@@ -31,7 +32,10 @@ export const model1: FraudModel = {
   rejectFrom: 0.8,
 }
 
-/** Also uses the number of sellers, gives less weight to the night, and sends more orders to a reviewer before it rejects. */
+/**
+ * Also uses the number of sellers, gives less weight to the night, and sends more orders to a reviewer before it
+ * rejects.
+ */
 export const model2: FraudModel = {
   name: 'logistic-2',
   bias: -6,
@@ -45,7 +49,7 @@ export const personalSignals = ['card', 'email', 'phone', 'device']
 
 export const isPersonal = (signal: string): boolean => personalSignals.includes(signal)
 
-/** Enough to send an otherwise ordinary order to a person. */
+/** The weight of one doubt about a signal. It is enough to send an otherwise ordinary order to a person. */
 const doubt = 5.7
 
 /**

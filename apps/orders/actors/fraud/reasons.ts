@@ -3,7 +3,10 @@ import { shopPrefix } from './curves.js'
 import type { FraudVerdict, Reason } from './scoring.js'
 import { underpaid } from './verdict.js'
 
-/** Of the purchase and its customer: the bundled model's signals, a trained model's inputs, and the rules. */
+/**
+ * The texts for reasons about the purchase and its customer: the bundled model's signals, a trained model's inputs, and
+ * the rules.
+ */
 const words = new Map(
   Object.entries({
     underpaid:
@@ -34,7 +37,7 @@ const words = new Map(
   }),
 )
 
-/** Of a signal, whose name follows. */
+/** The texts for reasons about a signal, such as a card. The signal's name is appended to the text. */
 const signalWords = new Map(
   Object.entries({
     blocked: 'The staff has blocked this',
@@ -78,7 +81,10 @@ function inputInWords({ signal, value, category }: Reason): string {
   return `${text}: ${Number(value.toFixed(ofSignal && value >= 1 ? 0 : 2))}`
 }
 
-/** Undefined unless the order was rejected as underpaid. A verdict cannot hold this text: stored ones must replay. */
+/**
+ * Returns the explanation for an order that was rejected as underpaid, and otherwise undefined. The text is not in the
+ * verdict, because stored verdicts must replay unchanged.
+ */
 export function explainUnderpayment(verdict: FraudVerdict | undefined): string | undefined {
   const isByRule = verdict?.model === underpaid.model && verdict.reasons[0]?.signal === 'underpaid'
   return isByRule ? words.get('underpaid') : undefined

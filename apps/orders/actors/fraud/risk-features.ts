@@ -1,6 +1,7 @@
 /**
- * Sliding windows over a customer's purchases, by the times of the purchases and not of their arrival. The orders of a burst
- * overtake each other, so a window reaches both ways: of two purchases within an hour, the one that arrives second counts the other.
+ * Sliding windows over a customer's purchases, by the times of the purchases and not of their arrival. The orders of a
+ * burst overtake each other, so a window reaches both ways: of two purchases within an hour, the one that arrives
+ * second counts the other.
  *
  * Memory is bounded: at most `purchasesMax` purchases are kept, none older than the longest window plus the permitted
  * delay. Within these limits, the windows are exact for any order of arrival.
@@ -14,7 +15,9 @@ export const windows = { hourMs, dayMs, monthMs: 30 * dayMs } as const
 /** Maximum delay of a purchase for which the window of a month is still complete. */
 export const latenessMsMax = 30 * dayMs
 
-/** For customers with more purchases in two months, the counts stop at this number, which is far above any threshold. */
+/**
+ * For customers with more purchases in two months, the counts stop at this number, which is far above any threshold.
+ */
 export const purchasesMax = 128
 
 /** The time and amount of a purchase. */

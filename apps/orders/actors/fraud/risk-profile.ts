@@ -22,15 +22,15 @@ export const riskQuestion = 'features'
 
 export interface RiskProfile extends Marked {
   readonly purchases: readonly KeptPurchase[]
-  /** The orders of an erasure that has begun. That erasure ends with the profile's own. */
+  /** The orders that are being erased, so that an interrupted erasure can be finished. The profile is erased last. */
   readonly erasing?: readonly string[]
   /** Time of the customer's first purchase, in milliseconds since 1970. */
   readonly firstAt: number | undefined
   /** The features at the last purchase that was added. */
   readonly features: RiskFeatures | undefined
-  /** Absent until the first, so that stored profiles replay to the same state. */
+  /** Absent until the first chargeback for fraud, so that stored profiles replay to the same state. */
   readonly chargebacks?: FadingCount
-  /** Its key, as an attribute to search by. Orders before version 4 do not tell it. */
+  /** The profile's key, stored as an attribute to search by. Orders before version 4 do not send it. */
   readonly customer?: string
   /** From the shop's file. It is kept apart from the service's own orders, so that the next import can replace it. */
   readonly imported?: CustomerHistory
@@ -52,7 +52,10 @@ export interface CustomerImport {
   readonly knownAt?: number
 }
 
-/** An erasure leaves no trace of its customer. It shows only in that the profile lacks an order that it once had. */
+/**
+ * Whether the customer may have been erased, so that an import must not bring their history back. An erasure leaves no
+ * trace. It shows only in that the profile lacks an order that the service should already know.
+ */
 export function mayBeErased({ imported, firstAt }: RiskProfile, { knownAt }: CustomerImport): boolean {
   return imported === undefined && knownAt !== undefined && (firstAt === undefined || firstAt > knownAt)
 }
@@ -92,6 +95,7 @@ export function afterPurchase(
   }
 }
 
+/** Returns the customer's whole history: the service's own purchases and chargebacks, and the imported ones. */
 function mergeImported(own: RiskProfile): CustomerHistory {
   if (own.imported?.firstAt === undefined) return own
   const { purchases, firstAt, chargebacks } = own.imported
@@ -102,7 +106,7 @@ function mergeImported(own: RiskProfile): CustomerHistory {
   }
 }
 
-/** For the profile of a customer or of a signal. */
+/** Adds a report of fraud to the profile of a customer or of a signal. */
 export function afterReport<Profile extends { readonly chargebacks?: FadingCount }>(
   profile: Profile,
   { at, count }: Omit<FraudReport, 'type'>,
@@ -110,14 +114,19 @@ export function afterReport<Profile extends { readonly chargebacks?: FadingCount
   return { ...profile, chargebacks: counted(profile.chargebacks ?? noCount, at, count) }
 }
 
-/** @param asksForFraud stored orders have not, and their answers must replay */
+/**
+ * Returns the profile's answer to an order: the features at its last purchase, and the staff's mark.
+ * @param asksForFraud adds `hasFraud`. Orders must ask for it, because the answers to stored orders must replay without
+ * it.
+ */
 export function answerOrder(
   profile: RiskProfile,
   now: number,
   asksForFraud?: boolean,
 ): ProfileAnswers | undefined {
   const answer = profile.features && addMark(profile.features, profile, now)
-  // Unlike the feature, the stored counts have faded only up to their last report.
+  // The feature `chargebacksMonth` fades with time. The stored counts have faded only up to their last report, so they
+  // still show an old chargeback.
   const hasFraud =
     asksForFraud && [profile, profile.imported].some(part => rounded(part?.chargebacks?.month ?? 0) > 0)
   return answer && hasFraud ? { ...answer, hasFraud } : answer

@@ -1,6 +1,6 @@
 /**
- * Evaluates a fraud model for a purchase. Pure arithmetic on the data known at the purchase, so the same input always gives
- * the same verdict.
+ * Evaluates a fraud model for a purchase. Pure arithmetic on the data known at the purchase, so the same input always
+ * gives the same verdict.
  */
 import { rounded } from './fading-count.js'
 import { type FraudCase, type SignalName, signals } from './signals.js'
@@ -21,7 +21,7 @@ export interface FraudModel extends Thresholds {
 
 export interface Reason {
   readonly signal: string
-  /** Its contribution to `z`. */
+  /** The signal's contribution to the log-odds of fraud (`z` in models.ts). */
   readonly weight: number
   /** The value of the feature, where that helps a person. */
   readonly value?: number
@@ -42,7 +42,10 @@ export interface FraudVerdict {
   readonly modelDecision?: FraudVerdict['decision']
 }
 
-/** Scores one purchase. @param more further contributions to `z` */
+/**
+ * Scores one purchase.
+ * @param more further contributions to the log-odds `z`
+ */
 export function scoreFraud(model: FraudModel, facts: FraudCase, more: readonly Reason[] = []): FraudVerdict {
   const terms = Object.entries(model.weights).map(([name, weight]) => {
     const signal = name as SignalName
@@ -65,7 +68,7 @@ export function verdictOf(model: Thresholds, bias: number, terms: readonly Reaso
 
 const strictness = { accept: 0, review: 1, reject: 2 }
 
-/** The first, unless the second decides more strictly. */
+/** Returns the verdict that decides more strictly, or the first if they decide alike. */
 export function stricter<Verdict extends Pick<FraudVerdict, 'decision'>>(
   first: Verdict,
   second: Verdict,

@@ -13,7 +13,7 @@ export const signalProfileType = 'signal-profile'
 /** The count of distinct customers stops here. */
 export const customersMax = 16
 
-/** A profile ends so long after its last use. By then its counts have faded to 2 %. */
+/** A profile ends this long after its last use. By then its counts have faded to 2 %. */
 export const idleMs = 120 * windows.dayMs
 
 export interface SignalProfile {
@@ -32,8 +32,9 @@ export interface SignalUse {
 export const emptySignal: SignalProfile = { orders: noCount, chargebacks: noCount, customers: [] }
 
 /**
- * A profile gets no customer's id: 16 bits of its hash are enough to tell a few customers apart. Guests are told apart
- * by their email addresses, since one who comes back gets another id.
+ * Builds the event that tells a signal's profile of a purchase. The profile does not get the customer's id, since 16
+ * bits of its hash are enough to tell a few customers apart. Guests are told apart by their email addresses, because a
+ * guest who comes back gets another id.
  */
 export function useBy({ customer, at, intake }: Purchase): SignalUse {
   const person = intake?.isGuest ? (intake.signals?.email ?? 'guest') : customer
@@ -45,7 +46,10 @@ export function profileKeysOf({ intake }: Purchase): string[] {
   return Object.entries(intake?.signals ?? {}).map(([name, hashed]) => `${name}.${hashed}`)
 }
 
-/** @param answers those of the profiles, in the order of their keys. A profile that has failed is a missing signal. */
+/**
+ * Adds the answers of the signals' profiles to the features. A signal whose profile has failed is left out.
+ * @param answers in the order of `profileKeysOf`
+ */
 export function withSignals(
   features: RiskFeatures,
   { intake }: Purchase,

@@ -46,7 +46,10 @@ const unused: Context = { ...emptySignal, usedAt: 0 }
 const isIdle = ({ context }: { context: Context }): boolean =>
   Date.now() - context.usedAt >= idleMs && !activeMark(context, Date.now())
 
-/** At most `idleMs`, since a mark may be removed before its expiry. */
+/**
+ * The delay until the profile may expire. A mark keeps it alive, but the delay is at most `idleMs`, since the mark may
+ * be removed before its expiry.
+ */
 function untilIdle({ context: { usedAt, mark } }: { context: Context }): number {
   const unusedMs = usedAt === 0 ? idleMs : usedAt + idleMs - Date.now()
   return mark ? Math.max(unusedMs, Math.min(idleMs, mark.until - Date.now())) : unusedMs
@@ -72,7 +75,8 @@ const machine = setup({
         MARK: { actions: assign(({ event }) => ({ mark: createMark(event), usedAt: Date.now() })) },
         UNMARK: { actions: assign({ mark: undefined }) },
       },
-      // An order does not set the timer anew, which would be a write. When the timer fires, it is set for the rest.
+      // An order does not restart the timer, since that would cost a write. If the profile is not idle when the timer
+      // fires, the state is entered again, which sets the timer for the remaining time.
       after: {
         untilIdle: [
           { guard: isIdle, target: 'expired' },

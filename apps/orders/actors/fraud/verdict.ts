@@ -1,7 +1,7 @@
 /**
- * Who scores a purchase. The bundled model is pure arithmetic, so it scores within the order's transition. A shop's own
- * model is called in an activity, whose answer is recorded: a replay does not ask again, and a new model needs no new
- * version of the order.
+ * Chooses the model that scores a purchase. The bundled model is pure arithmetic, so it scores within the order's
+ * transition. A shop's own model is called in an activity, whose answer is recorded: a replay does not ask again, and a
+ * new model needs no new version of the order.
  */
 import { type ActivityArguments, activity } from 'perdure'
 import type { Purchase } from '../common/purchase.js'
@@ -31,14 +31,17 @@ export function isUnderpaid({ amount, listed }: Purchase): boolean {
   return listed === undefined ? amount <= 0 : 100 * Math.round(amount * 100) < 99 * Math.round(listed * 100)
 }
 
-/** Undefined if the shop's model has to be asked. */
+/** Returns the verdict if it needs no activity, or undefined if the shop's model has to be asked. */
 export function bundledVerdict(purchase: Purchase, answers: ProfileAnswers): FraudVerdict | undefined {
   if (isUnderpaid(purchase)) return underpaid
   if (purchase.intake?.scorer !== undefined) return undefined
   return applyRules(scoreBundled({ purchase, features: stripMarks(answers) }), purchase, answers)
 }
 
-/** If a deploy removes the shop's model, the bundled one scores the orders that were waiting for it. */
+/**
+ * Asks the shop's own model. Of the purchase's `intake`, it gets only `riskInputs` and `amountScale`. If a deploy
+ * removes that model, the bundled one scores the orders that were waiting for it.
+ */
 export const score = activity(({ input, actor, signal, services }: ActivityArguments<FraudCase>) => {
   const { intake: { riskInputs, amountScale } = {}, ...plain } = input.purchase
   const intake = { ...(riskInputs && { riskInputs }), ...(amountScale && { amountScale }) }

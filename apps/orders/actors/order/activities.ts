@@ -1,13 +1,15 @@
 /**
  * The activities of an order, with their retry policies.
  *
- * An activity may run again after a crash, if its result was lost. So each request has a key, and a repeated request with
- * the same key has the same effect and the same answer.
+ * An activity may run again after a crash, if its result was lost. So each request has a key, and a repeated request
+ * with the same key has the same effect and the same answer.
  *
- * Most activities can pass on the `idempotencyKey` that Perdure gives them. An order makes keys of its own, because a compensation
- * must name the request that it undoes, even if that request never got an answer. Perdure's key is known only within its call,
- * whereas the order records its own before the call begins. The compensation does nothing if that request never took effect.
- * Keys: `<order id>:charge:<nth>`, `:book:<seller>`, `:confirm`, `:retract`, `:review`.
+ * In most programs, an activity can pass on the `idempotencyKey` that Perdure gives it. An order makes keys of its own,
+ * because a compensation must name the request that it undoes, even if that request never got an answer. Perdure's key
+ * is known only within its call, whereas the order records its own before the call begins. The compensation does
+ * nothing if that request never took effect.
+ *
+ * The keys are the order's id followed by `:charge:<nth>`, `:book:<seller>`, `:confirm`, `:retract` or `:review`.
  */
 import {
   type ActivityArguments,
@@ -74,7 +76,9 @@ export interface ReviewRequest {
   readonly reasons: readonly { readonly signal: string; readonly weight: number }[]
 }
 
-/** The external services of an order. Rejected calls are retried, except for a `NonRetryableError` and the codes below. */
+/**
+ * The external services of an order. Rejected calls are retried, except for a `NonRetryableError` and the codes below.
+ */
 export interface OrderServices {
   /** Rejects with code `CardDeclined` when a retry cannot help. */
   charge(request: ChargeRequest, signal?: AbortSignal): Promise<{ readonly receiptId: string }>
@@ -96,7 +100,12 @@ type Delays = Pick<RetryOptions, 'initialMs' | 'maxMs'>
 
 const pauseAfterMs = '23h'
 
-/** @param needsNoKey whether the gateway knows without a key that it has made this charge, which then never pauses */
+/**
+ * Creates the activity that charges one payment instrument. Its retries pause after 23 hours, before the gateway
+ * forgets the key.
+ * @param needsNoKey returns true if the gateway can tell without a key that it has made this charge. The retries of
+ * such a charge never pause.
+ */
 export function chargeActivity(delays: Delays, needsNoKey?: (request: ChargeRequest) => boolean) {
   return activity(
     ({ input, services }: ActivityArguments<ChargeRequest & TrialMode>) =>
@@ -114,8 +123,9 @@ export function chargeActivity(delays: Delays, needsNoKey?: (request: ChargeRequ
 /**
  * The activities that the order machine invokes. Only the demo passes other delays between retries.
  *
- * A call that moves money or goods is retried until it has an answer, since a failed attempt may have taken effect. Providers forget
- * keys after a day, so it pauses before that, for an operator. It gets no `signal`: an abort takes no request back, and loses its answer.
+ * A call that moves money or goods is retried until it has an answer, since a failed attempt may have taken effect.
+ * Providers forget keys after a day, so the retries pause before that and wait for an operator. Such a call gets no
+ * `signal`, because an abort would not take the request back, and would lose its answer.
  */
 export function orderActivities(delays: Delays = {}, undoDelays: Delays = delays) {
   const mail: ActivityOptions = { retry: delays, overallMs: '1m' }
@@ -169,6 +179,9 @@ async function addOtherRefunds<Answer>(
   return typeof lookup === 'object' ? { ...answer, otherRefunds: lookup.otherRefunds } : answer
 }
 
+/**
+ * Asks, before a cancellation's refund, whether a chargeback or another refund has taken the money (`RefundLookup`).
+ */
 export const findChargeback = activity(
   ({ input, services }: ActivityArguments<string>) =>
     alwaysRetry(async () => services.lookUps?.findClaims(input) ?? false),

@@ -26,6 +26,8 @@ export function casesOfOrder(snapshot: TaggedOrder): Case[] {
 export function closableCases(context: OrderContext): Case[] {
   const { facts, purchase, charges, bookings, partCancel, afterSale, closedCases } = context
   if (purchase?.intake?.isShadow) return []
+  // An order is `notShipped` if it is past its promised date, a booked shipment is not with its carrier yet, and the
+  // shop still has some of the money.
   const cases: Case[] = []
   if (
     facts.ESTIMATED_DELIVERY_DEADLINE !== undefined &&
@@ -34,6 +36,7 @@ export function closableCases(context: OrderContext): Case[] {
     sumAmounts(charges) > (afterSale?.refunded ?? 0)
   )
     cases.push({ id: 'notShipped', kind: 'notShipped', since: facts.ESTIMATED_DELIVERY_DEADLINE })
+  // The shop has cancelled one of several shipments, which the order cannot do by itself.
   if (partCancel && purchase && facts.CANCEL === undefined)
     cases.push({ id: `partCancel:${partCancel.shipment}`, kind: 'partCancel', since: partCancel.at })
   return closedCases ? cases.filter(({ id }) => !closedCases.includes(id)) : cases

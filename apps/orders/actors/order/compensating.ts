@@ -40,7 +40,9 @@ import {
   type WithContext,
 } from './setup.js'
 
-/** The compensation that is running, or runs next. The caller knows its kind from the state, and passes that as `By`. */
+/**
+ * The compensation that is running, or runs next. The caller knows its kind from the state, and passes that as `By`.
+ */
 function newestCompensation<By extends Compensation['by']>({ compensations }: OrderContext) {
   return compensations.at(-1) as Extract<Compensation, { by: By }>
 }
@@ -54,8 +56,8 @@ const addNewestRefund = (context: OrderContext, sum = 0): number =>
   chargeOf(context) ? roundToCents(sum + newestCompensation<'refund'>(context).amount) : sum
 
 /**
- * Whether the order cannot tell what the customer owes for the shipments that were delivered. Tax, a coupon for the whole
- * order and an earlier refund do not say which shipment they belong to.
+ * Whether the order cannot tell what the customer owes for the shipments that were delivered. Tax, a coupon for the
+ * whole order and an earlier refund do not say which shipment they belong to.
  */
 function isDeliveredValueUnclear(
   { purchase, bookings, facts }: OrderContext,
@@ -99,8 +101,9 @@ function refundStatusIn(event: object): Partial<RefundStatus> {
 }
 
 /**
- * Removes the newest compensation from the list. Also stores the total of the after-sale actor's refunds, if the finished
- * call has returned it. The order ignores AFTER_SALE while it compensates, so it has no other way to learn that total.
+ * Removes the newest compensation from the list. Also stores the total of the after-sale actor's refunds, if the
+ * finished call has returned it. The order ignores AFTER_SALE while it compensates, so it has no other way to learn
+ * that total.
  */
 function finishNewest({ compensations }: OrderContext, event: object): Partial<OrderContext> {
   const { otherRefunds } = refundStatusIn(event)

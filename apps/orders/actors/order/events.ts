@@ -78,7 +78,10 @@ export type OperatorEvent =
   /** The operator settled it in another way, such as a bank transfer or a call to the carrier. */
   | { readonly type: 'SETTLED_BY_HAND'; readonly at?: number; readonly by: string; readonly note: string }
 
-/** No state handles this. The intake sends it after a purchase, under a fixed id, so that another digest is reported. */
+/**
+ * Detects a second, different purchase under the same order id. The intake sends this event after each purchase, always
+ * with the same command id, so the runtime reports another digest as an IdConflict. No state handles it.
+ */
 export interface PurchaseCheck {
   readonly type: 'PURCHASE_CHECK'
   readonly at?: never
@@ -118,8 +121,8 @@ export interface OrderEntry<Type extends string = OrderEntryType> extends TrialM
   readonly type: Type
   readonly orderId: string
   /**
-   * Who made the decision or caused the result: `customer`, `shop`, `risk-profile`, `fraud`, `payment`, `mail`, `carrier`
-   * or `clock`; for people with their name: `reviewer:ann`, `operator:bob`.
+   * Who made the decision or caused the result: `customer`, `shop`, `risk-profile`, `fraud`, `payment`, `mail`,
+   * `carrier` or `clock`; for people with their name: `reviewer:ann`, `operator:bob`.
    */
   readonly agent: string
   readonly payload: Readonly<Record<string, unknown>>
@@ -129,8 +132,8 @@ export interface OrderEntry<Type extends string = OrderEntryType> extends TrialM
 
 /**
  * Four entries are meant for other systems and occur once, in this order: RAW (the purchase as received), ENRICHED (the
- * customer's risk features), DECIDED (accepted or rejected, by whom and why) and SETTLED (the result, and where the money
- * is). A cancelled order skips those that it did not reach.
+ * customer's risk features), DECIDED (accepted or rejected, by whom and why) and SETTLED (the result, and where the
+ * money is). A cancelled order skips those that it did not reach.
  */
 export type OrderEntryType =
   | 'RAW'

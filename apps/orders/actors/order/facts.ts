@@ -1,6 +1,6 @@
 /**
- * The facts of an order: the events received from the shop, with their times. A fact is about the whole order or about one
- * shipment.
+ * The facts of an order: the events received from the shop, with their times. A fact is about the whole order or about
+ * one shipment.
  */
 
 import { roundToCents } from '../common/money.js'
@@ -13,7 +13,10 @@ export type Facts = Readonly<Record<string, number>>
 /** Seller id for items without a seller. */
 const shopItself = 'shop'
 
-/** Maximum number of shipments with events before the purchase, which lists the valid ones. */
+/**
+ * Only the purchase lists the valid shipments. Until it has come, events about any shipment are recorded, but only
+ * while the order has fewer facts than this.
+ */
 const unknownShipmentsMax = 64
 
 /** Extracts the data of a purchase. */

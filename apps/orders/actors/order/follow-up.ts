@@ -25,6 +25,7 @@ export interface OrderEnd {
   readonly shopCancels: readonly number[]
 }
 
+/** Reads from an ended order's history when it ended, and which messages it has not acted on. */
 export async function readEnd(history: AsyncIterable<HistoryEntry>): Promise<OrderEnd> {
   const end = { at: 0, late: [] as LateMessage[], shopCancels: [] as number[] }
   for await (const { at, value, command, outcome } of history) {
@@ -47,7 +48,10 @@ export function latePurchases({ late }: OrderEnd): (Purchase & { readonly receiv
   )
 }
 
-/** The platform refunds what the shop itself has cancelled. Of any other paid order, the staff must be told. */
+/**
+ * Plans the follow-up of an order whose money the shop's platform handles. If the shop itself has cancelled the order,
+ * the platform refunds it. If a paid order has ended for another reason, the staff must be told to refund it.
+ */
 function planPlatformRefund({ purchase, facts, bookings }: OrderContext, end: OrderEnd): OrderFollowUp {
   const nothing = { holds: [], lateShipments: [], mayChange: false }
   if (!purchase || purchase.intake?.isShadow || end.shopCancels.some(at => at === facts.CANCEL))
@@ -59,9 +63,14 @@ function planPlatformRefund({ purchase, facts, bookings }: OrderContext, end: Or
   return { ...nothing, platformRefund: Math.max(0, roundToCents(purchase.amount - delivered)) }
 }
 
-/** @param releasesSince the time from which holds are released; undefined if they are not */
+/**
+ * Works out what a rejected or cancelled order leaves to do: which payments to release, and which refunded shipments a
+ * carrier has reported after the end.
+ * @param releasesSince the time from which holds are released; undefined if they are not
+ */
 export function planFollowUp(snapshot: OrderSnapshot, end: OrderEnd, releasesSince?: number): OrderFollowUp {
   const { context } = snapshot
+  // If CANCEL came first, the order has ended without a purchase, and only its history may have one.
   const [latePurchase] = context.purchase ? [] : latePurchases(end)
   const purchase = context.purchase ?? latePurchase
   if (!purchase) return { holds: [], lateShipments: [], mayChange: releasesSince !== undefined }
@@ -69,10 +78,12 @@ export function planFollowUp(snapshot: OrderSnapshot, end: OrderEnd, releasesSin
 
   const { instruments, currency, shipments } = purchase
   const isReleased = releasesSince !== undefined && (latePurchase?.receivedAt ?? end.at) >= releasesSince
+  // Instruments are charged in turn, so those after the last charge were never charged.
   const holds = instruments
     .map((_, index) => ({ ...paymentAt(context.orderId, purchase, index), ...(currency && { currency }) }))
     .slice(context.charges.length)
 
+  // Work out the sale as if the order had taken the late messages, to see whether refunded goods have left.
   const lateFacts = Object.fromEntries(end.late.map(({ event, at }) => [factOf(event), at]))
   const withLateFacts = { ...context, facts: { ...lateFacts, ...context.facts } }
   const sale = saleOf({ context: withLateFacts, value: snapshot.value, status: snapshot.status })

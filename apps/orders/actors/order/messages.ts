@@ -1,4 +1,7 @@
-/** The transitions that record the shop's messages as facts. They leave no state. */
+/**
+ * The transitions that record the shop's messages as facts. They have no target, so the order stays in its states and
+ * no running activity is interrupted.
+ */
 
 import { allocateNewestFirst, roundToCents, subtractAmounts, sumAmounts } from '../common/money.js'
 import { closableCases } from './cases.js'
@@ -32,6 +35,7 @@ const isNewFact = ({ context, event }: Step): boolean => isNew(context.facts, co
 const isEarlyFact = (step: Step): boolean =>
   isNewFact(step) && isEarly(withHandover(step.context.facts, step.event), step.event)
 const isShipmentFact = (step: Step): boolean => isNewFact(step) && shipmentOf(step.event) !== undefined
+/** Whether a CANCEL counts. A reviewer can cancel only until a carrier has a shipment. */
 const mayCancel = (step: StepOf<'CANCEL'>): boolean =>
   isNewFact(step) && (step.event.reviewer === undefined || handedOverShipments(step.context).length === 0)
 const isWholeCancel = (step: StepOf<'CANCEL'>): boolean =>
@@ -86,6 +90,7 @@ const reserveRefund = update((context, event) => {
   const wanted = canRefund && event.wanted <= sumAmounts(left) ? event.wanted : 0
   const parts = event.parts && [...event.parts, ...allocateNewestFirst(left, wanted)]
   const refunded = roundToCents(event.refunded + wanted)
+  // The refunds now take all of the charges, and they did so before any shipment was handed over.
   const isRefundedUnshipped =
     refunded > 0 && wanted === sumAmounts(left) && (wasUnshipped || handedOverShipments(context).length === 0)
   return {

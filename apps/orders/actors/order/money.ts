@@ -1,6 +1,6 @@
 /**
- * Computes the compensations when an order is cancelled, and the refund of each charge. Delivered shipments stay paid, and
- * shipments that the carrier has are not cancelled.
+ * Computes the compensations when an order is cancelled, and the refund of each charge. Delivered shipments stay paid,
+ * and shipments that the carrier has are not cancelled.
  */
 
 import type { RefundSummary } from '../common/messages.js'
@@ -14,6 +14,7 @@ export type Compensation =
   | { readonly by: 'retract'; readonly key: string }
   | { readonly by: 'cancelBooking'; readonly key: string; readonly seller: string }
 
+/** Returns the purchase's payment instrument at `index`, with the key that its charge has or would have. */
 export function paymentAt(orderId: string, { instruments }: Purchase, index: number): Payment {
   const { type: instrument, amount, reference } = instruments[index]!
   return { key: `${orderId}:charge:${index + 1}`, instrument, amount, ...(reference && { reference }) }

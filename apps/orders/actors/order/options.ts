@@ -30,7 +30,10 @@ export function orderAttributes(snapshot: TaggedOrder) {
   }
 }
 
-/** Options that a program adds. They belong to a version, so each version needs them. */
+/**
+ * Options that a program adds to the order's definition. Options belong to a version, so the program must give them to
+ * each version.
+ */
 export interface SharedOptions {
   readonly schemas?: typeof orderOptions.schemas
   readonly attributes?: typeof orderAttributes

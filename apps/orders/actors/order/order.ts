@@ -1,5 +1,6 @@
 /**
- * The order machine: start reading here. Its states are in four files, in the order in which an order goes through them.
+ * The order machine: start reading here. Its states are in four files, in the order in which an order goes through
+ * them.
  *
  *   judging       awaitingPurchase → enriching (→ assessing) → assessed (→ reviewing)       judging.ts
  *   paying        → awaitingPayment → charging → notifying → notified                       paying.ts

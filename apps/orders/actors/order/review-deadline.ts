@@ -1,6 +1,9 @@
 /**
- * How long a review may take. The delay `reviewTerm` is a constant in the structure of stored orders, and as a function
- * it would keep them from being reset or rolled back. So an order with a term of its own replaces that delay's timer.
+ * Gives a review the time that the shop has set for it.
+ *
+ * The delay `reviewTerm` is a constant, and so is part of the machine's structure. Turning it into a function would
+ * change that structure, and stored orders could then be neither reset nor rolled back. So an order whose purchase has
+ * a term of its own cancels the timer of that delay, and starts another under the same id.
  */
 import { enqueueActions } from 'xstate'
 import type { MachineEvent } from './conclusions.js'
@@ -27,7 +30,7 @@ export const startOwnTimer = enqueueActions<
   never,
   never
 >(({ context: { review, purchase }, enqueue }) => {
-  // `askedAt` lies ahead if the shop's clock does.
+  // `askedAt` follows the times in the shop's messages, so it lies in the future if the shop's clock is ahead.
   const dueAt = Math.min(review!.askedAt, Date.now()) + purchase!.intake!.reviewMs!
   enqueue.assign({ review: { ...review!, dueAt } })
   enqueue.cancel(reviewTimerId)

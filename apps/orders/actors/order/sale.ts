@@ -70,7 +70,8 @@ export function saleOf({ context, value, status }: OrderSnapshot): Sale {
   const hasEnded = status === 'done' || status === 'stopped'
   const isClosed = isCompensating || hasEnded
 
-  // The order stores only the total that its cancellation has refunded, so the share of each charge is worked out again.
+  // The order stores only the total that its cancellation has refunded, so the share of each charge is worked out
+  // again.
   const leftAtCancellation = subtractAmounts(charges, afterSaleRefundParts(afterSale, charges))
   const owed = sumAmounts(findOwedRefunds(context, isCompensating))
   const unpaid = sumAmounts(shortfalls)

@@ -1,6 +1,6 @@
 /**
- * Schemas of an order's events, as Standard Schemas; zod or valibot would work as well. An invalid event is refused before
- * anything is stored. Additional fields are allowed.
+ * Schemas of an order's events, as Standard Schemas; zod or valibot would work as well. An invalid event is refused
+ * before anything is stored. Additional fields are allowed.
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { fields } from '../common/fields.js'

@@ -1,10 +1,16 @@
-/** Orders that run beside the shop's platform. Each keeps the mode of its purchase, whatever the settings become. */
+/**
+ * The trial modes, in which the service runs beside the shop's platform and leaves the money to it (`TrialMode`). An
+ * order keeps the mode that its purchase recorded, even if the settings change.
+ */
 
 import type { TrialMode } from '../common/purchase.js'
 import type { OrderContext } from './context.js'
 import type { Compensation } from './money.js'
 
-/** Undefined for an ordinary order, so that its requests and entries get no further field. */
+/**
+ * Returns the order's trial mode. It is undefined for an ordinary order, so that spreading it adds no field to the
+ * order's requests and entries.
+ */
 export function trialModeOf({
   purchase,
   isShadow,
@@ -13,7 +19,7 @@ export function trialModeOf({
   return purchase?.intake?.isPaidElsewhere ? { isPaidElsewhere: true } : undefined
 }
 
-/** The field that keeps a request from the mail and the carrier. */
+/** Returns the field `isShadow` for a shadow run. An activity that gets it calls neither the mail nor the carrier. */
 export function shadowFlagOf(context: OrderContext): Pick<TrialMode, 'isShadow'> | undefined {
   return trialModeOf(context)?.isShadow ? { isShadow: true } : undefined
 }

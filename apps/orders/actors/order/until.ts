@@ -1,5 +1,6 @@
 /**
- * Delays that end at a given date. In a machine, `Date.now()` is the time of the command, so a replay gives the same delay.
+ * Delays that end at a given date. In a machine, `Date.now()` is the time of the command, so a replay gives the same
+ * delay.
  */
 
 /**
