@@ -16,7 +16,10 @@ import { allGuests } from './intake/purchase.js'
 import { readOrderFile } from './staff/open-cases.js'
 
 export interface Erasure {
-  /** The orders that are open, or have an open refund, release or case. If so at the start, nothing was erased. */
+  /**
+   * The orders that are open, or have an open refund, release or case. If there was such an order at the start, nothing
+   * was erased.
+   */
   readonly open: readonly string[]
   readonly erased: readonly string[]
 }
@@ -31,7 +34,10 @@ interface EndedOrder {
 /** Orders that are erased together. It bounds the requests that wait in the runtime. */
 const ordersMax = 500
 
-/** After an error it can be repeated, since what is left can still be found. */
+/**
+ * Erases a customer's orders, their after-sale actors and the risk profile. After an error the call can be repeated,
+ * since what is left can still be found.
+ */
 export async function eraseCustomer(client: Client, customer: string): Promise<Erasure> {
   const ids = new Set<string>()
   for (const list of [
@@ -49,7 +55,8 @@ export async function eraseCustomer(client: Client, customer: string): Promise<E
     const buyers = latePurchases(await readEnd(client.actor(order, key).history())).map(one => one.customer)
     if (buyers.includes(customer) || (key === guestOrder && buyers.includes(allGuests))) ids.add(key)
   }
-  // A consumer group skips the entries of an erased order, and may not have come to these yet.
+  // A consumer group skips the entries of an erased order. The group that releases holds may not have reached these
+  // orders yet, so their releases are started here.
   for (const id of ids) await sendFollowUp(client, id, 'holds')
   const found = await Promise.all(
     [...ids].map(async id => ({
@@ -58,7 +65,7 @@ export async function eraseCustomer(client: Client, customer: string): Promise<E
       orderSnapshot: await client.actor(order, id).getSnapshot(),
     })),
   )
-  // An order that has failed may be retried.
+  // An order that has failed may be retried, so it counts as open.
   const open = found.filter(
     ({ orderSnapshot, afterSaleSnapshot }) =>
       orderSnapshot?.status === 'active' || orderSnapshot?.status === 'error' || isBusy(afterSaleSnapshot),
@@ -85,7 +92,10 @@ export async function eraseCustomer(client: Client, customer: string): Promise<E
   return { open: kept.sort(), erased: [...ids].filter(id => !kept.includes(id)) }
 }
 
-/** A failed erasure may have removed an actor, but left its events in NATS. No query would find that actor again. */
+/**
+ * Records in the customer's profile which orders are about to be erased. A failed erasure may have removed an actor but
+ * left its events in NATS, and no query would find that actor again.
+ */
 async function recordErasing(client: Client, customer: string, orders: readonly EndedOrder[]): Promise<void> {
   const profile = client.actor(riskProfile, customer)
   try {
@@ -96,7 +106,10 @@ async function recordErasing(client: Client, customer: string, orders: readonly 
   }
 }
 
-/** Erases the recorded actors that are gone. The others are still found by their customer, or are now another's. */
+/**
+ * Finishes an interrupted erasure, by erasing again the recorded actors that no longer exist. An actor that still
+ * exists is either found by its customer, or now belongs to another customer.
+ */
 async function finishInterrupted(client: Client, customer: string): Promise<void> {
   const profile = await client.actor(riskProfile, customer).getSnapshot().catch(ignoreBrokenProfile)
   const ids = profile?.context.erasing ?? []
@@ -117,7 +130,8 @@ function ignoreBrokenProfile(error: unknown): undefined {
  * Returns the ids whose after-sale actors stay.
  */
 async function eraseOrders(client: Client, orders: readonly EndedOrder[]): Promise<string[]> {
-  // Only its order leads to a language model's review. That has no handle, since its definition may not be loaded.
+  // A language model's review can only be found through its order, so it is erased first. The API is used instead of a
+  // handle, since the review's definition may not be loaded.
   const reviewed = orders.filter(({ hasReview }) => hasReview)
   await Promise.all(reviewed.map(({ id }) => callApi(client, 'staff', ['review', id, 'erase?wait=true'])))
 
@@ -148,7 +162,7 @@ async function recordErasedPeriod(client: Client, purchaseTimes: readonly number
 /** A `closed` actor may be erased. A `busy` one stays, since a refund or chargeback has just reached it. */
 type Closing = 'absent' | 'closed' | 'busy'
 
-/** Call it when the order is gone. */
+/** Tells an after-sale actor that its order is gone, and returns whether the actor may be erased. */
 async function closeAfterSale(client: Client, id: string, sale?: Sale): Promise<Closing> {
   const actor = client.actor(afterSale, id)
   const now = await actor.getSnapshot()
@@ -158,7 +172,7 @@ async function closeAfterSale(client: Client, id: string, sale?: Sale): Promise<
   return snapshot.context.isErasing && !isBusy(snapshot) ? 'closed' : 'busy'
 }
 
-/** Whether it has an open refund, release or case, or a message that may become one. */
+/** Whether an after-sale actor has an open refund, release or case, or a message that may become one. */
 function isBusy(afterSaleSnapshot: DurableSnapshot<typeof afterSaleMachine> | undefined): boolean {
   if (afterSaleSnapshot?.status !== 'active') return false
   return (
@@ -168,7 +182,10 @@ function isBusy(afterSaleSnapshot: DurableSnapshot<typeof afterSaleMachine> | un
   )
 }
 
-/** An after-sale actor never ends, since a chargeback may come at any time. So no `retainMs` deletes it. */
+/**
+ * Erases the after-sale actors whose orders the retention has deleted. An after-sale actor never ends, since a
+ * chargeback may come at any time, so no `retainMs` deletes it.
+ */
 export async function eraseOrphans(client: Client, retainDays: number): Promise<void> {
   const orphans: string[] = []
   const retainMs = retainDays * dayMs

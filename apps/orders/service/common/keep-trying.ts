@@ -1,4 +1,7 @@
-/** For the setup of consumer groups: a shard that is away must not keep a member from serving the others. */
+/**
+ * Retries the setup of a consumer group until it succeeds. A shard that is away must not keep a member from serving the
+ * other shards.
+ */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { PerdureError } from 'perdure'
 

@@ -4,7 +4,10 @@ import type { Purchase } from '../../actors/common/purchase.js'
 import { latePurchases, readEnd } from '../../actors/order/follow-up.js'
 import { afterSale, order } from '../definitions.js'
 
-/** Also finds a purchase that came after its order's end, or whose order was deleted. */
+/**
+ * Returns an order's purchase, even if it came after the order's end. If the order was deleted, its after-sale actor
+ * may still have the purchase.
+ */
 export async function findPurchase(client: Client, orderId: string): Promise<Purchase | undefined> {
   const actor = client.actor(order, orderId)
   const { purchase, outcome } = (await actor.getSnapshot())?.context ?? {}

@@ -1,4 +1,4 @@
-/** GATEWAY=off and SHADOW=on, with which the service runs beside the shop's platform. */
+/** Applies the settings GATEWAY=off and SHADOW=on, with which the service runs beside the shop's platform. */
 import type { Client, EventDelivery } from 'perdure'
 import type { TrialMode } from '../../actors/common/purchase.js'
 import type { OrderEntry } from '../../actors/order/events.js'
@@ -40,7 +40,10 @@ export function skipShadowOrders(handle: Handler): Handler {
   return async delivery => (delivery.event.isShadow ? undefined : await handle(delivery))
 }
 
-/** An after-sale actor publishes a message before it has asked its order, so its entries cannot have the mode. */
+/**
+ * Wraps a handler so that it skips the after-sale entries of shadow orders. An after-sale actor publishes a message
+ * before it has asked its order, so the entry cannot have the mode, and the order is looked up.
+ */
 export function skipShadowAfterSales(
   handle: Handler,
   client: Client,

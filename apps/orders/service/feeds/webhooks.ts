@@ -7,7 +7,10 @@ import type { EntryHandler, FeedSetting } from './feeds.js'
 
 const timeoutMs = 20_000
 
-/** Every failure is retried, also a 4xx: to skip an entry would put the shop's books wrong. */
+/**
+ * Returns the handler that posts an entry, false if the webhook is off, or undefined if it is not set. Every failure is
+ * retried, even a 4xx, since a skipped entry would make the shop's books wrong.
+ */
 export function shopWebhook({
   SHOP_WEBHOOK_URL: url,
   SHOP_WEBHOOK_SECRET: secret,

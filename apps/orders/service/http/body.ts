@@ -11,13 +11,15 @@ import { messageBytesMax } from '../intake/decode.js'
 const discardedBytesMax = 4 * 1024 * 1024
 
 /**
- * Undefined if it is too large. Hono's `bodyLimit` is slow, and fails on a body in chunks unless globals are replaced.
+ * Returns the body, or undefined if it is too large. Hono's `bodyLimit` is not used: it is slow, and fails on a body in
+ * chunks unless globals are replaced.
  */
 export async function bodyOf(c: Context): Promise<Uint8Array | undefined> {
   const length = Number(c.req.header('content-length'))
   if (length <= messageBytesMax) return new Uint8Array(await c.req.arrayBuffer())
   // The server discards a body that nobody has begun to read.
   if (length > messageBytesMax) return undefined
+  // There is no Content-Length, so `length` is NaN and the body comes in chunks.
   const chunks: Uint8Array[] = []
   let bytes = 0
   // Cancelling the rest would close the connection before the refusal is sent.

@@ -10,7 +10,7 @@ import type { Claim } from './schemas.js'
 export interface ClaimMessage {
   readonly orderId: string
   readonly claim: AfterSaleMessage
-  /** With an `id`, other contents under the same one are an IdConflict. */
+  /** The options of the command. If it has an `id`, a message with other contents under that id is an IdConflict. */
   readonly options: { readonly id?: string }
 }
 

@@ -3,7 +3,7 @@ import { ref } from 'perdure'
 import { z } from 'zod'
 import { roundToCents } from '../../actors/common/money.js'
 
-/** `order_id`, `Order ID` and `orderId` are one name. */
+/** Normalizes the name of a field, so that `order_id`, `Order ID` and `orderId` are the same. */
 export const folded = (text: string): string => text.toLowerCase().replace(/[\s._-]/g, '')
 
 /** A field that is null or an empty text counts as missing. */
@@ -86,13 +86,18 @@ export const time = z.union(
 export interface Line<Fields> {
   readonly fields: Fields
   /**
-   * What goes into the purchase's digest: the line without its fields under other names, if it is complete so. Stored
-   * digests were computed without those fields, and a repeat must have the digest of its original.
+   * What goes into the purchase's digest. If the line is valid without the fields that it has under other names, such
+   * as `unit_price`, those are left out. Stored digests were computed without them, and a repeat must have the digest
+   * of its original.
    */
   readonly digested: Fields
 }
 
-/** @param names the schema's fields, each with its other names, folded */
+/**
+ * Returns the schema of an item or a payment that also accepts other names for its fields. If the line is invalid with
+ * those fields but valid without them, they are ignored.
+ * @param names the schema's fields, each with its other names in folded form
+ */
 export function line<Fields>(schema: z.ZodType<Fields>, names: Readonly<Record<string, readonly string[]>>) {
   const usualNames = new Map(
     Object.entries(names).flatMap(([usual, others]) => [usual, ...others].map(other => [other, usual])),

@@ -4,7 +4,8 @@ import { roundToCents } from '../../actors/common/money.js'
 import { key, line, money, name, numeric, signedMoney, time } from './fields.js'
 
 /**
- * An order gets the price of the whole line. The quantity is only for the staff. The digest fixes the fields' order.
+ * An item of a purchase. The order gets the price of the whole line, and the quantity is only shown to the staff. The
+ * fields must keep their order, because the purchase's digest depends on it.
  */
 const item = line(
   z

@@ -1,5 +1,6 @@
 /**
- * The signals of a purchase, such as its card or its email address. Their values end here: an order gets only hashes.
+ * Reads the signals of a purchase, such as its card or its email address. Their values do not leave the intake: an
+ * order gets only hashes.
  */
 import { createHmac } from 'node:crypto'
 import { isIPv4, isIPv6 } from 'node:net'
@@ -16,7 +17,7 @@ export const signalName = z
     'expected names of up to 32 letters and digits, such as card',
   )
 
-/** No complaint of it contains a value, since those may be logged. */
+/** The schema of a purchase's signals. Its error messages contain no values, since they may be logged. */
 export const Signals = z
   // PHP writes an empty object as an empty list.
   .union([z.looseObject({}), z.tuple([])], 'expected an object of names and texts')
@@ -63,7 +64,10 @@ export function fingerprintKey(secret: string): string {
   return hashed(':fingerprint', secret)
 }
 
-/** One spelling for all those of a value. Changing this parts the new orders from their profiles. */
+/**
+ * Returns one spelling for all the ways to write a value. After a change to this function, new orders would get other
+ * hashes, and would no longer find their profiles.
+ */
 function normalized(name: string, value: string): string {
   const plain = value
     .normalize('NFKC')
@@ -73,6 +77,7 @@ function normalized(name: string, value: string): string {
   if (name === 'phone') return plain.replace(/\D/g, '').replace(/^00/, '')
   if (name !== 'ip') return plain
   const ip = removePort(plain).replace(/^::ffff:(?=\d+\.)/, '')
+  // The URL parser gives an IPv6 address its shortest form, in brackets.
   return URL.canParse(`http://[${ip}]`) ? new URL(`http://[${ip}]`).hostname : ip
 }
 

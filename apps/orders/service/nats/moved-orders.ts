@@ -1,16 +1,18 @@
 /**
- * The consumer group `subjects` also sends the follow-ups of ended orders. If it skips the entries from before a move,
- * those orders get theirs here, while new entries are published.
+ * Sends the follow-ups of the orders that had ended before the service moved to a cluster.
+ *
+ * The consumer group `subjects` usually sends the follow-up of an ended order. With PUBLISH_FROM=move, it skips the
+ * entries from before the move. Those orders get their follow-ups here, while new entries are published.
  */
 import type { Client } from 'perdure'
 import { keepTrying } from '../common/keep-trying.js'
 import { feed, order } from '../definitions.js'
 import { sendFollowUp } from '../delivery/follow-up.js'
 
-/** It is on while follow-ups are owed, so that the next start finishes them, whatever its settings. */
+/** This `feed` actor is on while follow-ups are owed, so that the next start finishes them, whatever its settings. */
 const movedOrdersFeed = 'moved-orders'
 
-/** Call it before the group is created. */
+/** Records that follow-ups are owed, unless that was done before. Call it before the consumer group is created. */
 export async function recordMovedOrders(client: Client): Promise<void> {
   const record = client.actor(feed, movedOrdersFeed)
   if ((await record.getSnapshot()) === undefined) await record.send({ type: 'TURN_ON', at: Date.now() })

@@ -44,7 +44,8 @@ export async function setUpStreams(
   // A stream that was just added needs no check, and may not be listed yet.
   if (output === undefined) await add('ORDERS_OUT', published)
   else await checkOutput(output)
-  // A stream of its own, and no reason to stop: the streams and permissions of a running shop may lack this subject.
+  // The after-sale subject gets a stream of its own, and a failure to add it does not stop the service. The streams and
+  // permissions of a shop that is already running may lack this subject.
   const afterSale =
     (await streamOf(afterSaleSubject)) ??
     (await add('ORDERS_AFTER_SALE', [afterSaleSubject]).catch(error =>

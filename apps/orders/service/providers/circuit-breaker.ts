@@ -1,10 +1,10 @@
 /**
- * A circuit breaker for a provider. When most requests fail, it rejects all requests for a while, then lets one through as
- * a probe. If the probe fails, it waits longer; if not, it closes. Rejected requests get BrokenCircuit, which activities
- * retry like any other error.
+ * A circuit breaker for a provider. When most requests fail, it rejects all requests for a while, then lets one through
+ * as a probe. If the probe fails, it waits longer; if not, it closes. Rejected requests get BrokenCircuit, which
+ * activities retry like any other error.
  *
- * There is one for each provider in each process, and its state is not stored. A refusal, such as a declined card, is an answer and not a
- * failure.
+ * There is one for each provider in each process, and its state is not stored. A refusal, such as a declined card, is
+ * an answer and not a failure.
  */
 import {
   BrokenCircuitError,
@@ -18,7 +18,8 @@ import { NonRetryableError } from 'perdure'
 
 /**
  * It opens when more than this share of requests fails over some seconds with a minimum rate. The number of consecutive
- * failures would not work: many requests that were sent together time out together, although as many others are answered.
+ * failures would not work: many requests that were sent together time out together, although as many others are
+ * answered.
  */
 const failing = { threshold: 0.6, duration: 5_000, minimumRps: 2 }
 
@@ -68,7 +69,8 @@ export class CircuitBreaker {
 
   /** @throws CircuitOpenError when it is open, or what the call throws. */
   async run<Result>(call: () => Promise<Result>): Promise<Result> {
-    // Otherwise all calls would wait for a probe that hangs, and leave no room for those to other providers.
+    // While the probe runs, other calls fail at once. Otherwise they would all wait for a probe that hangs, and leave
+    // no room for the calls to other providers.
     if (this.state === 'half open') throw new CircuitOpenError()
     try {
       return await this.#policy.execute(call)

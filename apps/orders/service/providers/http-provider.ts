@@ -1,4 +1,6 @@
-/** A provider at a URL: each call is a POST of JSON. `fetch` would make an order take a quarter more CPU. */
+/**
+ * Calls a provider at a URL, with a POST of JSON for each call. With `fetch`, an order would take a quarter more CPU.
+ */
 import { unescape as percentDecoded } from 'node:querystring'
 import { brotliDecompressSync, unzipSync } from 'node:zlib'
 import { NonRetryableError } from 'perdure'
@@ -25,7 +27,7 @@ export function httpProvider(base: string, token: string | undefined) {
         'accept-encoding': 'identity',
         'content-type': 'application/json',
         'user-agent': 'node',
-        // With the name, since a refund has the key of its charge.
+        // The header includes the call's name, since a refund has the same key as its charge.
         ...('key' in input && { 'idempotency-key': encodeURI(`${name}:${input.key}`) }),
         ...(authorization && { authorization }),
       }

@@ -6,7 +6,10 @@ import { CircuitBreaker } from './circuit-breaker.js'
 
 export type Call<Answer = unknown> = (request: object, signal?: AbortSignal) => Promise<Answer>
 
-/** Below the 60 s of an attempt, so that the circuit breaker learns of a provider that hangs. */
+/**
+ * The time limit of a call. It is below the 60 s of an attempt, so that the circuit breaker learns of a provider that
+ * hangs.
+ */
 const inTime = timeout(20_000, { strategy: TimeoutStrategy.Aggressive, abortOnReturn: false })
 
 export type Log = (line: string) => void

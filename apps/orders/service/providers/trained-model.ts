@@ -1,4 +1,4 @@
-/** A model that `npm run train` has written. */
+/** Loads a fraud model that `npm run train` has written, and scores orders with it. */
 import { readFileSync } from 'node:fs'
 import type { Services } from 'perdure'
 import { z } from 'zod'
@@ -36,8 +36,9 @@ const Model = z
   )
 
 /**
- * The stricter of its verdict and the bundled one counts, since a model knows only the fraud that it was trained on.
- * @param withBundled false lets it decide alone
+ * Returns a function that scores with the model in this file. The stricter of its verdict and the bundled model's
+ * counts, since a model knows only the fraud that it was trained on.
+ * @param withBundled false lets the trained model decide alone
  */
 export function scorerOf(path: string, log: (line: string) => void, withBundled = true): Services['score'] {
   const model = readModel(path)

@@ -4,9 +4,13 @@ import { Gauge, Registry } from 'prom-client'
 import { counters } from '../common/counters.js'
 import { readCaseQueue } from '../staff/case-queue.js'
 
-/** Anyone may ask, and many cases take a query for each kind. */
+/**
+ * How long the metrics of the cases are cached. Anyone may ask for them, and with many cases each kind takes a query.
+ */
 const freshMs = 5_000
-/** Each label is a series of its own in Prometheus, so a case that is answered soon gets none. */
+/**
+ * A case's order is named in a label only from this age on, since each value of a label is a new series in Prometheus.
+ */
 const namedFromSeconds = 3_600
 
 export function metricsOf(runtime: Runtime): () => Promise<string> {

@@ -6,9 +6,15 @@
  */
 import { unstoredPurchases } from '../common/counters.js'
 
-/** With so many, the webhooks keep up with the orders. With twice as many, less than half of them did. */
+/**
+ * How many purchases are usually stored at a time. Each of them has a "place". With this many, the webhooks keep up
+ * with the orders. With twice as many, less than half of them did.
+ */
 const usualPlaces = 16
-/** More places store a burst sooner, at the cost of all other work. They are used only to avoid a first refusal. */
+/**
+ * The limit once a purchase has waited for `urgentFromMs`. More places store a burst sooner, at the cost of all other
+ * work, so they are used only to avoid a first refusal.
+ */
 const urgentPlaces = 128
 const urgentFromMs = 5_000
 /** A slower write probably waits for a shard without an owner, so it gives its place to the next purchase. */
@@ -86,7 +92,8 @@ export class PurchaseQueue {
   #admitWaiting(): void {
     for (const [admit, arrivedAt] of this.#waiting) {
       const hasUsualPlace = this.#placesTaken < usualPlaces && this.#unfinished < unfinishedMax
-      // Slow writes count here: so many places make each write slow, and more of them would only pile up.
+      // The urgent limit also counts the slow writes that have given up their places. So many places make each write
+      // slow, and further writes would only pile up.
       const hasUrgentPlace = !this.#isOverloaded && isUrgent(arrivedAt) && this.#unfinished < urgentPlaces
       if (!hasUsualPlace && !hasUrgentPlace) return
       admit()
@@ -113,7 +120,7 @@ export class PurchaseQueue {
     }
   }
 
-  /** Returns the function that removes the mark. */
+  /** Makes `waitForPurchase` wait for this purchase. Returns the function that ends the wait. */
   #markPending(orderId: string): () => void {
     const earlier = this.#pendingByOrder.get(orderId)
     let end = () => {}

@@ -10,7 +10,7 @@ import type { Html } from './layout.js'
 export type Form = (name: string) => string
 
 export async function formOf(c: Context): Promise<Form> {
-  // Only for this type has `csrf` checked where the request comes from.
+  // Other types are refused, since the middleware `csrf` may not have checked where such a request comes from.
   if (!c.req.header('content-type')?.startsWith('application/x-www-form-urlencoded'))
     throw new HTTPException(415, { message: 'Expected a form.' })
   const body = await bodyOf(c)

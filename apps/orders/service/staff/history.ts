@@ -1,4 +1,6 @@
-/** Reads what only the history of an order has: its items, late reports, its profiles' answers and the staff's notes. */
+/**
+ * Reads what only the history of an order has: its items, late reports, its profiles' answers and the staff's notes.
+ */
 import { html } from 'hono/html'
 import type { Client, HistoryEntry } from 'perdure'
 import { describeCase } from '../../actors/case-details.js'

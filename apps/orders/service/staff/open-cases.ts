@@ -18,7 +18,7 @@ export interface OpenCase extends Case, Omit<CaseDetails, 'text'> {
   readonly heldBy: string
 }
 
-/** An order with its time after the sale. A refund or chargeback may have come without an order. */
+/** An order together with its after-sale actor. A refund or chargeback may have come without an order. */
 export interface OrderFile {
   readonly orderId: string
   readonly order: Order | undefined
@@ -61,7 +61,10 @@ export async function readOrderFile(client: Client, orderId: string): Promise<Or
   }
 }
 
-/** Only the timer knows it, since an order's own times follow the shop's clock. A page can do without it. */
+/**
+ * Reads a review's deadline from its timer, since the times in the order's context follow the shop's clock. Returns
+ * undefined after an error, because a page can do without the deadline.
+ */
 async function readReviewDeadline(client: Client, orderId: string): Promise<number | undefined> {
   type Reply = { actor?: { timers?: { id: string; dueAt?: number }[] } }
   const reply = await callApi<Reply>(client, 'staff', [order.type, orderId]).catch(() => undefined)

@@ -41,7 +41,8 @@ async function answerCase(submission: Submission): Promise<string> {
       'Your answer had no effect. Somebody else has answered first, or an operator must upgrade or repair the order.',
     )
   if (!answer.blocks) return `/reviews?${new URLSearchParams({ answered: file.orderId })}`
-  // After the refusal, so that nobody is blocked whom another reviewer has just approved.
+  // The blocks are set only after the refusal has counted, so that nobody is blocked whom another reviewer has just
+  // approved.
   const block = { kind: 'block', by: reviewer, note } as const
   await Promise.all(
     personalSubjectsOf(file.purchase).map(one => changeMark(client, reviewer, one, block)),

@@ -24,7 +24,9 @@ export function actionsSection(file: OrderFile): Html | undefined {
   return forms.length > 0 ? section('Actions', html`${forms}`) : undefined
 }
 
-/** Lists the marks of an order's customer and signals. The value of a checkbox is the time at which its mark was set. */
+/**
+ * Lists the marks of an order's customer and signals. The value of a checkbox is the time at which its mark was set.
+ */
 export function marksForm(orderId: string, marks: readonly ListedMark[]): Html | undefined {
   if (marks.length === 0) return undefined
   const boxes = marks.map(

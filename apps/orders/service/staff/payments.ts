@@ -41,7 +41,7 @@ export function paymentsTable(file: OrderFile, links: Links): Html | undefined {
 function paymentRows({ orderId, order, afterSale, purchase }: OrderFile): Row[] {
   const charges = order?.context.charges ?? afterSale?.sale?.kept ?? []
   const releases = afterSale?.releases ?? []
-  // Of a purchase that came after its order's end, only the releases tell.
+  // If the purchase came after the order's end, its payments are known only from the releases.
   const payments: readonly Payment[] =
     purchase?.instruments.map((_, index) => paymentAt(orderId, purchase, index)) ?? releases
   return payments.map(({ key, instrument, amount, reference }) => {

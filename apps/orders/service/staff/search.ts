@@ -17,7 +17,7 @@ export interface Findings {
   readonly orders: readonly OrderFile[]
   readonly subjects: readonly Subject[]
   readonly marks: readonly ListedMark[]
-  /** As after an upgrade, when the signals of earlier orders are indexed in the background. */
+  /** Orders may be missing, as after an upgrade, while the signals of earlier orders are indexed in the background. */
   readonly mayBeIncomplete: boolean
 }
 
@@ -68,8 +68,9 @@ export class StaffSearch {
     return { ...found, orders: [...named, ...others] }
   }
 
+  /** Reads the marks of `subjects`, and the orders of the subjects in `queried`. */
   async #find(subjects: Subject[], queried: Subject[], exceptId?: string): Promise<Findings> {
-    // Before the queries, since the indexing may end while they run.
+    // This is checked before the queries, since the indexing may end while they run.
     const mayBeIncomplete =
       subjects.some(one => 'signal' in one) && !(await describeSignalIndex(this.#client)).isIndexed
     const [marks, ids] = await Promise.all([

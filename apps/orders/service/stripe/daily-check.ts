@@ -1,4 +1,7 @@
-/** Reads the intents whose events the service is waiting for. Such an event may be lost, or lack the order's mark. */
+/**
+ * Once a day, reads the PaymentIntents for whose events the service is still waiting. Such an event may have been lost,
+ * or its intent may lack the order's mark.
+ */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type Stripe from 'stripe'
 import { dayMs } from '../../actors/common/time.js'
@@ -42,10 +45,13 @@ async function checkPayment(orderId: string, reference: string, targets: EventTa
   if (mark !== 'own' || !['requires_capture', 'succeeded', 'canceled'].includes(intent.status)) return
   const order = await orders.find(orderId)
   if (order === undefined) return
+  // Nothing is left to do if the order has ended and the customer has the money back.
   if (order.outcome && ((await notices.checkFullRefund(orderId, intent)) || intent.status === 'canceled'))
     return
 
-  // Until 1.2, which recorded no key, such an order waited forever. So the staff may have shipped it by hand.
+  // In release 1.2 and earlier, an order whose event was lost waited forever, so the staff may have shipped it by hand.
+  // The purchases of those releases have no `stripeMark`. They get a case instead of going on, and so does an order
+  // that a carrier has already reported.
   const isUntouched =
     (await orders.findPurchase(orderId))?.intake?.stripeMark !== undefined &&
     handedOverShipments(order).length === 0
@@ -58,7 +64,7 @@ async function checkPayment(orderId: string, reference: string, targets: EventTa
     )
 }
 
-/** The purchase names this intent, but the intent has no mark, or has it under another key than STRIPE_MARK. */
+/** Checks an intent that the purchase names, but that has no mark, or has it under another key than STRIPE_MARK. */
 async function checkUnmarked(
   orderId: string,
   intent: Stripe.PaymentIntent,

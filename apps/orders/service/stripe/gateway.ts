@@ -42,7 +42,8 @@ export class StripeGateway {
 
   async charge(request: ChargeRequest): Promise<{ receiptId: string }> {
     const { orderId } = request
-    // They are read before the intent, so that a review which opens in between is not taken for one that has ended.
+    // The notices are read before the intent, so that a review which opens in between is not taken for one that has
+    // ended.
     const known = await this.#orders.findNotices(orderId)
     const intent = await this.#findIntent(request)
     if (!intent) throw new NonRetryableError(describeMark(request, this.#marks))
@@ -86,6 +87,7 @@ export class StripeGateway {
     return { released: intent.status === 'canceled' || (await this.#cancel(intent)) }
   }
 
+  /** Throws an error that makes the charge be retried, unless the order has been canceled meanwhile. */
   async #retryLater({ orderId, reference }: Payment, cause: string): Promise<never> {
     // A canceled order waits for this answer, and the customer may never pay.
     if ((await this.#orders.find(orderId))?.facts.CANCEL !== undefined)
@@ -110,14 +112,18 @@ export class StripeGateway {
       await this.#stripe.paymentIntents.cancel(id)
       return true
     } catch (error) {
-      // It is processing, or is Checkout's. If it is paid after all, its event repeats the release (events.ts).
+      // Stripe has refused because the intent is processing, or belongs to a Checkout Session. If it is paid after all,
+      // its event repeats the release (events.ts).
       if (status !== 'requires_capture' && error instanceof Stripe.errors.StripeInvalidRequestError)
         return false
       throw error
     }
   }
 
-  /** Refunds a payment that the checkout has captured. It is a case if it takes no refund, or has another amount. */
+  /**
+   * Refunds a payment that the checkout has captured. If the payment cannot be refunded, or has another amount than the
+   * order, this opens a case instead.
+   */
   async #payBack(intent: Intent, request: ReleaseRequest): Promise<boolean> {
     const { key, orderId, amount, reference } = request
     if (await this.#notices.checkFullRefund(orderId, intent)) return true
@@ -135,7 +141,10 @@ export class StripeGateway {
     return false
   }
 
-  /** Undefined if it is not the order's. A 404 is retried: a key of the wrong account must not cancel orders. */
+  /**
+   * Reads the payment's intent, and returns undefined if it is not marked for this order. A 404 is retried, since the
+   * secret key of a wrong account must not cancel orders.
+   */
   async #findIntent({ orderId, reference }: Payment): Promise<Intent | undefined> {
     const intent = await this.#stripe.paymentIntents.retrieve(reference!)
     return (await this.#marks.check(orderId, intent)) === 'own' ? intent : undefined

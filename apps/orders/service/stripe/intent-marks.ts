@@ -43,7 +43,10 @@ export class IntentMarks {
     return isPaidWith(purchase, intent.id) ? current : ((await this.#findByEarlierKey(intent)) ?? current)
   }
 
-  /** Another service may use that key, with the same order ids. So the purchase must name the intent. */
+  /**
+   * Finds the order of an intent that is marked under an earlier value of STRIPE_MARK. Another service may use that
+   * key, with the same order ids, so the purchase must name the intent.
+   */
   async #findByEarlierKey(intent: Intent): Promise<string | undefined> {
     for (const key of Object.keys(intent.metadata)) {
       const orderId = readMark(intent, key)

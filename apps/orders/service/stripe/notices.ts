@@ -8,7 +8,7 @@ import { hasFailed, isRefundedInFull, listRefunds } from './refunds.js'
 
 type Intent = Stripe.PaymentIntent
 
-/** The two revisions of a cause that ends once. */
+/** The two revisions of a notice whose cause begins once and ends once, such as a review. */
 const begun = { revision: 0 }
 const ended = { revision: 1, isOver: true }
 
@@ -20,7 +20,8 @@ export function noticeOf(
   if (warning.object === 'review') return { cause: 'review', ...about, ...(warning.open ? begun : ended) }
   if (warning.object !== 'dispute')
     return { cause: 'fraudWarning', ...about, ...(warning.actionable ? begun : ended) }
-  // It is 0 if the bank takes no answer. A later deadline, as of an appeal, replaces an earlier one.
+  // The deadline is 0 if the bank takes no answer. It is also a dispute's revision, so that a later deadline, as of an
+  // appeal, replaces an earlier one.
   const dueAt = 1_000 * (warning.evidence_details?.due_by ?? 0)
   const dispute = { ...about, ...(dueAt > 0 && { dueAt }) }
   if (!warning.status.startsWith('warning_')) return { cause: 'dispute', ...dispute, revision: dueAt }
@@ -61,14 +62,20 @@ export class Notices {
     })
   }
 
-  /** The staff captures the hold of an order that they have shipped by hand. That must not ship it again. */
+  /**
+   * Whether the staff has captured a hold that the daily check left to them. They do so for an order that they have
+   * shipped by hand, so the capture must not ship it again.
+   */
   async isCapturedByStaff(orderId: string, { id, status }: Intent): Promise<boolean> {
     return (
       status === 'succeeded' && (await this.#orders.findNotices(orderId, id)).some(one => one.isMissedHold)
     )
   }
 
-  /** A debit that is processing counts too, since the event of its success will name no order. */
+  /**
+   * Reports a payment without a mark if it has succeeded. A debit that is processing counts too, since the event of its
+   * success will name no order.
+   */
   async reportUnmarked(orderId: string, intent: Intent): Promise<void> {
     if (intent.status === 'succeeded' || intent.status === 'processing')
       await this.reportPayment(orderId, intent, 'unmarkedPayment')
@@ -90,12 +97,16 @@ export class Notices {
     else if (status === 'lost' && notice.dueAt === undefined) await notify('finalDispute')
   }
 
-  /** Returns whether the intent is in review. It needs no event of that, which a webhook endpoint may not get. */
+  /**
+   * Brings the known notices up to date when an intent is about to be charged, and returns whether the intent is in
+   * review. It reads that from the intent, since a webhook endpoint may not get the events of reviews.
+   */
   async updateAtCharge(orderId: string, intent: Intent, known: readonly GatewayNotice[]): Promise<boolean> {
     const { id: reference, review, status } = intent
     for (const notice of known) {
       if (notice.reference === reference) {
-        // The purchase names this intent, and it has its mark.
+        // The purchase names this intent, and the intent has its mark. So the notices `unnamedPayment`,
+        // `unmarkedPayment` and `missedPayment` are over, and so is a review that the intent no longer has.
         if (notice.cause === 'review' ? notice.id !== review : notice.cause.endsWith('Payment'))
           await this.#orders.notify(orderId, { ...notice, ...ended })
       } else if (notice.isUpdatedAtCharge) {
@@ -119,7 +130,7 @@ export class Notices {
   async recordRefunds(orderId: string, intent: Intent, refunds: readonly Stripe.Refund[]): Promise<void> {
     const { id, status } = intent
     const isReturned = status === 'canceled' || isRefundedInFull(intent, refunds)
-    // Each new refund and each failure raises it, so an older list never replaces a newer one.
+    // Each new refund and each failure raises the revision, so an older list never replaces a newer one.
     const revision = refunds.length + refunds.filter(hasFailed).length
     if (isReturned || refunds.some(hasFailed))
       await this.#orders.notify(orderId, {

@@ -1,4 +1,4 @@
-/** What the gateway and its events need of the running service. */
+/** Lets the Stripe gateway and its event handlers read the orders and after-sale actors, and send them messages. */
 import type { Client, Duration } from 'perdure'
 import {
   type AfterSaleMessage,
@@ -40,7 +40,9 @@ export class Orders {
     return await findPurchase(await this.#client(), orderId)
   }
 
-  /** Undefined if it does not come within a few seconds. Stripe waits for the answer to its event meanwhile. */
+  /**
+   * Waits for the order's purchase, but only for a few seconds, since Stripe is waiting for the answer to its event.
+   */
   async waitForPurchase(orderId: string): Promise<Purchase | undefined> {
     const snapshot = await (await this.#client())
       .actor(order, orderId)
@@ -57,7 +59,7 @@ export class Orders {
     return snapshot?.context.releases?.find(one => one.reference === reference)
   }
 
-  /** Those of one payment, or all. */
+  /** Returns the stored notices of one payment, or all of the order's notices. */
   async findNotices(orderId: string, reference?: string): Promise<GatewayNotice[]> {
     const snapshot = await (await this.#client()).actor(afterSale, orderId).getSnapshot()
     return (
@@ -103,7 +105,10 @@ export class Orders {
     }
   }
 
-  /** Resolves when the notice is stored. Its command has no id, which an older member would remember without it. */
+  /**
+   * Sends a notice, and resolves when it is stored. The command has no id: a member of an earlier release would
+   * remember the id without storing the notice, and a repeat would then be dropped.
+   */
   async notify(orderId: string, notice: GatewayNotice): Promise<void> {
     const actor = (await this.#client()).actor(afterSale, orderId)
     const type = isAlert(notice) ? 'GATEWAY_ALERT' : 'GATEWAY_NOTICE'

@@ -22,7 +22,10 @@ const nothing: PaidRefund = { refundId: 'none', paidAmount: 0 }
 
 export const hasFailed = ({ status }: Stripe.Refund): boolean => status === 'failed' || status === 'canceled'
 
-/** Oldest first. Stripe's charge has their sum, but reading it would need a further permission of the key. */
+/**
+ * Lists an intent's refunds, oldest first. Stripe's charge has their sum, but reading it would need a further
+ * permission for the secret key.
+ */
 export async function listRefunds(
   stripe: Stripe,
   { id, status }: Stripe.PaymentIntent,
@@ -40,7 +43,10 @@ const leftOf = (intent: Stripe.PaymentIntent, refunds: readonly Stripe.Refund[])
 export const isRefundedInFull = (intent: Stripe.PaymentIntent, refunds: readonly Stripe.Refund[]): boolean =>
   refunds.length > 0 && leftOf(intent, refunds) === 0
 
-/** After any other error, such as a rate limit or a conflict of keys, the refund may still be paid. */
+/**
+ * Whether Stripe has refused the refund for good. After any other error, such as a rate limit or a conflict of keys,
+ * the refund may still be paid.
+ */
 const isRefusal = (error: unknown): boolean =>
   error instanceof Stripe.errors.StripeInvalidRequestError &&
   error.statusCode === 400 &&
@@ -63,7 +69,10 @@ export async function payRefund(
     paidAmount: fromMinorUnits(amount, currency),
   })
 
-  /** @param keysAnswer the error that Stripe would repeat for the key */
+  /**
+   * Makes one attempt, and a second if Stripe would only repeat the first one's error.
+   * @param keysAnswer in the second attempt, the error that Stripe would repeat for the idempotency key
+   */
   async function pay(keysAnswer?: Error & { readonly code?: string }): Promise<PaidRefund> {
     // Stripe forgets an idempotency key after a day, but not the metadata.
     const refunds = await listRefunds(stripe, intent)
@@ -88,7 +97,8 @@ export async function payRefund(
       if (error.code === 'charge_disputed' || error.code === 'refund_disputed_payment')
         return { ...nothing, obstacle: 'disputed' }
       if (error.code === 'charge_not_refundable') return { ...nothing, obstacle: 'not refundable' }
-      // Stripe repeats these answers for the key. All that is left needs none, since it cannot be paid twice.
+      // Stripe stores these errors, and repeats them for the same key. So try once more. A refund of all that is left
+      // is then sent without a key, since it cannot be paid twice. A partial refund that was refused pays nothing.
       const isRepeated = error.statusCode === 400 || error.statusCode === 500
       if (isRepeated && !keysAnswer && (amount === left || isRefusal(error))) return await pay(error)
       throw error
