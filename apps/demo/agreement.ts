@@ -1,6 +1,6 @@
 /**
- * Compares the final states of the order machines with the status of the orders in the shop's own table. The table is not
- * an input; it is read only after the run.
+ * Compares the final states of the order machines with the status of the orders in the shop's own table. The table is
+ * not an input; it is read only after the run.
  */
 import { readFile } from 'node:fs/promises'
 

@@ -1,6 +1,6 @@
 /**
- * Commands that were sent and are not settled yet. After a crash, they are sent again in the original order. The duration
- * of a command counts from its first sending and includes crashes.
+ * Commands that were sent and are not settled yet. After a crash, they are sent again in the original order. The
+ * duration of a command counts from its first sending and includes crashes.
  *
  * Invariants: at most `max` commands are in flight; each is first applied, then settled, each exactly once.
  */

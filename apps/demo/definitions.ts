@@ -1,4 +1,7 @@
-/** The demo's definitions. Its gateway may fail every other request, so the order retries sooner than it would in a shop. */
+/**
+ * The demo's definitions. Its gateway may fail every other request, so the order retries sooner than it would in a
+ * shop.
+ */
 import { defineMachine } from 'perdure'
 import { currentAfterSale, currentOrder } from '../orders/actors/definitions.js'
 import { orderActivities } from '../orders/actors/order/activities.js'
@@ -9,7 +12,10 @@ const actors = orderActivities({ initialMs: 50, maxMs: '2s' }, { initialMs: 50, 
 
 export const order = defineMachine({ ...currentOrder, machine: currentOrder.machine.provide({ actors }) })
 
-/** The demo deletes no orders, and its end would wait for a timer that is set again and again. */
+/**
+ * An after-sale actor with an open case asks its order again and again, to keep it from being deleted. The demo deletes
+ * no orders, and it would wait for that timer forever at its end.
+ */
 const machine = currentAfterSale.machine.provide({ guards: { keepsOrder: () => false } })
 
 export const afterSale = defineMachine({ ...currentAfterSale, machine })

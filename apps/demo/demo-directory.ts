@@ -1,6 +1,6 @@
 /**
- * The directory of a demo: the journal in a folder of its own, and next to it the files of the external services and the
- * log of the runtime process.
+ * The directory of a demo: the journal in a folder of its own, and next to it the files of the external services and
+ * the log of the runtime process.
  */
 import { mkdir, mkdtemp, readdir, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'

@@ -1,7 +1,7 @@
 /**
- * The demo. Orders from a source go through a runtime in a separate process, which may be killed repeatedly; the payment
- * gateway is another process. Afterwards, everything is checked from outside: acknowledged commands against the journal,
- * charges against the gateway's ledger, and final states against the shop's table, if there is one.
+ * The demo. Orders from a source go through a runtime in a separate process, which may be killed repeatedly; the
+ * payment gateway is another process. Afterwards, everything is checked from outside: acknowledged commands against the
+ * journal, charges against the gateway's ledger, and final states against the shop's table, if there is one.
  */
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'

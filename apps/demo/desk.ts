@@ -1,7 +1,7 @@
 /**
- * Stands for the mail server and the carrier. Each item is appended to a file, one JSON object in each line, and confirmed
- * once it is written. Items have a key. An item that is submitted twice because a crash lost its confirmation is in the
- * file twice, and its duplicate is ignored by the key.
+ * Stands for the mail server and the carrier. Each item is appended to a file, one JSON object in each line, and
+ * confirmed once it is written. Items have a key. An item that is submitted twice because a crash lost its confirmation
+ * is in the file twice, and its duplicate is ignored by the key.
  */
 import { hash } from 'node:crypto'
 import { appendFileSync, closeSync, openSync } from 'node:fs'

@@ -1,6 +1,6 @@
 /**
- * The external services of the demo: the payment gateway over HTTP, with a circuit breaker; mail and carrier, which write
- * to files; and a reviewer.
+ * The external services of the demo: the payment gateway over HTTP, with a circuit breaker; mail and carrier, which
+ * write to files; and a reviewer.
  */
 import { join } from 'node:path'
 import type { OrderServices } from '../orders/actors/order/activities.js'

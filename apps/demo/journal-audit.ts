@@ -1,9 +1,9 @@
 /**
  * Reads the result of the orders from the journal after the run, through its public SQL views.
  *
- * The digest covers the results only: the states of each order and the results of its activities, sorted by id. It does not
- * depend on the order of commands to different orders, the number of attempts or the times of commits. So a run with kills
- * has the same digest as one without.
+ * The digest covers the results only: the states of each order and the results of its activities, sorted by id. It does
+ * not depend on the order of commands to different orders, the number of attempts or the times of commits. So a run
+ * with kills has the same digest as one without.
  */
 import { createHash } from 'node:crypto'
 import { readdirSync, statSync } from 'node:fs'

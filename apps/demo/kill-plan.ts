@@ -1,7 +1,7 @@
 /**
- * When to kill the runtime: at random moments, one in each of equal parts of the input. Each moment is a position in the
- * input plus some milliseconds, so that it may hit any phase: a step, a commit, a charge, or the restart after the previous
- * kill.
+ * When to kill the runtime: at random moments, one in each of equal parts of the input. Each moment is a position in
+ * the input plus some milliseconds, so that it may hit any phase: a step, a commit, a charge, or the restart after the
+ * previous kill.
  */
 import { Random } from './random.js'
 

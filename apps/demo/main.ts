@@ -75,7 +75,7 @@ async function demo(given: ProgramOptions): Promise<boolean> {
     if (given.json === true) console.log(JSON.stringify(shown.json))
     return shown.isFaultless
   } catch (error) {
-    // The directory contains the log of its processes.
+    // If the error names the directory, it is kept, since it contains the log of the demo's processes.
     isNamed = error instanceof Error && error.message.includes(directory.path)
     throw error
   } finally {
@@ -102,7 +102,10 @@ function endsWithSummary({ summary = false, table, json }: ProgramOptions): bool
   return summary && !table && !json
 }
 
-/** Errors lose their fields when they are sent to another process. */
+/**
+ * Sends an error to the parent process, or prints it if there is none. It is sent as a plain object, since an Error
+ * would lose its fields on the way.
+ */
 async function printFailure(error: Error): Promise<void> {
   const { message, stack } = error
   if (process.send === undefined) return console.error(message)

@@ -1,6 +1,6 @@
 /**
- * Generates orders from a seed, as the records of a shop, in order of time. Customers return, some in bursts that look like
- * fraud. Memory is limited: only open orders (a few weeks) and the latest customers are kept.
+ * Generates orders from a seed, as the records of a shop, in order of time. Customers return, some in bursts that look
+ * like fraud. Memory is limited: only open orders (a few weeks) and the latest customers are kept.
  */
 
 import type { OrderRecord } from '../orders/input/records.js'

@@ -1,7 +1,7 @@
 /**
  * Plans the events of one generated order, as the shop's records. Kinds and their shares are like those of real orders.
- * Problems (events in an impossible order, cancellations, unpaid orders) are more frequent, so that a small run contains
- * them.
+ * Problems (events in an impossible order, cancellations, unpaid orders) are more frequent, so that a small run
+ * contains them.
  */
 import { type OrderRecord, writtenTime } from '../orders/input/records.js'
 import type { Random } from './random.js'

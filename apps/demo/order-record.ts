@@ -1,6 +1,6 @@
 /**
- * The command that the demo makes from a record. `final_status`, which some records have, is the order's end, and no
- * input.
+ * Turns a record of the input into a command for its order. Some records have a field `final_status`. It tells how the
+ * order ended, so it is left out of the command.
  */
 import { type OrderRecord, timeOf } from '../orders/input/records.js'
 

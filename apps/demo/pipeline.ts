@@ -17,7 +17,10 @@ export interface PipelineOptions {
 
 export interface Pipeline {
   readonly supervisor: Supervisor
-  /** @throws PerdureError `Unavailable` when a process ends unexpectedly, the signal's reason, or the error of the work. */
+  /**
+   * Waits for the work, unless a process fails or the demo is aborted first.
+   * @throws PerdureError `Unavailable` when a process ends unexpectedly, the signal's reason, or the error of the work.
+   */
   race<Result>(work: Promise<Result>): Promise<Result>
   /** Stops all processes at once. */
   end(): Promise<void>

@@ -27,7 +27,7 @@ const external = openExternalServices({
 })
 const runtime = await createRuntime({
   time: 'event',
-  // Not needed: only the supervisor uses this runtime, and restarts are frequent.
+  // The control channel is not needed: only the supervisor uses this runtime, and restarts are frequent.
   control: false,
   actors: [order, afterSale, riskProfile],
   services: external.services,

@@ -1,6 +1,6 @@
 /**
- * Measures the speed without kills, with the first orders of a demo's input. Its files are in a separate directory, which
- * is deleted at the end.
+ * Measures the speed without kills, with the first orders of a demo's input. Its files are in a separate directory,
+ * which is deleted at the end.
  *
  * Orders are sent in groups, each with all its commands. The start of the input alone would be mostly purchases, which
  * take several times the work of other commands.

@@ -1,9 +1,10 @@
 /**
- * Sends commands to the runtime process, kills it on request, restarts it and repeats unacknowledged commands with the same
- * ids. It knows only which commands were acknowledged, and nothing of the runtime's internals.
+ * Sends commands to the runtime process, kills it on request, restarts it and repeats unacknowledged commands with the
+ * same ids. It knows only which commands were acknowledged, and nothing of the runtime's internals.
  *
- * Invariant: an order's purchase is sent only when all commands sent before for that order are acknowledged. So purchases
- * reach the runtime in the order of the input, even after crashes. The risk profiles of customers depend on this order.
+ * Invariant: an order's purchase is sent only when all commands sent before for that order are acknowledged. So
+ * purchases reach the runtime in the order of the input, even after crashes. The risk profiles of customers depend on
+ * this order.
  */
 
 import { Child } from './child.js'
@@ -122,6 +123,7 @@ export class Supervisor {
     this.#outbox = []
   }
 
+  /** Whether an earlier command of the same order has not been acknowledged yet. */
   #hasUnapplied({ id, orderId }: OrderCommand): boolean {
     for (let nth = Number(id.slice(orderId.length + 1)) - 1; nth > 0; nth--)
       if (this.inFlight.isUnapplied(`${orderId}:${nth}`)) return true

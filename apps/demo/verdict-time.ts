@@ -1,6 +1,6 @@
 /**
- * Measures the time from a purchase to its durable fraud verdict, in real time and in this process. The orders then wait
- * for their payment.
+ * Measures the time from a purchase to its durable fraud verdict, in real time and in this process. The orders then
+ * wait for their payment.
  *
  * Purchases are sent at a fixed rate, and each time counts from the moment when its purchase was due. So a stall counts
  * for all the purchases that it delays.
@@ -66,7 +66,10 @@ export async function measureVerdictTime(options: {
 
 type Decide = (purchase: Purchase) => Promise<void>
 
-/** An order publishes an event only after its commit. A doubtful verdict is published as a request for a review. */
+/**
+ * Sends a purchase, and resolves when its verdict is durable, since an order publishes an entry only after its commit.
+ * A doubtful verdict is published as a request for a review.
+ */
 export function verdictOf(runtime: Runtime, { orderId, event }: Purchase): Promise<void> {
   const actor = runtime.actor(order, orderId)
   return new Promise((resolve, reject) => {

@@ -1,7 +1,7 @@
 /**
  * Sends orders in real time, in a way that gives the same results on any member and with any crashes. The events of one
- * customer are sent one after another, since an order is judged by the customer's earlier ones, and the next event waits
- * until the last one is fully processed. Customers are processed in parallel.
+ * customer are sent one after another, since an order is judged by the customer's earlier ones, and the next event
+ * waits until the last one is fully processed. Customers are processed in parallel.
  */
 
 import type { Client } from 'perdure'

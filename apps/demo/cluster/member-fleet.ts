@@ -103,7 +103,9 @@ export class MemberFleet {
     for (const member of this.#members) await member.start()
   }
 
-  /** Kills the next member with `kill -9`; it restarts and joins again. Does nothing while another one is restarting. */
+  /**
+   * Kills the next member with `kill -9`; it restarts and joins again. Does nothing while another one is restarting.
+   */
   killNext(around: AroundKill = kill => kill()): void {
     this.#killing ??= this.#killAndStart(this.kills++ % this.#members.length, around)
   }

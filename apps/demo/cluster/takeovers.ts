@@ -14,7 +14,10 @@ export interface Takeover {
 const POLL_MS = 100
 const WAIT_MS_MAX = 60_000
 
-/** Waits until every shard has an owner and the condition holds. After a minute, or an interruption, it returns what it saw last. */
+/**
+ * Waits until every shard has an owner and the condition holds. After a minute, or an interruption, it returns what it
+ * saw last.
+ */
 export async function ownersOnce(
   client: Client,
   holds: (owners: Owners) => boolean,

@@ -1,6 +1,6 @@
 /**
- * Chooses the simulated fault for a request. It depends on a hash of the seed, the key and the number of requests with this
- * key, so the same orders get the same faults in any order.
+ * Chooses the simulated fault for a request. It depends on a hash of the seed, the key and the number of requests with
+ * this key, so the same orders get the same faults in any order.
  */
 import { hash } from 'node:crypto'
 import type { GatewayFaults } from './faults.js'

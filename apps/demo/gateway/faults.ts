@@ -1,10 +1,13 @@
 /**
- * The simulated faults of a gateway. Written `timeout=0.3,5xx=0.1,latency=20` on a command line, and with the same names
- * and numbers in JSON.
+ * The simulated faults of a gateway. Written `timeout=0.3,5xx=0.1,latency=20` on a command line, and with the same
+ * names and numbers in JSON.
  */
 import { SetupError } from 'perdure'
 
-/** Shares are fractions of all requests, from 0 to 1. Those of `timeout`, `5xx`, `hang` and `drop` together are at most 1. */
+/**
+ * Shares are fractions of all requests, from 0 to 1. Those of `timeout`, `5xx`, `hang` and `drop` together are at most
+ * 1.
+ */
 export interface GatewayFaults {
   /** Milliseconds before the request is processed. */
   readonly latency: number

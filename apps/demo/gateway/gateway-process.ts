@@ -59,6 +59,7 @@ async function serve(
   }
 }
 
+/** Handles a charge or a refund, with the fault that `fateOf` chooses for it. */
 async function meet(
   request: 'charge' | 'refund',
   body: Charge | Refund,

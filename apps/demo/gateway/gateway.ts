@@ -1,8 +1,8 @@
 /**
- * A payment gateway that behaves like real ones: it charges an amount under an idempotency key, returns the same receipt
- * for the same key, refuses a key that is reused with another amount, and refunds a charge, or part of it, once. Its state
- * is in memory, and its actions are in the ledger. The caller tells it how each request is answered, for the ledger, since
- * the gateway cannot know whether an answer arrives.
+ * A payment gateway that behaves like real ones: it charges an amount under an idempotency key, returns the same
+ * receipt for the same key, refuses a key that is reused with another amount, and refunds a charge, or part of it,
+ * once. Its state is in memory, and its actions are in the ledger. The caller tells it how each request is answered,
+ * for the ledger, since the gateway cannot know whether an answer arrives.
  */
 import { hash } from 'node:crypto'
 import type { AnswerKind, LedgerLine } from './ledger.js'

@@ -48,7 +48,8 @@ export function* recordsWithRows(
   const spelling: Spelling = {}
   for (const row of rows) learn(row, spelling)
   const ts = rows.some(mayHaveTime) ? undefined : UNDATED
-  // Otherwise the customers may be under an unknown name.
+  // A row without a customer counts as a guest's only if the file has a known column for customers. Otherwise the
+  // customers may be in a column with an unknown name, and the row is refused.
   const mayHaveGuests = rows.some(({ fields, columns }) =>
     (columns ?? Object.keys(fields)).some(isCustomerField),
   )
@@ -80,7 +81,10 @@ export function* recordsWithRows(
   }
 }
 
-/** In a file that names any event, an unknown type is a mistake, and must not become a purchase. */
+/**
+ * Ignores a column `type` that is not about events, as with the value `online`. If any row names an event, the column
+ * stays: an unknown type is then a mistake, and must not become a purchase.
+ */
 function withoutUnrelatedTypes(rows: readonly Row[]): readonly Row[] {
   if (
     rows.some(({ fields }) => namesEvent(fields.type)) ||
@@ -106,7 +110,10 @@ function withoutRefunds(rows: readonly Row[]): readonly Row[] {
   return rows.filter(row => !(signOf(row) === -1 || (signOf(row) === 0 && sold.has(idOf(row)))))
 }
 
-/** A time under an unknown name counts too: to ignore it would make a burst of each customer's orders. */
+/**
+ * Whether a row may have a time. A time in a column with an unknown name counts too: if it were ignored, all orders
+ * would get the same time, and each customer's orders would look like a burst.
+ */
 function mayHaveTime({ fields }: Row): boolean {
   const order = plainOrderIn(fields)
   if (order === undefined || order.time !== undefined) return true
@@ -164,7 +171,10 @@ function guestOf(orderId: unknown): string {
   return `guest:${String(orderId).trim()}`
 }
 
-/** The purchase of a plain order. @param ts the time, if it has none */
+/**
+ * Returns the purchase of a plain order.
+ * @param ts the time to use if the order has none
+ */
 function purchaseOf(order: PlainOrder, place: string, spelling: Spelling, ts?: string): OrderRecord {
   const value = number("'amount'", order.amount, place, spelling) / order.divisor
   if (value < 0) throw new InputError(place, "0 or more in 'amount'", shown(order.amount))
@@ -173,7 +183,7 @@ function purchaseOf(order: PlainOrder, place: string, spelling: Spelling, ts?: s
     ts: time('time', order.time ?? ts, place, spelling),
     type: 'PURCHASED',
     customer: id("a customer's id in 'customer'", order.customer, place),
-    // Without items that cost nothing, an order that pays nothing is rejected as unpaid.
+    // An order that pays nothing is rejected as unpaid, unless its items cost nothing too. So it gets a free item.
     items: value === 0 ? [{ sku: 'free', seller: 'shop', price: 0, freight: 0 }] : [],
     payments: [{ type: 'card', installments: 1, value }],
   }

@@ -14,19 +14,22 @@ function hasStatus({ fields }: Row, pattern: RegExp): boolean {
 export const hasFailed = (row: Row): boolean =>
   hasStatus(row, /^(failed|declined|denied|requires_(payment_method|source|action|confirmation))$/i)
 
-/** The shop has kept no money, so no chargeback could have come. */
+/**
+ * Whether the payment was refunded, voided or the like. The shop has then kept no money, so no chargeback could have
+ * come.
+ */
 export const isUndone = (row: Row): boolean =>
   hasStatus(row, /^(refunded|void(ed)?|cancell?ed|expired|reversed)$/i)
 
 export const isUnpaid = (row: Row): boolean =>
   hasFailed(row) || hasStatus(row, /^(cancell?ed|expired|incomplete|unpaid|uncaptured|pending)$/i)
 
-/** Stripe's export gives no id to a payment that was begun and never made. */
+/** Whether a row is a payment that was begun and never made. Stripe's export gives those no id. */
 export function isAbandoned(row: Row): boolean {
   if (NAMES.id.some(name => isThere(row.fields[name]))) return false
   return isUnpaid(row) && plainOrderIn({ ...row.fields, type: undefined })?.id === undefined
 }
 
-/** An inquiry that was closed has never become a chargeback. */
+/** Whether the shop has won the row's dispute. A closed inquiry counts too, since it has never become a chargeback. */
 export const isDisputeWon = ({ fields }: Row): boolean =>
   isThere(fields.dispute_status) && /^\s*(won|warning_closed)\s*$/i.test(String(fields.dispute_status))

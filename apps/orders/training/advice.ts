@@ -1,4 +1,6 @@
-/** The end of a training: the settings to deploy, and the reviews that the shop will get with them. */
+/**
+ * Writes the advice at the end of a training: the settings to deploy, and the reviews that the shop will get with them.
+ */
 import { formatCondition } from '../actors/fraud/conditions.js'
 import { scoreCurves } from '../actors/fraud/curves.js'
 import { stricter } from '../actors/fraud/scoring.js'
@@ -7,9 +9,12 @@ import { count } from './report.js'
 import { applySettings, conditionsOf } from './rules.js'
 import type { Training } from './training.js'
 
-/** The bundled model breaks the budget if it adds more than this share of it, and the total exceeds it. */
+/**
+ * The bundled model breaks the budget of reviews if it adds more than this share of the budget, and the total exceeds
+ * the budget.
+ */
 const extraReviewsMax = 0.25
-/** If only the bundled model stops more than this share of the frauds, it is worth its reviews. */
+/** The bundled model is worth its reviews if more than this share of the frauds is stopped by it alone. */
 const missedFraudsMax = 0.25
 
 /**

@@ -59,7 +59,10 @@ export function compare(test: readonly Example[], models: ReadonlyMap<string, re
   })
 }
 
-/** How often each customer counts: first once, and then in each draw. The draws are the same at every call. */
+/**
+ * Yields how often each customer counts: first once each, for the figure itself, and then for each draw of the
+ * bootstrap. The draws are the same at every call.
+ */
 function* drawCustomers(customerCount: number): Generator<Uint8Array> {
   yield new Uint8Array(customerCount).fill(1)
   for (let draw = 0; draw < drawCount; draw++) {
@@ -73,7 +76,10 @@ function* drawCustomers(customerCount: number): Generator<Uint8Array> {
   }
 }
 
-/** A draw without any fraud has no precision, and is left out. */
+/**
+ * Returns the first value, with the 95 % interval of the others. A draw without any fraud has no precision, and is left
+ * out.
+ */
 function estimate([value = 0, ...draws]: readonly number[]): Estimate {
   const sorted = Float64Array.from(draws.filter(Number.isFinite)).sort()
   const outside = Math.floor(0.025 * sorted.length)

@@ -26,15 +26,18 @@ export function rankingOf<
 }
 
 /**
- * An order is rejected if nine in ten like it are fraud. If `reviews` are too few for all other orders that are more
- * likely fraud than not, more are rejected.
+ * Chooses the probability from which orders are rejected. It is usually 0.9. If `reviews` are too few for all other
+ * orders that are more likely fraud than not, the threshold is lowered, but not below 0.5.
  */
 export function chooseRejectFrom(probabilities: readonly number[], reviews: number): number {
   const rejections = countFrom(probabilities, 0.5) - reviews
   return rejections > countFrom(probabilities, 0.9) ? Math.max(0.5, passing(probabilities, rejections)) : 0.9
 }
 
-/** The `reviews` riskiest orders that are not rejected go to a person, but none that is safer than the average. */
+/**
+ * Chooses the probability from which orders are reviewed. The `reviews` riskiest orders that are not rejected go to a
+ * person, but none that is safer than the average.
+ */
 export function chooseReviewFrom(
   probabilities: readonly number[],
   reviews: number,

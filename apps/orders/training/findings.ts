@@ -17,7 +17,7 @@ export interface Findings {
   /** Of the present model, the new one alone, and the new one as deployed. Empty if it could not be tested. */
   readonly results: readonly Result[]
   readonly conclusions: readonly string[]
-  /** What makes the figures too good. */
+  /** Warnings about anything that makes the figures look better than they are. */
   readonly warnings: readonly string[]
   /** The settings to deploy, and what they give. */
   readonly advice: readonly string[]
@@ -152,6 +152,7 @@ function rankInputs(training: Training): { input: string; effect: number; auc: n
     const ranked = samples
       .map(({ isFraud, weights }) => ({ isFraud, probability: weights.get(input) ?? 0 }))
       .sort((a, b) => b.probability - a.probability)
+    // The mean weight of the frauds minus that of the good orders, whose divisor is negative.
     const effect = ranked.reduce(
       (sum, { isFraud, probability }) => sum + probability / (isFraud ? frauds : frauds - samples.length),
       0,

@@ -1,4 +1,9 @@
-/** Fits the curves and categories of a model by Newton's method on the logistic loss. */
+/**
+ * Fits the curves and categories of a model by Newton's method on the logistic loss.
+ *
+ * All weights are in one array: first the bias, then the knots of each curve, then the categories. A "place" of a
+ * weight is its index in that array.
+ */
 import { type Inputs, placeAmong, shopPrefix, type TrainedModel } from '../actors/fraud/curves.js'
 import { rounded } from '../actors/fraud/fading-count.js'
 
@@ -41,7 +46,9 @@ const stiffnessAt = (distance: number): number => 2 / Math.hypot(distance, 0.1)
 /** A category or an input of the shop needs so many samples for weights of its own. */
 const samplesMin = 30
 
-/** Of each input. The time of a round grows with the cube of the number of weights. */
+/**
+ * The most categories of one input that get weights. The time of a round grows with the cube of the number of weights.
+ */
 const categoriesMax = 50
 
 export function fitCurves(
@@ -100,7 +107,11 @@ function namesIn(samples: readonly Sample[]): string[] {
     .sort()
 }
 
-/** None for an input that is always a number, or always the same. @param addWeight returns the new weight's place */
+/**
+ * Chooses the categories of an input that get weights. Returns an empty list for an input that is always a number, or
+ * always the same.
+ * @param addWeight returns the new weight's place
+ */
 function levelsOf(samples: readonly Sample[], input: string, addWeight: () => number): Levels[] {
   const counts = new Map<string, number>()
   let [numbers, missing] = [0, 0]
@@ -126,7 +137,7 @@ function levelsOf(samples: readonly Sample[], input: string, addWeight: () => nu
   return [{ input, places: named, other: places.at(-2), missing: places.at(-1) }]
 }
 
-/** An input that hardly varies gets no curve. */
+/** Chooses the knots of each input's curve. An input that hardly varies gets no curve. */
 function knotsOf(samples: readonly Sample[], names: readonly string[]): Knots[] {
   const kinds = [false, true].map(isFraud => samples.filter(sample => sample.isFraud === isFraud))
   let size = 1
@@ -181,7 +192,7 @@ function rowOf({ inputs, isFraud, weight }: Sample, curves: readonly Knots[], le
   }
 }
 
-/** Only the lower triangle of the Hessian is filled. */
+/** Adds one sample's loss to the gradient and the Hessian. Only the lower triangle of the Hessian is filled. */
 function addLoss(
   { columns, shares, label, weight }: ReturnType<typeof rowOf>,
   weights: Float64Array,
@@ -199,7 +210,9 @@ function addLoss(
   }
 }
 
-/** Also holds the usual knot at 0. */
+/**
+ * Adds the pull between a curve's neighboring knots to the gradient and the Hessian. Also holds the usual knot at 0.
+ */
 function addStiffness(
   { x, first, usual }: Knots,
   weights: Float64Array,

@@ -17,7 +17,7 @@ import { type FiledOrder, readOrders } from './filed-orders.js'
 import type { Options } from './options.js'
 import type { Progress } from './progress.js'
 
-/** @param warn gets what makes the comparison too good */
+/** @param warn gets a warning about anything that would make the new model look better than it is */
 export async function* ordersOfFile(
   options: Options,
   progress: Progress,
@@ -54,13 +54,18 @@ export async function* ordersOfFile(
     const answers = profileKeysOf(purchase).map(key =>
       signalFeatures(change(profiles, key, emptySignal, profile => afterUse(profile, useBy(purchase)))),
     )
+    // An order counts as good only if the shop has kept its money. Otherwise no chargeback could have come, and the
+    // order has no label.
     const isFraud =
       order.isFraud || (purchase.amount > 0 && !isRejected && !order.isUndone ? false : undefined)
     yield { orderId, purchase, features: withSignals(features!, purchase, answers), isFraud, isRejected }
   }
 }
 
-/** A chargeback is an input of all later orders of its customer and its signals. */
+/**
+ * Warns if chargebacks are dated within a day of their orders. A chargeback is an input of all later orders of its
+ * customer and its signals, so the model would see the labels too early.
+ */
 function warnOfEarlyReports(reports: readonly FiledOrder[], warn: (text: string) => void): void {
   const early = reports.filter(
     ({ event: { at, intake }, reportedAt }) =>

@@ -1,4 +1,7 @@
-/** PayPal and Square export a local time in three columns: `Date`, `Time` and its zone. */
+/**
+ * Converts the local times of a file to UTC. PayPal and Square export a local time in three columns: `Date`, `Time` and
+ * its zone.
+ */
 import type { Row } from '../input/input-rows.js'
 import { offsetMs } from '../input/spellings.js'
 import { textIn } from './cells.js'
@@ -59,6 +62,7 @@ export function createZoneReader(columns: Columns): (row: Row, at: number) => nu
     const name = /^\d\d?:/.test(time) ? textIn(fields.time_zone ?? fields.timezone) : ''
     if (!zones.has(name)) zones.set(name, findZone(name.toLowerCase()))
     const zone = zones.get(name)
+    // A zone's offset depends on the time in UTC, which is not known yet. So it is first estimated from the local time.
     if (zone) return at - zone(at - zone(at))
     if (!hasWarned) {
       const which = name ? `in an unknown zone, such as '${name.slice(0, 40)}',` : 'without a zone'

@@ -10,7 +10,10 @@ export interface Training {
   readonly later: readonly Example[]
   readonly present: TrainedModel | undefined
   readonly model: TrainedModel
-  /** The same, with the `reviewFrom` of the week before the test. */
+  /**
+   * The model as it is tested. It differs from `model` in its `reviewFrom`, which is chosen from the week before the
+   * test.
+   */
   readonly tested: TrainedModel
   /** The path of the model's file. */
   readonly out: string

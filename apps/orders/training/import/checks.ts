@@ -98,7 +98,10 @@ export function findLookalikes(
   return lookalikes
 }
 
-/** This is no refusal, since a customer may really have ordered the same thing twice. */
+/**
+ * Warns of orders that may count twice. The import goes on, since a customer may really have ordered the same thing
+ * twice.
+ */
 export function warnOfLookalikes(lookalikes: ReadonlyMap<string, string>): void {
   const [first] = lookalikes
   if (!first) return

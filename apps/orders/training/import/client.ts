@@ -22,11 +22,17 @@ interface Member {
   readonly versions: Readonly<Record<string, string>>
 }
 
-/** A list has only the time at which an order arrived. For so many of the oldest, the shop's own time is read. */
+/**
+ * A list of actors has only the time at which an order arrived. For this many of the oldest orders, the shop's own time
+ * is read too.
+ */
 const exactTimesMax = 20
 const requestMsMax = 120_000
 
-/** Outlasts a takeover. If nothing listens at the URL, there is no retry. */
+/**
+ * The retries last long enough for another member to take a shard over. If nothing listens at the URL, there is no
+ * retry.
+ */
 const retries = retry(
   handleWhen(({ cause }) => /ECONNRESET|EPIPE|other side closed/.test(String(cause))).orWhenResult(
     reply => reply instanceof Response && [502, 503, 504].includes(reply.status),
@@ -54,7 +60,10 @@ export class ImportClient {
     return await this.request('/history')
   }
 
-  /** By id. An order without a purchase, as after the DELIVERED of an old one, is in no profile and is left out. */
+  /**
+   * Reads the service's orders, by id. An order without a purchase is in no profile, and is left out. The DELIVERED of
+   * an order from before the service creates such an order.
+   */
   async readOrders(step: () => void): Promise<Map<string, ServiceOrder>> {
     const orders = new Map<string, ServiceOrder>()
     for await (const { id, key, startedAt, attributes: { customer, amount } = {} } of this.list('order')) {

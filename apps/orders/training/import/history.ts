@@ -22,7 +22,10 @@ import { ImportClient } from './client.js'
 import type { ImportOptions } from './options.js'
 import { computeProfiles, type Profiles } from './profiles.js'
 
-/** So many of the largest profiles fit into a request. Only one request runs at a time, so that orders go on. */
+/**
+ * The profiles in one request. This many fit even if all are of the largest size. Only one request runs at a time, so
+ * that the service's orders go on.
+ */
 const batchSize = 50
 const never = Number.POSITIVE_INFINITY
 
@@ -55,6 +58,8 @@ export async function importHistory(options: ImportOptions): Promise<string> {
   warnOfLookalikes(lookalikes)
 
   const { covered, erasedSince = never } = status
+  // The service has had the shop's orders since `switchedAt`, and earlier imports have loaded the period `covered`. If
+  // it lacks a customer who ordered in those times, that customer may have been erased.
   const switchedAt = options.before ?? Math.min(matched[0]?.event.at ?? never, erasedSince)
   const isKnown = (at: number): boolean =>
     !replace && (at >= switchedAt || (covered !== undefined && at >= covered.since && at <= covered.until))
