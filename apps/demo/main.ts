@@ -75,7 +75,7 @@ async function demo(given: ProgramOptions): Promise<boolean> {
     if (given.json === true) console.log(JSON.stringify(shown.json))
     return shown.isFaultless
   } catch (error) {
-    // If the error names the directory, it is kept, since it contains the log of the demo's processes.
+    // The directory contains the log of the demo's processes, so it is kept if the error's message refers to it.
     isNamed = error instanceof Error && error.message.includes(directory.path)
     throw error
   } finally {

@@ -101,7 +101,8 @@ function describeUnpaidRefund(id: string, context: AfterSale): CaseDetails {
   // A case that has opened again ends with its number.
   const ids = [id, id.replace(/:\d+$/, '')]
   const failure = context.failures?.find(one => ids.includes(`unpaidRefund:${one.refundId}`))
-  // The failed refund is one that the order's end has made, or the replacement of such a refund.
+  // Whether the failed refund was made by the order's cancellation or by a release, or is the replacement of such a
+  // refund.
   const isOfEnding =
     failure && !context.refunds.some(one => one.id === failure.refundId && !one.isReplacement)
   const atGateway = isOfEnding ? refundAtGateway : caseKinds.unpaidRefund

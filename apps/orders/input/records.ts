@@ -183,7 +183,7 @@ function purchaseOf(order: PlainOrder, place: string, spelling: Spelling, ts?: s
     ts: time('time', order.time ?? ts, place, spelling),
     type: 'PURCHASED',
     customer: id("a customer's id in 'customer'", order.customer, place),
-    // An order that pays nothing is rejected as unpaid, unless its items cost nothing too. So it gets a free item.
+    // An order that pays nothing is rejected as underpaid, unless its items cost nothing too. So it gets a free item.
     items: value === 0 ? [{ sku: 'free', seller: 'shop', price: 0, freight: 0 }] : [],
     payments: [{ type: 'card', installments: 1, value }],
   }

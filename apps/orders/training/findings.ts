@@ -152,7 +152,8 @@ function rankInputs(training: Training): { input: string; effect: number; auc: n
     const ranked = samples
       .map(({ isFraud, weights }) => ({ isFraud, probability: weights.get(input) ?? 0 }))
       .sort((a, b) => b.probability - a.probability)
-    // The mean weight of the frauds minus that of the good orders, whose divisor is negative.
+    // The mean weight of the frauds minus the mean weight of the good orders. `frauds - samples.length` is the number
+    // of good orders with a minus sign, so their weights are subtracted.
     const effect = ranked.reduce(
       (sum, { isFraud, probability }) => sum + probability / (isFraud ? frauds : frauds - samples.length),
       0,

@@ -92,7 +92,8 @@ function findCancellationDebtCause(sale: Sale, context: AfterSale, refunded: num
   )
   // The chargebacks give the customer less than the cancellation owes.
   if (owed > takenByChargebacks) return 'unpaidRefund'
-  // The order was not cancelled by the chargeback alone, and the dispute that holds up its refund is still open.
+  // A refund that a cancellation has withheld is a case while the dispute is open, unless only the chargeback has
+  // cancelled the order.
   if (!sale.isStopped && openDisputeIds(context).length > 0) return 'unpaidRefund'
   return undefined
 }

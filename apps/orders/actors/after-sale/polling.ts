@@ -34,8 +34,8 @@ export function nextPollMs(context: AfterSale): number {
 }
 
 /**
- * The delay before the next ask: half the time since the latest message, between a second and a day. After a refund of
- * 12:00, an ask at 12:10 is followed by one at 12:15.
+ * The delay before the next ask: half the time since the latest message, between a second and a day. If a refund came
+ * at 12:00, an ask at 12:10 is followed by one at 12:15. If the actor need not poll, it asks only to keep its order.
  */
 function nextAskMs(context: AfterSale): number {
   if (!mustPollOrder(context)) return keepOrderMs

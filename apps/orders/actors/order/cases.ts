@@ -26,9 +26,9 @@ export function casesOfOrder(snapshot: TaggedOrder): Case[] {
 export function closableCases(context: OrderContext): Case[] {
   const { facts, purchase, charges, bookings, partCancel, afterSale, closedCases } = context
   if (purchase?.intake?.isShadow) return []
+  const cases: Case[] = []
   // An order is `notShipped` if it is past its promised date, a booked shipment is not with its carrier yet, and the
   // shop still has some of the money.
-  const cases: Case[] = []
   if (
     facts.ESTIMATED_DELIVERY_DEADLINE !== undefined &&
     bookings.length > 0 &&
@@ -36,7 +36,7 @@ export function closableCases(context: OrderContext): Case[] {
     sumAmounts(charges) > (afterSale?.refunded ?? 0)
   )
     cases.push({ id: 'notShipped', kind: 'notShipped', since: facts.ESTIMATED_DELIVERY_DEADLINE })
-  // The shop has cancelled one of several shipments, which the order cannot do by itself.
+  // The shop has tried to cancel one of several shipments, but an order cannot cancel a part of itself.
   if (partCancel && purchase && facts.CANCEL === undefined)
     cases.push({ id: `partCancel:${partCancel.shipment}`, kind: 'partCancel', since: partCancel.at })
   return closedCases ? cases.filter(({ id }) => !closedCases.includes(id)) : cases

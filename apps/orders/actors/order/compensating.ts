@@ -12,7 +12,8 @@
  * confirmation mail. Then `checking` reads the after-sale actor, which may know more than the order does:
  * - Usually nothing has happened, and the order refunds 100.
  * - If a chargeback stands, the bank has already taken money back. The order withholds this refund and all that follow.
- * - If 30 were refunded in the gateway's dashboard, the order lowers its refund to 70, and records 30 as a shortfall.
+ * - If 30 were refunded in the gateway's dashboard and the order was not told in time, it lowers its refund to 70, and
+ *   records 30 as a shortfall.
  */
 import { and, assign, type DoneActorEvent, enqueueActions } from 'xstate'
 import type { RefundLookup, RefundStatus } from '../common/messages.js'
@@ -116,7 +117,10 @@ const dropNewest = update(finishNewest)
 const compensated = (agent: string) =>
   [publish('UNDONE', agent, context => ({ ...newestCompensation(context) })), dropNewest] as const
 
-/** The transition for a compensation that has failed for good. It moves to `unresolved`, and the others go on. */
+/**
+ * The transition for a compensation that has failed for good. It adds that compensation to the context's list
+ * `unresolved`, and goes on with the others.
+ */
 const onFailure = (agent: string) =>
   ({
     target: 'next',

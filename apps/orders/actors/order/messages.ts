@@ -90,7 +90,7 @@ const reserveRefund = update((context, event) => {
   const wanted = canRefund && event.wanted <= sumAmounts(left) ? event.wanted : 0
   const parts = event.parts && [...event.parts, ...allocateNewestFirst(left, wanted)]
   const refunded = roundToCents(event.refunded + wanted)
-  // The refunds now take all of the charges, and they did so before any shipment was handed over.
+  // Whether the refunds take all of the charges, and did so before any shipment was handed over.
   const isRefundedUnshipped =
     refunded > 0 && wanted === sumAmounts(left) && (wasUnshipped || handedOverShipments(context).length === 0)
   return {

@@ -50,8 +50,8 @@ async function checkPayment(orderId: string, reference: string, targets: EventTa
     return
 
   // In release 1.2 and earlier, an order whose event was lost waited forever, so the staff may have shipped it by hand.
-  // The purchases of those releases have no `stripeMark`. They get a case instead of going on, and so does an order
-  // that a carrier has already reported.
+  // Such an order, whose purchase has no `stripeMark`, gets a case instead of going on. So does an order that a carrier
+  // has already reported.
   const isUntouched =
     (await orders.findPurchase(orderId))?.intake?.stripeMark !== undefined &&
     handedOverShipments(order).length === 0
@@ -64,7 +64,7 @@ async function checkPayment(orderId: string, reference: string, targets: EventTa
     )
 }
 
-/** Checks an intent that the purchase names, but that has no mark, or has it under another key than STRIPE_MARK. */
+/** Checks an intent that the purchase names, but that has no mark under the key that the purchase has recorded. */
 async function checkUnmarked(
   orderId: string,
   intent: Stripe.PaymentIntent,
