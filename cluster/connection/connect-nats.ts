@@ -24,9 +24,9 @@ const OWN_OPTIONS = new OptionNames<ConnectNatsOptions>('the second argument of 
 })
 
 /**
- * Opens a plain NATS connection of your own, from the same options as `cluster`. It logs in, checks certificates and
- * leaves a dead server as a member's connection does, and reconnects until you close it. A connection has no JetStream
- * domain, so pass `domain` to `jetstream()` yourself.
+ * Opens a plain NATS connection of your own, from the same options as `cluster`. Like a member's connection, it logs
+ * in, checks certificates, and switches to another server when its server dies. It keeps reconnecting until you close
+ * it. A connection has no JetStream domain, so pass `domain` to `jetstream()` yourself.
  *
  * @example
  * const nats = await connectNats({ servers: 'tls://nats-1:4222' }, { label: 'mailer' })
