@@ -34,6 +34,8 @@ export function childLogger(parent: ParentLogger, fields: Record<string, unknown
   const method =
     (level: Level): LogMethod =>
     (first: unknown, ...rest: unknown[]) => {
+      // As in pino, the first argument is either the message or an object with fields. An error without a message
+      // argument gives the line its own message.
       if (typeof first !== 'object') return parent[level]?.({ ...fields }, messageOf([first, ...rest]))
       const message =
         messageOf(rest) || (isAnyError(first) ? withoutUrlSecrets(messageOf([read(first, 'message')])) : '')
@@ -65,6 +67,8 @@ function formattable(value: unknown): unknown {
   const text = () => withoutUrlSecrets(String(value))
   if (isAnyError(value)) return text()
   const safe = withLoggableErrors(value)
+  // If the value holds an error, `safe` is a converted copy, which lacks the value's own `toString`. The copy gets a
+  // replacement, so that `%s` still shows the value's text.
   if (Object.is(safe, value) || !hasOwnText(value as object)) return safe
   return Object.defineProperty(safe, 'toString', { value: text })
 }

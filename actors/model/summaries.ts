@@ -86,6 +86,7 @@ export function joinedSuggestions(parts: readonly Partial<Suggested>[], limit: n
   const attributes = parts.flatMap(part => part.attributes ?? [])
   return {
     attributes: first(attributes, compareStrings),
+    // Lists of actors are sorted by address, and an address has its key in encoded form.
     keys: first(keys, (a, b) => compareStrings(encodeToken(a), encodeToken(b))),
     values: first(values, compareValues),
   }

@@ -44,6 +44,7 @@ function isHeader(value: string | undefined): boolean {
   return value !== undefined && /^[ -~]+$/.test(value) && value === value.trim()
 }
 
+/** Cuts baggage to `BAGGAGE_CHARS_MAX` by leaving out each comma-separated member that does not fit. */
 function fitting(baggage: string): string {
   if (baggage.length <= BAGGAGE_CHARS_MAX) return baggage
   let kept = ''

@@ -1,4 +1,8 @@
-/** How a record notes the work of a machine that an edit or an import has kept from beginning. */
+/**
+ * A machine begins the `invoke` and `after` of a state when it enters that state. If an edit of the machine adds such
+ * work to a state that is active already, or an actor is imported from a snapshot of XState, the work does not begin.
+ * The actor's record notes it with a mark.
+ */
 
 /** An `invoke` or `after` of an active state that is not running (machines/statechart/migration/work-marks.ts). */
 export interface WorkMark {

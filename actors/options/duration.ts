@@ -28,6 +28,10 @@ export type WithDurations<Options> = {
 /** What a message says is expected in place of an invalid duration. */
 export const A_DURATION = "milliseconds or a duration such as '30s' or '1h30m'"
 
+/**
+ * One number with its unit. The flag `y` makes each match begin where the last one ended, so matching stops at the
+ * first invalid character, and `parseDuration` finds that some text is left.
+ */
 const PART = /(\d+(?:\.\d+)?) ?(ms|[smhdw]) ?/gy
 
 /** Milliseconds, rounded to an integer. Undefined if the string is not a duration, as is a number without a unit. */

@@ -14,7 +14,10 @@ export interface WarningLogger {
 
 type NameOf<Options> = Options extends unknown ? keyof Options & string : never
 
-/** Every name of `Options`, so that the compiler finds one that is missing; for an option that has options, their names. */
+/**
+ * Every name of `Options`, so that the compiler finds one that is missing. The value is `true` for a plain option, and
+ * the nested names for an option that has options of its own.
+ */
 export type Names<Options> = { readonly [Name in NameOf<Options>]: true | OptionNames<never> }
 
 export interface NameRules {
@@ -77,7 +80,10 @@ export class OptionNames<Options> {
     return undefined
   }
 
-  /** The option that an unknown name stands for; a path such as `retry.attempts` for one that is nested. */
+  /**
+   * Returns the option that an unknown name stands for, or a path such as `retry.attempts` for a nested option. The
+   * name may be a peer's name, which is what another library calls the option (`PEER_NAMES`), or else a misspelling.
+   */
   meant(name: string, options: object = {}): string | undefined {
     const missed = nearMiss(name, this.names)
     return peerNamesFor(name, options).find(path => this.#has(path.split('.'))) ?? missed
@@ -99,17 +105,25 @@ export class OptionNames<Options> {
     return undefined
   }
 
-  /** Refuses an unknown name by returning a problem, or warns of it once, as the rules say. */
+  /**
+   * Refuses an unknown name by returning a problem, or warns of it once. The first rule that applies decides:
+   * 1. A name in `ignored` skips the next two rules.
+   * 2. A name in `refused` is refused with its advice.
+   * 3. A name that stands for an option (see `meant`) is refused with that suggestion.
+   * 4. Any other name is refused if `others` is `refuse`, and otherwise gets a warning.
+   */
   #unknown(name: string, options: object, logger: WarningLogger | undefined): OptionProblem | undefined {
     const { others = 'warn', refused, ignored } = this.#rules
     const option = name.slice(0, NAME_CHARS_MAX)
     const unknownOption = `${this.#subject} has no option '${option}'`
+    // The caller has passed a signal in place of `{ signal }`, and `name` is one of the signal's own properties.
     if (options instanceof AbortSignal) return this.#notAnObject(options)
     const advice = adviceIn(ignored, name)
     if (advice === undefined) {
       const instead = adviceIn(refused, name)
       if (instead !== undefined) return { message: `${unknownOption}: ${instead}`, details: { option } }
-      // Whether a peer's name is refused can depend on the other options, so only the edit distances are skipped.
+      // A name that has already had its warning misspells no option, so the costly search is not repeated. A peer's
+      // name is checked each time, since whether it is refused can depend on the other options (see `LABELS`).
       const isHarmless = hasWarned(unknownOption, logger) && peerNamesFor(option, options).length === 0
       const meant = isHarmless ? undefined : this.meant(option, options)
       const listed = others === 'refuse' ? `${this.#expected()}; ` : ''
@@ -173,6 +187,7 @@ const TOPICS = {
   usage: topicWith('further warnings of this kind are not logged'),
 }
 
+/** `lastWords` is appended to the last warning that the topic's bound allows. `warned` has the keys by logger. */
 function topicWith(lastWords: string): { lastWords: string; warned: WeakMap<WarningLogger, Set<string>> } {
   return { lastWords, warned: new WeakMap() }
 }
@@ -236,6 +251,7 @@ const PEER_NAMES: Readonly<Record<string, string | Readonly<Record<string, strin
   overallMs: 'scheduleToCloseTimeout maxRetryTime maxRetryDuration maxDuration totalTimeout deadline',
   heartbeatMs: 'heartbeatTimeout',
   retry: 'retryPolicy retryOptions retriesAllowed backoff',
+  // This is not an option. Its entries are the options that may be nested in `retry` (see the function `inRetry`).
   inRetry: {
     attempts: 'attempts retries maxAttempts maximumAttempts maxRetries maxRetryAttempts retryLimit tries',
     initialMs:
@@ -327,6 +343,7 @@ export function peerNamesFor(name: string, given: object): readonly string[] {
   return LABELS.includes(name) ? options.filter(option => !(option in given)) : options
 }
 
+/** Turns `PEER_NAMES` around: for each peer's name, without case and separators, the options that it may mean. */
 function inverted(): Map<string, string[]> {
   const options = new Map<string, string[]>()
   const entries = Object.entries(PEER_NAMES).flatMap(([option, peers]) =>

@@ -11,11 +11,11 @@ import type { LogPosition } from './journal.js'
 
 /** Describes a checkpoint, and is used to verify it after a download. */
 export interface CheckpointMetadata {
-  /**
-   * The position of the last entry that the checkpoint covers, then the number and chain hash of its commit.
-   */
+  /** The position of the last entry that the checkpoint covers. */
   readonly position: number
+  /** The number of the commit that has this entry. */
   readonly commits: number
+  /** The hash of that commit in the journal's hash chain, from which later commits continue. */
   readonly chain: string
   /** Position of its first entry; one more than `position` when there is none. */
   readonly historyFrom: number

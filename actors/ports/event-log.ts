@@ -1,9 +1,10 @@
 /**
- * The event log: the events that the root actors of one type have published, in one order. It is read from a journal's commits.
- * A cluster has one for each shard, and exports them all to the stream `EVENTS`.
+ * The event log: the events that the root actors of one type have published, in one order. It is read from a journal's
+ * commits. A cluster has one for each shard, and exports them all to the stream `EVENTS`.
  *
- * An offset is a list of integers joined by dots. The first two give the order; further ones help its reader to find the location.
- * In the log of a shard it ends with a colon and the shard's number.
+ * An offset is a list of integers joined by dots. The first two give the order, and identify the event. An offset of
+ * the stream `EVENTS` has two more: the event's sequence in that stream, and the second in which the stream was
+ * created. An offset in the log of a shard ends with a colon and the shard's number, as in `120.1:3`.
  */
 
 import {
@@ -78,6 +79,7 @@ export function parseOffset(offset: string): readonly [number, number, ...number
       `an offset that it returned, or '${START_OFFSET}'`,
       `'${offset}'`,
     )
+  // `parseInt` stops at the colon, which drops the shard's number from the last part.
   return offset.split('.').map(part => Number.parseInt(part, 10)) as [number, number]
 }
 
@@ -103,6 +105,7 @@ export function startOfLog(offset: string): string {
 
 /** The offset after which reading begins with that event. */
 export function offsetBefore(offset: string): string {
+  // Step back by one in the order (the second part) and, for `EVENTS`, in the stream's sequence (the third part).
   const parts = parseOffset(offset).map((part, index) => (index === 1 || index === 2 ? part - 1 : part))
   return inShard(parts.join('.'), shardIn(offset))
 }

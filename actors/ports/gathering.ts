@@ -30,10 +30,13 @@ export class Gathering {
   }
 
   #arrive(preparation: Promise<unknown>, resume: () => void): void {
+    // The first caller to arrive opens a round, which waits for all preparations that are running now. The caller's own
+    // is added in case an earlier round has given up on it, and removed it from `#preparing`.
     const round: Round = this.#round ?? { missing: new Set(this.#preparing).add(preparation), waiting: [] }
     this.#round = round
     this.#preparing.delete(preparation)
     round.waiting.push(resume)
+    // A caller that the round was not waiting for goes on with the others, but does not restart the timer.
     if (!round.missing.delete(preparation)) return
     round.cancelTimer?.()
     if (round.missing.size === 0) this.#end(round)

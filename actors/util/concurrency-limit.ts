@@ -9,6 +9,7 @@ export function limitConcurrency(max: number): <Result>(task: () => Promise<Resu
     try {
       return await task()
     } finally {
+      // A waiting task takes over this task's slot, so `running` falls only if no task waits.
       const begin = waiting.shift()
       if (begin === undefined) running--
       else begin()

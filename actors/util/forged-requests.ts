@@ -36,8 +36,10 @@ export function forgeryProblem(headers: Headers, hasDataType: boolean): string |
 /** Browsers send `Sec-Fetch-Site` over HTTPS and to localhost, and `Origin` with every write. Other clients send neither. */
 function isCrossOrigin(headers: Headers): boolean {
   const { origin, 'sec-fetch-site': site } = headers
+  // `none` means that the user has made the request directly, as from a bookmark.
   if (site !== undefined) return site !== 'same-origin' && site !== 'none'
   if (origin === undefined) return false
+  // A sandboxed frame or a local file has the origin `null`.
   if (!URL.canParse(origin)) return true
   const { protocol, host, hostname } = new URL(origin)
   const withPort = `${host}:${protocol === 'https:' ? 443 : 80}`
@@ -58,6 +60,7 @@ function hostsOf(headers: Headers): string[] {
 }
 
 function wasPreflighted(headers: Headers, hasDataType: boolean): boolean {
+  // Over plain HTTP a browser sends no `Sec-Fetch-Mode`, so the other headers decide.
   const { authorization, 'sec-fetch-mode': mode = 'cors' } = headers
   // Forms and `no-cors` requests are never preflighted: a header that suggests it comes from a proxy.
   if (mode !== 'cors') return false

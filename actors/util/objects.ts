@@ -36,9 +36,11 @@ export function isError(value: object): value is Error {
 /** Returns the prototype of the same built-in class in this realm, or the given one if its class is not built in. */
 function counterpartOf(prototype: object): object {
   const type: unknown = Object.getOwnPropertyDescriptor(prototype, 'constructor')?.value
+  // Fake timers mark their `Date` class with `isFake`.
   if (typeof type === 'function' && Reflect.get(type, 'isFake') === true && 'getTime' in prototype)
     return NativeDate.prototype
   if (typeof type !== 'function' || type.prototype !== prototype) return prototype
+  // Only a built-in class has no source text. A user's class that is called `Map` must not be taken for the global one.
   if (!/\{\s*\[native code\]\s*\}$/.test(Function.prototype.toString.call(type))) return prototype
   const here: unknown = type.name === 'Date' ? NativeDate : Reflect.get(globalThis, type.name)
   return typeof here === 'function' ? here.prototype : prototype

@@ -9,6 +9,7 @@
 export function sharedByCopies<Value>(name: string, initial: Value): Value {
   const key = Symbol.for(`perdure.${name}`)
   if (!Reflect.has(globalThis, key)) Reflect.defineProperty(globalThis, key, { value: initial })
+  // If `globalThis` is frozen, the property could not be defined, and each copy keeps its own value.
   return Reflect.get(globalThis, key) ?? initial
 }
 
@@ -19,6 +20,7 @@ export function recognizeInCopies(name: string, type: { readonly prototype: obje
   Object.defineProperty(type, Symbol.hasInstance, {
     value(this: unknown, value: unknown): boolean {
       if (typeof value !== 'object' || value === null) return false
+      // A subclass inherits this method, and gets the ordinary `instanceof`.
       if (this !== type) return Function.prototype[Symbol.hasInstance].call(this, value)
       return Object.getPrototypeOf(value)?.[brand] === true
     },

@@ -50,6 +50,7 @@ export class Sequencer {
     return turn?.then(leave)
   }
 
+  /** Unlinks a call from its line. Only the first call of a line wakes the next one when it leaves. */
   #remove(key: string, { previous, next }: Link): void {
     if (previous === undefined) next?.wake?.()
     else previous.next = next

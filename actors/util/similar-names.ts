@@ -16,6 +16,8 @@ export function nearestFirst(asked: string, names: Iterable<string>): string[] {
 function nameDistance(asked: string, given: string): number {
   const [written, name] = [asked.toLowerCase(), given.toLowerCase()]
   const last = name.slice(name.lastIndexOf('.') + 1)
+  // The half points rank a prefix after a distance of 0 and before one typing error, and a match of the last segment
+  // just after an equally good match of the whole name.
   if (name.startsWith(written) || last.startsWith(written)) return 0.5
   return Math.min(distance(written, name), distance(written, last) + 0.5)
 }
@@ -42,6 +44,7 @@ export function plainName(name: string): string {
   return name.toLowerCase().replace(/[-_ ]/g, '')
 }
 
+/** Matches a unit at the end of a name or before a final `Max`, as in `delayInSeconds`, `timeout_ms` or `waitMsMax`. */
 const UNIT =
   /(?<=[a-z])(?:_?In|_in)?(?:Ms|MS|Millis|Milliseconds|Secs?|Seconds|Minutes|_(?:ms|secs?|seconds))(?=(?:Max)?$)/
 
@@ -55,6 +58,7 @@ function stemOf(name: string): string {
 
 function isMistyped(written: string, name: string): boolean {
   const edits = distance(written, name)
+  // A swap of two letters is one typing error, but has an edit distance of 2.
   if (edits === 2 && isSwapped(written, name)) return true
   if (name.length < 4 || written.length < 3) return false
   return edits <= (Math.min(written.length, name.length) < 8 ? 1 : 2)

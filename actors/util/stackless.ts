@@ -1,4 +1,7 @@
-/** Makes an error whose stack is replaced at once. Capturing a stack is most of the cost of an error. */
+/**
+ * Makes an error without capturing a stack, which is most of the cost of an error. It is for callers that give the
+ * error another stack anyway.
+ */
 export function stackless(make: () => Error): Error {
   const { stackTraceLimit } = Error
   // An assignment would throw where the built-in classes are frozen.

@@ -11,6 +11,7 @@ interface Change<Value> {
   /** The index of its key in `Store.keys`, or `REMOVED`. */
   readonly index: number
   readonly value: Value | undefined
+  /** The previous change of the same key. If the key was removed and added again, that change has another index. */
   readonly before: Change<Value> | undefined
 }
 
@@ -21,9 +22,12 @@ interface Store<Key, Value> {
   readonly indexes: Map<Key, number>
   /** The newest change at each index. */
   readonly changes: Change<Value>[]
-  /** The index that each version has changed. Its length is the newest version. */
+  /**
+   * The index that each version has changed. Version 0 is the store's initial content, so the length of the log is the
+   * newest version.
+   */
   readonly log: number[]
-  /** By the function that was given to `mapGroups`. */
+  /** The cached results of `mapGroups`, for each function that was given to it. */
   mapped: Map<unknown, MappedGroups> | undefined
 }
 
@@ -128,7 +132,9 @@ export class VersionedMap<Key, Value> {
   }
 
   /**
-   * Maps groups of successive entries, some of which may be empty. Only those that differ from the last call are mapped again.
+   * Splits the store into groups of `GROUP_ENTRIES` indexes, and returns the result of `map` for the entries of each
+   * group. A group whose entries were all removed is mapped as an empty list. The results are cached, and only the
+   * groups that differ from the last call are mapped again, so a sum or a minimum over a large map is cheap.
    * @param map a pure function, and the same object in each call
    * @returns a list that the next call changes
    */
@@ -138,6 +144,7 @@ export class VersionedMap<Key, Value> {
     const mapped = store.mapped.get(map) ?? { version: this.#version, results: [] }
     store.mapped.set(map, mapped)
     const { version, results } = mapped
+    // The cached results belong to `version`, which may be older or newer than this map.
     const changed = store.log.slice(Math.min(version, this.#version), Math.max(version, this.#version))
     for (const group of new Set(changed.map(index => Math.floor(index / GROUP_ENTRIES))))
       if (group < results.length) results[group] = map(...this.#group(group))
@@ -182,6 +189,7 @@ export class VersionedMap<Key, Value> {
   /** Returns a store to which a change may be added: this version's own, or a copy (see the top of the file). */
   #writable(): Store<Key, Value> {
     const store = this.#store
+    // The empty map is shared by all users, so its store is never written.
     const isNewest = this.size > 0 && store.log.length === this.#version
     if (isNewest && this.#version <= 2 * this.size + SPARE_CHANGES) return store
     return storeOf(this.keys() as Key[], this.values())

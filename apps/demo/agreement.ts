@@ -75,6 +75,7 @@ export async function compareWithTable(
   for (const orderId of states.keys())
     if (!listed.has(orderId)) differing.push(`${orderId} is not in the table`)
   return {
+    // Each order of either side has at most one line in `differing`.
     agreeing: new Set([...listed, ...states.keys()]).size - differing.length,
     orders: states.size,
     differing: differing.slice(0, differingShownMax),

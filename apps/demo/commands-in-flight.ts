@@ -1,6 +1,7 @@
 /**
- * Commands that were sent and are not settled yet. After a crash, they are sent again in the original order. The
- * duration of a command counts from its first sending and includes crashes.
+ * Commands that were sent and are not settled yet. A command is applied once its step is committed, and settled once
+ * its order has also finished the work that followed. After a crash, the commands are sent again in the original order.
+ * The duration of a command counts from its first sending and includes crashes.
  *
  * Invariants: at most `max` commands are in flight; each is first applied, then settled, each exactly once.
  */
@@ -100,6 +101,7 @@ export class CommandsInFlight {
     return Math.max(1, Math.round((this.#clock.now() - at) * 1000))
   }
 
+  /** Wakes the callers of `until`, so that they check their conditions again. */
   #move(): void {
     for (const moved of this.#waiting.splice(0)) moved()
   }
@@ -121,6 +123,7 @@ function microseconds(): Histogram {
 }
 
 function percentiles(histogram: Histogram): Percentiles {
+  // Converts microseconds to milliseconds with two decimals.
   const ms = (percentile: number) => Math.round(histogram.getValueAtPercentile(percentile) / 10) / 100
   return { p50: ms(50), p99: ms(99) }
 }

@@ -163,6 +163,7 @@ async function conclude(
   const { inFlight, unhandled, kills, circuitOpened } = supervisor
   const findings = await auditJournal(journalDirectory(directory), source.again().commands())
   const ledger = await countLedger(ledgerFile(directory))
+  // The shop's own table of statuses is optional, and is looked for next to the input file.
   const table = input === undefined ? undefined : join(dirname(input), 'orders.csv')
   return {
     title: source.title,

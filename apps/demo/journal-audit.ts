@@ -68,7 +68,9 @@ export async function auditJournal(
   try {
     const pragma = (name: string): number => database.pragma(name, { simple: true }) as number
     freeBytes = pragma('freelist_count') * pragma('page_size')
+    // An actor's `seq` is the number of its steps.
     steps = database.prepare<[], number>('SELECT total(seq) FROM actors').pluck().get() ?? 0
+    // An address with a second slash is that of an order's child.
     const orders = database.prepare<[], { address: string; value: string }>(
       "SELECT address, value FROM actors WHERE address GLOB 'order/*' AND address NOT GLOB 'order/*/*' ORDER BY address",
     )
@@ -78,6 +80,7 @@ export async function auditJournal(
     for (const { address, value } of orders.all()) {
       const orderId = decodeURIComponent(address.slice('order/'.length))
       states.set(orderId, orderState(JSON.parse(value)))
+      // For the digest: the state values that the order has passed through, and the results of its activities.
       const path: string[] = []
       const brought: string[] = []
       for (const entry of history.iterate(address)) {
@@ -99,6 +102,10 @@ export async function auditJournal(
 
 /** Compares the commands in the journal with the acknowledged ones. */
 class CommandCount {
+  /**
+   * For each command, how often it was acknowledged minus how often the journal has it. A positive count means lost,
+   * and a negative one surplus.
+   */
   readonly #missing = new Map<string, number>()
 
   expect(orderId: string, { type, at }: Event): void {

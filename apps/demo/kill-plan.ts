@@ -17,6 +17,7 @@ interface Moment {
 export class KillPlan {
   readonly #moments: Moment[]
   readonly #kill: () => boolean
+  /** The number of kills whose moment has been reached, but which have not hit a process yet. */
   #coming = 0
   #allDone: (() => void) | undefined
 

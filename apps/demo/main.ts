@@ -55,6 +55,7 @@ try {
   process.exitCode = interruption.signal.aborted ? INTERRUPTED : 1
   if (!interruption.signal.aborted) await printFailure(error as Error)
 }
+// The demo is over, so closing the channel to the parent process must not count as an interruption.
 process.off('disconnect', interrupt)
 if (process.connected) process.disconnect()
 
@@ -98,6 +99,7 @@ async function run(given: ProgramOptions, options: DemoOptions): Promise<Shown> 
   return { text, json, isFaultless: isClusterFaultless(result) }
 }
 
+/** `--summary` replaces the table with a few sentences, unless `--table` or `--json` is given too. */
 function endsWithSummary({ summary = false, table, json }: ProgramOptions): boolean {
   return summary && !table && !json
 }

@@ -11,12 +11,17 @@ export interface MoneyFindings {
   readonly cancelledUnrefunded: number
 }
 
-/** @param amounts by order id, in the shop's currency */
+/**
+ * All three maps are by order id.
+ * @param amounts what each order costs, in the shop's currency
+ * @param kept the charges minus the refunds of each order, according to the gateway's ledger
+ */
 export function findMoney(
   states: ReadonlyMap<string, string>,
   amounts: ReadonlyMap<string, number>,
   kept: ReadonlyMap<string, number>,
 ): MoneyFindings {
+  // Money that was kept for an unknown order is misplaced too.
   let misplaced = [...kept.keys()].filter(orderId => !states.has(orderId)).length
   let cancelledUnrefunded = 0
   for (const [orderId, state] of states) {

@@ -31,6 +31,8 @@ export function* generateOrders(
   const random = new Random(seed)
   const customers = new Customers(random)
   const coming = new EventHeap<Happening>()
+  // Plans an order and schedules its records. `amount` is its median value, which is far higher in a burst than in an
+  // ordinary order. `nth` makes its id unique.
   const place = (purchasedAt: number, customer: string, amount: number, nth: number) => {
     const orderId = `${random.hex(24)}${nth.toString(16).padStart(8, '0')}`
     const plan = planOrder({ orderId, customer, purchasedAt, amount }, random)

@@ -112,6 +112,7 @@ function timesOf(course: Course, purchased: number, estimatedAt: number, random:
 
 /** The items of a purchase and its payments, which have the same sum. */
 function basket({ customer, amount }: PlannedOrder, random: Random) {
+  // `pick` returns one of the keys, weighted by its value: 86 of 100 orders have one item.
   const count = random.pick({ 1: 86, 2: 8, 3: 4, 4: 2 })
   const items = Array.from({ length: Number(count) }, () => ({
     sku: random.hex(8),
@@ -128,6 +129,7 @@ function paymentsOf(total: number, random: Random) {
   const installments =
     type === 'credit_card' ? Number(random.pick({ 1: 45, 2: 16, 3: 15, 6: 14, 10: 10 })) : 1
   if (type !== 'voucher') return [{ seq: 1, type, installments, value: total }]
+  // An order that is paid by voucher is split into two payments.
   const first = cents(total * random.fraction())
   return [
     { seq: 1, type, installments, value: first },

@@ -21,6 +21,8 @@ export async function customerLanes(orders: OrderSource): Promise<Lane[]> {
   for await (const command of orders.commands()) {
     const { orderId, event } = command
     if (event.type === 'PURCHASED') customers.set(orderId, String(event.customer))
+    // Only the purchase names the customer. An event that comes before its purchase goes to a lane for that order
+    // alone.
     const customer = customers.get(orderId) ?? orderId
     const lane = lanes.get(customer)
     if (lane === undefined) lanes.set(customer, [command])

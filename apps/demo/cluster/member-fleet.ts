@@ -49,6 +49,7 @@ export class MemberProcess {
       message => (message === READY ? ready.resolve() : ready.reject(new ProcessError(message))),
     )
     this.#child = child
+    // Once the member has reported that it is ready, this rejection has no effect.
     child.ended
       .then(() => ready.reject(new ProcessError(`a member ended at its start: see ${this.#log}`)))
       .catch(ready.reject)
@@ -62,6 +63,7 @@ export class MemberProcess {
 
   /** Stops it in an orderly way: it hands its shards over first. */
   async stop(): Promise<void> {
+    // Any message tells the member's process to stop.
     this.#child?.send({})
     await this.#child?.ended
   }

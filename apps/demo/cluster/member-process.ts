@@ -27,6 +27,7 @@ const runtime = await createRuntime({
 })
 // The parent process has ended.
 process.on('disconnect', () => process.exit())
+// Any message from the parent process asks for an orderly stop.
 process.on('message', () => {
   void runtime.stop().then(() => process.exit())
 })

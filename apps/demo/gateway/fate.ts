@@ -25,6 +25,8 @@ export function fateOf(faults: GatewayFaults, request: 'charge' | 'refund', key:
   })
   if (request === 'charge' && faults.decline > 0 && draw('decline') < faults.decline)
     return met(false, 'declined')
+  // Each fault has a band of the range from 0 to 1 that is as wide as its share, and `below` is the end of the band.
+  // With `timeout=0.3,5xx=0.1`, a draw below 0.3 is a timeout, one below 0.4 is a 503, and any other has no fault.
   const drawn = draw(`${request}/${nth}`)
   const either = () => draw(`either/${request}/${nth}`) < 0.5
   let below = faults.timeout

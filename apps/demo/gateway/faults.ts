@@ -41,6 +41,7 @@ export const noFaults: GatewayFaults = {
 }
 
 const inMs: readonly string[] = ['latency', 'spread']
+/** The faults that exclude each other, so that their shares add up to at most 1. */
 const shared: readonly FaultName[] = ['timeout', '5xx', 'hang', 'drop']
 
 /** Milliseconds that a client waits in addition to the usual latency. */
@@ -64,6 +65,7 @@ export function parseFaults(text: string): Partial<GatewayFaults> {
       return [name, number === '' ? Number.NaN : Number(number)] as const
     })
   const given = Object.fromEntries(pairs)
+  // This call only validates: it throws for an unknown name or an invalid number.
   faultsWith(noFaults, given)
   return given
 }
@@ -84,6 +86,7 @@ export function faultsWith(before: GatewayFaults, given: Readonly<Record<string,
   }
   const faults = { ...before, ...given }
   const sum = shared.reduce((total, name) => total + faults[name], 0)
+  // Shares that add up to exactly 1 can exceed it by a rounding error.
   if (sum > 1 + Number.EPSILON) throw wrong(`${shared.join(', ')} together at most 1`, String(sum))
   return faults
 }

@@ -70,11 +70,14 @@ async function meet(
   met.set(about, nth)
   const { moves, answer, afterMs } = fateOf(faults, request, body.key, nth)
   if (afterMs > 0) await delay(afterMs)
+  // `moves` says whether the request is carried out, and `answer` what the client then gets. Only a charge has an
+  // `orderId`.
   const reply = !moves
     ? gateway.turnAway(request, body, answer)
     : 'orderId' in body
       ? gateway.charge(body, answer)
       : gateway.refund(body, answer)
+  // A late answer is sent after the client's time limit has passed.
   if (answer === 'dropped') response.destroy()
   else if (answer === 'late') setTimeout(send, 1.5 * answerMsMax(faults), response, reply)
   else if (answer !== 'never') send(response, reply)

@@ -43,6 +43,10 @@ export class Gateway {
     return { status: 200, body: { receiptId: receiptOf(key) } }
   }
 
+  /**
+   * Refunds a charge. A key that was never charged is not an error, and is answered with `refunded: false`. A refund is
+   * refused if it exceeds the charge, or repeats an earlier refund with another amount.
+   */
   refund({ key, amount }: Refund, answer: AnswerKind): GatewayAnswer {
     const charged = this.#charged.get(key)
     const before = this.#refunded.get(key)
