@@ -15,6 +15,7 @@ export interface OrderCommand {
 /** The command for the nth record of an order. */
 export function commandOf(record: OrderRecord, nth: number): OrderCommand {
   const { ts, order_id: orderId, final_status: _, estimated, ...event } = record
+  // A record has its times as text, and the event needs milliseconds. `estimated` is the promised delivery date.
   const promised = typeof estimated === 'string' ? { estimated: timeOf(estimated) } : {}
   return { id: `${orderId}:${nth}`, orderId, event: { ...event, ...promised, at: timeOf(ts) } }
 }

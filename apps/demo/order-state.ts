@@ -6,7 +6,10 @@ interface Open {
   readonly open: { readonly stage: string | object; readonly schedule: 'unpromised' | 'promised' | 'overdue' }
 }
 
-/** `value` is an order machine's state value. */
+/**
+ * `value` is an order machine's state value. An open order is in two parallel regions, `stage` and `schedule`. Any
+ * other order has ended, as in `'delivered'`, or is being canceled, as in `{ compensating: 'refunding' }`.
+ */
 export function orderState(value: unknown): string {
   if (typeof value === 'string') return words(value)
   if (typeof value !== 'object' || value === null || !('open' in value)) return words(outermost(value))
@@ -15,7 +18,10 @@ export function orderState(value: unknown): string {
   return schedule === 'overdue' ? `${words(stage)}, overdue` : words(stage)
 }
 
-/** `reviewing` for `{ reviewing: 'asking' }`, except for orders that wait for an operator. */
+/**
+ * Returns the name of the outermost state, such as `reviewing` for `{ reviewing: 'asking' }`. The exception is `{
+ * compensating: 'unresolved' }`, which gives `unresolved`, since that order waits for an operator.
+ */
 function outermost(value: unknown): string {
   if (typeof value !== 'object' || value === null) return String(value)
   const [state = '', within] = Object.entries(value)[0] ?? []

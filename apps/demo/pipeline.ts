@@ -43,6 +43,7 @@ export async function startPipeline({ directory, faults = {}, signal }: Pipeline
   return {
     supervisor,
     end,
+    // `supervisor.failed` also resolves after an orderly stop. The race then still waits for the work's own result.
     race: work => Promise.race([work, supervisor.failed.then(() => work), aborted(signal)]),
   }
 }

@@ -50,6 +50,7 @@ export class Random {
 
   /** A log-normally distributed number, for amounts of money. */
   logNormal(median: number, sigma: number): number {
+    // The Box-Muller transform turns two uniform numbers into a normally distributed number.
     const radius = Math.sqrt(-2 * Math.log(1 - this.fraction()))
     return median * Math.exp(sigma * radius * Math.cos(2 * Math.PI * this.fraction()))
   }

@@ -158,6 +158,9 @@ function faultRows({ ledger, circuitOpened }: DemoResult): [string, string][] {
   return rows.flatMap(([what, many, unit]) => (many === 0 ? [] : [[what, `${count(many)}${unit}`]]))
 }
 
+/**
+ * The row that compares the final states with the shop's own table, orders.csv. A run without that table has no row.
+ */
 function agreement({ agreement: found }: DemoResult): [string, string][] {
   return found === undefined ? [] : [['agree with orders.csv', `${found.agreeing}/${found.orders}`]]
 }

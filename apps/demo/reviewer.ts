@@ -13,6 +13,8 @@ const refusedShare = 35
 
 /** The answer to a review requested at `askedAt`; undefined for none. */
 export function reviewAnswer(orderId: string, askedAt: number): ReviewAnswer | undefined {
+  // Two bytes of the id's hash stand in for random numbers from 0 to 255: `chance` picks the answer, and `wait` is the
+  // number of minutes that the answer takes beyond five.
   const [chance = 0, wait = 0] = createHash('sha256').update(orderId).digest()
   const drawn = (chance * 100) / 256
   const at = askedAt + (5 + wait) * minuteMs

@@ -33,12 +33,14 @@ const runtime = await createRuntime({
   services: external.services,
   path: journalDirectory(directory),
   limits: {
-    // After a kill, the commands of a commit are stepped one by one. This limits them to those that can be in flight.
+    // After a crash, the runtime steps as many commands as one commit can hold one by one, which is slow. No more than
+    // `inFlightMax` commands are ever in flight, so a low limit keeps the restarts short.
     commitCommandsMax: inFlightMax,
   },
   onFailed: fail,
 })
 
+// The ids of the commands that the next `notices` message reports. `noticing` is true while that message is scheduled.
 let applied: string[] = []
 let unhandled: string[] = []
 let settled: string[] = []
@@ -82,13 +84,17 @@ async function apply(command: OrderCommand): Promise<void> {
   await settle(command)
 }
 
+/** Reports a command as settled, once its order has finished processing all events that were sent to it so far. */
 async function settle({ id, orderId }: Pick<OrderCommand, 'id' | 'orderId'>): Promise<void> {
   await runtime.settled(order, orderId)
   settled.push(id)
   notice()
 }
 
-/** Answers before the order continues: in event time, the hours that a person needs take no real time. */
+/**
+ * Plays the reviewer. The order's request for a review calls this function and waits for it. In event time, the clock
+ * follows the input, so an answer that was sent later could find that the review's deadline has passed.
+ */
 async function review(orderId: string): Promise<void> {
   const actor = runtime.actor(order, orderId)
   const askedAt = (await actor.getSnapshot())?.context.review?.askedAt

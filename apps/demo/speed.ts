@@ -19,11 +19,14 @@ export interface Speed {
 }
 
 const measuredMs = 3_000
-/** Not measured, since Node is still compiling the code. Ends at whichever limit is reached first. */
+/**
+ * The first groups are not measured, since Node is still compiling the code. The warm-up ends after this share of the
+ * groups or after this time, whichever comes first.
+ */
 const warmUp = { share: 1 / 3, ms: 3_000 }
 const groupOrders = 200
 
-/** More than a machine gets through in the time measured. */
+/** The measurement takes at most this many orders, which is more than a machine gets through in the time measured. */
 export const speedOrdersMax = 10_000
 
 interface Group {
@@ -53,6 +56,7 @@ export async function measureSpeed(source: OrderSource, options: SpeedOptions): 
   return speed
 }
 
+/** Divides the first `speedOrdersMax` orders into groups of `groupOrders`. The commands of later orders are dropped. */
 async function groupsOf(source: OrderSource): Promise<Group[]> {
   const groups: Group[] = []
   const byOrder = new Map<string, Group>()

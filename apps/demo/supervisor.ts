@@ -31,8 +31,10 @@ export class Supervisor {
   readonly #directory: string
   readonly #gateway: GatewayPlace
   #child: Child<FromRuntime, ToRuntime> | undefined
+  /** The commands that the next `#flush` sends to the runtime process, in one message. */
   #outbox: OrderCommand[] = []
   #phase: 'running' | 'finishing' | 'stopping' | 'abandoned' = 'running'
+  /** True from `kill` until the process has ended. */
   #killing = false
   readonly #ready = deferred()
   readonly #finished = deferred()
@@ -44,7 +46,7 @@ export class Supervisor {
     this.inFlight = new CommandsInFlight(inFlightMax, performance)
   }
 
-  /** Rejects when the runtime process ends unexpectedly. */
+  /** Rejects when the runtime process fails or ends unexpectedly. Resolves when the process has ended after `stop`. */
   get failed(): Promise<void> {
     return this.#stopped.promise
   }
@@ -64,14 +66,16 @@ export class Supervisor {
       message => this.#receive(message),
     )
     this.#child.ended.then(({ code, signal }) => this.#ended(code, signal)).catch(error => this.#fail(error))
-    // It was killed before it had started.
+    // If `kill` or `abandon` was called while the process was starting, that call could not reach the new process.
     if (this.#killing || this.#phase === 'abandoned') return this.#child.kill()
-    // Messages sent now are buffered until the process listens.
+    // The new process takes over what the previous process left open: it reports the commands that were already applied
+    // when they settle, and gets the others again. These messages are buffered until the process listens.
     this.#child.send({
       type: 'settle',
       commands: inFlight.unsettled.map(({ id, orderId }) => ({ id, orderId })),
     })
     this.#child.send({ type: 'commands', commands: inFlight.unapplied })
+    // The commands in the outbox are among `inFlight.unapplied`, and so have just been sent.
     this.#outbox = []
     if (this.#phase === 'finishing') this.#child.send({ type: 'finish' })
     if (this.#phase === 'stopping') this.#child.send({ type: 'stop' })
@@ -84,6 +88,7 @@ export class Supervisor {
     if (command.event.type === 'PURCHASED') await inFlight.until(() => !this.#hasUnapplied(command))
     inFlight.send(command)
     this.#outbox.push(command)
+    // The first command schedules the flush, and the others of this turn of the event loop go in the same message.
     if (this.#outbox.length === 1) setImmediate(() => this.#flush())
   }
 
@@ -118,6 +123,7 @@ export class Supervisor {
   }
 
   #flush(): void {
+    // During a kill nothing is sent, since `#launch` sends all unacknowledged commands to the next process.
     if (this.#outbox.length === 0 || this.#killing) return
     this.#child?.send({ type: 'commands', commands: this.#outbox })
     this.#outbox = []
@@ -125,6 +131,7 @@ export class Supervisor {
 
   /** Whether an earlier command of the same order has not been acknowledged yet. */
   #hasUnapplied({ id, orderId }: OrderCommand): boolean {
+    // A command's id is `<order id>:<n>`, so the earlier commands of the order have the numbers below n.
     for (let nth = Number(id.slice(orderId.length + 1)) - 1; nth > 0; nth--)
       if (this.inFlight.isUnapplied(`${orderId}:${nth}`)) return true
     return false

@@ -51,6 +51,7 @@ export async function measureVerdictTime(options: {
   const decide: Decide = purchase =>
     signal?.aborted ? Promise.reject(signal.reason) : verdictOf(runtime, purchase)
   try {
+    // The first run at full load is the warm-up, so its result is ignored.
     await atFullLoad(purchases.splice(0, count), decide)
     const perSecondMax = await atFullLoad(purchases.splice(0, count), decide)
     // Above the machine's capacity, the times would only measure how long the run is.
@@ -85,6 +86,7 @@ export function verdictOf(runtime: Runtime, { orderId, event }: Purchase): Promi
 /** Returns the purchases decided in a second. */
 async function atFullLoad(purchases: readonly Purchase[], decide: Decide): Promise<number> {
   const began = performance.now()
+  // The senders share one iterator, so each purchase is sent once and at most `inFlight` are open at a time.
   const remaining = purchases.values()
   const sender = async () => {
     for (const purchase of remaining) await decide(purchase)
@@ -93,6 +95,7 @@ async function atFullLoad(purchases: readonly Purchase[], decide: Decide): Promi
   return Math.ceil((1000 * purchases.length) / (performance.now() - began))
 }
 
+/** Sends the purchases at a fixed rate. Returns for each the milliseconds from when it was due until its verdict. */
 export async function atRate(
   purchases: readonly Purchase[],
   perSecond: number,
@@ -104,7 +107,7 @@ export async function atRate(
     const dueAt = began + (1000 * index) / perSecond
     while (performance.now() < dueAt) await delay(1)
     const time = decide(purchase).then(() => performance.now() - dueAt)
-    // Reported below, when all are sent.
+    // A failure must not count as an unhandled rejection while the loop still sends. `Promise.all` reports it below.
     time.catch(() => {})
     times.push(time)
   }

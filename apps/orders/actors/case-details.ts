@@ -98,11 +98,12 @@ const disputedPayment: CaseDetails = {
 
 function describeUnpaidRefund(id: string, context: AfterSale): CaseDetails {
   const { currency, intake } = context.sale?.purchase ?? {}
-  // A case that has opened again ends with its number.
+  // The id of a case that has opened again ends with a number, as in `unpaidRefund:r-1:2`. A refund's own id may end
+  // like that too, so both readings are tried.
   const ids = [id, id.replace(/:\d+$/, '')]
   const failure = context.failures?.find(one => ids.includes(`unpaidRefund:${one.refundId}`))
   // Whether the failed refund was made by the order's cancellation or by a release, or is the replacement of such a
-  // refund.
+  // refund. The refunds of cancellations and releases are recognized by their absence from `context.refunds`.
   const isOfEnding =
     failure && !context.refunds.some(one => one.id === failure.refundId && !one.isReplacement)
   const atGateway = isOfEnding ? refundAtGateway : caseKinds.unpaidRefund
@@ -131,6 +132,7 @@ export function describeCase(
       currency: context.sale?.purchase?.currency,
     }
   if (kind === 'unpaidRefund') return describeUnpaidRefund(id, context)
+  // A `dispute` notice has no case of its own. It adds the deadline and the amount to the case of its chargeback.
   const notice = context.notices?.find(
     one => id === (one.cause === 'dispute' ? `chargeback:${one.id}` : caseIdOf(one)),
   )
@@ -139,6 +141,7 @@ export function describeCase(
   const isUnnamed = cause === 'unnamedPayment'
   const dispute = context.notices?.findLast(one => one.cause === 'dispute' && one.reference === reference)
   if (isUnnamed && dispute) return { ...disputedPayment, reference, amount, currency, dueAt: dispute.dueAt }
+  // If the order has a purchase that does not name this payment, the customer may have paid twice.
   const own = noticeTexts[isUnnamed && hasPurchase(context) ? 'secondPayment' : cause]
   const fullText = own
     ? `${adaptToDelivery(own.text, cause, delivery)} Closing this case decides nothing, and moves no money.`

@@ -88,6 +88,7 @@ export const riskProfile = defineStore({
   schemas: { events: markSchemas },
   attributes: ({ context }) => ({ customer: context.customer, ...markAttributes(context) }),
   selectors: {
+    // An order's ask sends its purchase to the profile, and gets the result of this selector as the answer.
     [riskQuestion]: ({ context }, now, asksForFraud?: boolean) => answerOrder(context, now, asksForFraud),
   },
 })

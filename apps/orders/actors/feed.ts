@@ -10,6 +10,7 @@ export interface Feed {
   readonly since?: number
 }
 
+/** The key of the actor that remembers since when the setting GATEWAY_RELEASE has been on. */
 export const releasesFeed = 'releases'
 
 /** The key of a setting's actor is the name of the consumer group that does its work (../service/feeds/feeds.ts). */
@@ -20,6 +21,7 @@ export const feed = defineStore({
   store: {
     context: {} as Feed,
     on: {
+      // The earliest time wins, so a repeated TURN_ON, as at each start of the service, changes nothing.
       TURN_ON: ({ since }: Feed, { at }: { at: number }): Feed => ({ since: Math.min(since ?? at, at) }),
       TURN_OFF: (): Feed => ({}),
     },

@@ -18,12 +18,14 @@ export function lookUpsIn(runtime: () => Client | Promise<Client>): LookUps {
     async findClaims(orderId) {
       const client = await runtime()
       const afterSaleState = (await client.actor(afterSale, orderId).getSnapshot())?.context
+      // An order without an after-sale actor has no refund and no chargeback.
       if (afterSaleState === undefined) return false
       // Usually the order only needs to know whether a chargeback stands. If a refund was external, has failed or was
       // refused, the order's own summary may be out of date, so it gets the full status.
       if (!afterSaleState.refunds.some(one => one.isExternal || one.problem))
         return isChargedBack(afterSaleState)
       const orderSnapshot = await client.actor(order, orderId).getSnapshot()
+      // An external refund has no parts until the after-sale actor has had the order's answer, so they are found here.
       const taken = countedParts(
         orderSnapshot
           ? allocateExternalRefunds(afterSaleState, saleOf(orderSnapshot))
@@ -41,6 +43,7 @@ export async function readFollowUp(client: Client, orderId: string): Promise<Ord
   const snapshot = await actor.getSnapshot()
   if (snapshot?.value !== 'cancelled' && snapshot?.value !== 'rejected')
     return { holds: [], lateShipments: [], mayChange: false }
+  // This actor remembers since when the service has been releasing uncharged payments. Older orders get no release.
   const releases = await client.actor(feed, releasesFeed).getSnapshot()
   return planFollowUp(snapshot, await readEnd(actor.history()), releases?.context.since)
 }

@@ -17,6 +17,7 @@ export function typeIn(given: unknown): string {
     .replace(/[\s-]+/g, '_')
 }
 
+/** Whether a type is a spelling of `OrderCreated`, which marks a row that is a whole order rather than one event. */
 export function isOrderCreated(given: unknown): boolean {
   return /^\s*order[\s._-]*created\s*$/i.test(String(given))
 }

@@ -39,12 +39,17 @@ export function recordsOf(rows: readonly Row[]): OrderRecord[] {
   return Array.from(recordsWithRows(rows.filter(row => !isAbandoned(row))), ([record]) => record)
 }
 
-/** As `recordsOf`, one at a time, for a reader that wants further columns of a record's row. */
+/**
+ * As `recordsOf`, one at a time, for a reader that wants further columns of a record's row. A row that repeats a plain
+ * order with the same values is usually skipped. With `withRepeats`, it yields the purchase again, since its further
+ * columns may differ.
+ */
 export function* recordsWithRows(
   given: readonly Row[],
   { withRepeats = false } = {},
 ): Generator<[OrderRecord, Row]> {
   const rows = withoutRefunds(withoutFurtherItems(withoutUnrelatedTypes(given)))
+  // A first pass learns the file's formats of dates and numbers, which decide values such as `03/04/2026` and `1,250`.
   const spelling: Spelling = {}
   for (const row of rows) learn(row, spelling)
   const ts = rows.some(mayHaveTime) ? undefined : UNDATED
@@ -57,6 +62,7 @@ export function* recordsWithRows(
     const guest = mayHaveGuests ? guestOf(order.id) : undefined
     return purchaseOf({ ...order, customer: order.customer ?? guest }, place, spelling, ts)
   }
+  // The first row of each plain order, by the order's id. A later row with that id must have the same purchase.
   const firsts = new Map<string, Row>()
   for (const row of rows) {
     const order = plainOrderIn(row.fields)
@@ -100,12 +106,15 @@ function withoutUnrelatedTypes(rows: readonly Row[]): readonly Row[] {
  */
 function withoutRefunds(rows: readonly Row[]): readonly Row[] {
   const idOf = ({ fields }: Row): unknown => plainOrderIn(fields)?.id
+  // The sign of a row's net sales, or undefined if the row takes its amount from another column. The sign is read from
+  // the text, since the file's format of numbers is not known yet.
   const signOf = ({ fields }: Row): number | undefined => {
     if (!isThere(fields.net_sales) || plainOrderIn(fields)?.amount !== fields.net_sales) return undefined
     const text = String(fields.net_sales)
     if (!/[1-9]/.test(text)) return 0
     return /^\D*[-−]/.test(text) ? -1 : 1
   }
+  // A row of 0 is a refund only if its order also has a row with a sale. Otherwise it is a free order.
   const sold = new Set(rows.filter(row => signOf(row) === 1).map(idOf))
   return rows.filter(row => !(signOf(row) === -1 || (signOf(row) === 0 && sold.has(idOf(row)))))
 }
@@ -116,6 +125,7 @@ function withoutRefunds(rows: readonly Row[]): readonly Row[] {
  */
 function mayHaveTime({ fields }: Row): boolean {
   const order = plainOrderIn(fields)
+  // A row that is not a plain order is an event, and an event must have a time.
   if (order === undefined || order.time !== undefined) return true
   const known = Object.values(order)
   return Object.values(fields).some(value => !known.includes(value) && timeIn(value, {}) !== 'none')
@@ -211,6 +221,7 @@ export function time(name: string, given: unknown, place: string, spelling: Spel
 function parts(name: keyof typeof AMOUNTS, given: unknown, place: string, spelling: Spelling): object[] {
   if (typeof given !== 'object' || given === null)
     throw new InputError(place, `a purchase with a list of '${name}'`, shown(given))
+  // A single object is accepted as a list of one.
   return [given].flat().map((part: unknown, index) => {
     const at = `${name}[${index}]`
     if (typeof part !== 'object' || part === null)

@@ -4,7 +4,7 @@ import { isThere, NAMES, plainOrderIn } from './plain-orders.js'
 
 const statusColumns = ['financial_status', 'payment_status', 'transaction_status', 'order_status', 'status']
 
-/** WooCommerce writes `wc-failed` as well as `Failed`. */
+/** Whether any status column matches. A leading `wc-` is ignored, since WooCommerce writes `wc-failed` for `Failed`. */
 function hasStatus({ fields }: Row, pattern: RegExp): boolean {
   return statusColumns.some(
     name => isThere(fields[name]) && pattern.test(String(fields[name]).trim().replace(/^wc-/i, '')),
@@ -27,6 +27,7 @@ export const isUnpaid = (row: Row): boolean =>
 /** Whether a row is a payment that was begun and never made. Stripe's export gives those no id. */
 export function isAbandoned(row: Row): boolean {
   if (NAMES.id.some(name => isThere(row.fields[name]))) return false
+  // Shopify has the id in `name`, which `plainOrderIn` knows. The type is cleared so that it reads any row as an order.
   return isUnpaid(row) && plainOrderIn({ ...row.fields, type: undefined })?.id === undefined
 }
 

@@ -35,7 +35,10 @@ declare module 'perdure' {
   }
 }
 
-/** Until 1.2, the recorded result for an order that exists was `true`. */
+/**
+ * The result of `findOrder`: `'found'` if the order exists, and otherwise `false`. Histories that were stored up to
+ * release 1.2 have `true` instead of `'found'`.
+ */
 export type OrderSearch = 'found' | boolean
 
 export const findOrder = activity(
@@ -44,6 +47,7 @@ export const findOrder = activity(
   quickRetries,
 )
 
+/** Reads what a canceled or rejected order has left for this actor to do, such as payments to release. */
 export const findEnding = activity(
   ({ input, services }: ActivityArguments<string>) => alwaysRetry(() => services.lookUps!.findEnding(input)),
   quickRetries,
@@ -57,6 +61,7 @@ export const releaseAll = each(
         if (!services.release) throw new Error('the gateway has no release: set GATEWAY_RELEASE=true again')
         return await services.release(input)
       }),
+    // Gateways forget a request's key after a day, so the retries pause before that and wait for an operator.
     { retry: { pauseAfterMs: '23h' } },
   ),
 )

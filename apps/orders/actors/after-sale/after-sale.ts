@@ -21,6 +21,7 @@ import { afterSaleSetup, createEntry } from './setup.js'
 
 const isFound = ({ event }: { event: DoneActorEvent<OrderSearch> }): boolean => Boolean(event.output)
 
+/** Asks the order again if something has changed since the last ask. Whatever makes such a change sets `hasNews`. */
 const onNews = { guard: 'hasNews', target: 'finding' } as const
 
 export const afterSaleMachine = afterSaleSetup.createMachine({
@@ -45,6 +46,8 @@ export const afterSaleMachine = afterSaleSetup.createMachine({
           entry: ['updateCases', 'reportFraud'],
           always: [
             onNews,
+            // Without news, the actor sets a timer only if it must poll the order for an answer, must ask now and then
+            // so that the order is not deleted, or is still looking for late messages in the order's history.
             { guard: 'isWatching', target: 'waiting' },
             { guard: 'keepsOrder', target: 'waiting' },
             { guard: 'isRereading', target: 'waiting' },
@@ -62,8 +65,11 @@ export const afterSaleMachine = afterSaleSetup.createMachine({
               target: 'idle',
               actions: enqueueActions(({ context, event: { output }, enqueue, check }) => {
                 enqueue({ type: 'takeEnding', params: output })
+                // Stop rereading when no late message could matter any more, or when the time for them is over.
                 if (!output.mayChange || Date.now() >= context.rereadsSince! + rereadMs)
                   enqueue.assign({ rereadsSince: undefined })
+                // While the actor rereads, each timer of `waiting` leads here, so an ask that is needed must follow
+                // now.
                 if (check('isWatching') || check('keepsOrder')) enqueue.assign({ hasNews: true })
               }),
             },
@@ -85,6 +91,7 @@ export const afterSaleMachine = afterSaleSetup.createMachine({
                   if (event.output === 'found') enqueue('beginClosingRefundCases')
                 }),
               },
+              // The order does not exist: either its first message has yet to come, or it was deleted.
               { target: 'idle', actions: 'goOnWithoutOrder' },
             ],
             onError: 'waiting',
@@ -104,6 +111,8 @@ export const afterSaleMachine = afterSaleSetup.createMachine({
                 // ORDER_CANCELLED may have overtaken this answer. An answer from before the order's end must not
                 // replace the `sale` of that event.
                 if (sale.hasEnded || !context.sale?.hasEnded) enqueue.assign({ sale })
+                // First find the charges that refunds made at the gateway have reduced. Then accept or refuse the next
+                // refund, from what is left.
                 enqueue('placeExternal')
                 enqueue({ type: 'judgeNext', params: sale })
               }),

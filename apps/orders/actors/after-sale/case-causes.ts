@@ -27,11 +27,14 @@ type CaseId = CaseKind | `${CaseKind}:${string}`
 /** The ids of all cases that currently have a cause. */
 export function findCaseCauses(context: AfterSale, now: number): string[] {
   const { sale, refunds, cases, incidents = [] } = context
+  // An order of a shadow run is only scored, and opens no case.
   if (sale?.isShadow) return []
   // When the staff closes the case of a refund that found no charge, the refund is refused. That needs no second case.
   const wasGivenUp = ({ id }: Refund) =>
     cases.some(stored => stored.id === `unmatched:refund:${id}` && stored.closed?.by)
+  // A refund has a `problem` if it was refused or has failed.
   const unpaid = refunds.filter(refund => refund.problem !== undefined && !wasGivenUp(refund))
+  // A refund or chargeback is unmatched while the order has no charge. The charge gets a day in which to come.
   const unmatchedForADay = unmatchedClaims(context).filter(({ at }) => now - at >= dayMs)
   const doubtful = refunds.filter(
     refund => refund.status === 'paid' && reviewReasonOf(refund, context) !== undefined,
@@ -52,6 +55,7 @@ export function findCaseCauses(context: AfterSale, now: number): string[] {
  */
 function dropSettledRefundCauses(causes: string[], context: AfterSale): string[] {
   const { closesRefundCasesFrom: ruleFrom } = context
+  // `amountHeld` is undefined if the books cannot tell what the shop holds. The causes then stay too.
   if (ruleFrom === undefined || amountHeld(context) !== 0) return causes
   const olderCases = openCases(context).filter(({ since }) => since < ruleFrom)
   return causes.filter(id => !id.startsWith('unpaidRefund') || olderCases.some(older => older.id === id))
@@ -78,6 +82,7 @@ function* findSaleCauses(sale: Sale, context: AfterSale): Generator<CaseId> {
  * had less. `refunded` is the sum of this actor's own refunds.
  */
 function findCancellationDebtCause(sale: Sale, context: AfterSale, refunded: number): CaseId | undefined {
+  // `withheld` is the amount held back for a chargeback, and `unpaid` the amount that the gateway no longer had.
   const notPaid = sale.withheld + (sale.unpaid ?? 0)
   // The cancellation has allowed for the refunds that the order had noted. Only further refunds reduce the debt.
   const owed = roundToCents(notPaid + (sale.noted?.refunded ?? 0) - refunded)
@@ -103,6 +108,7 @@ export function owedByPlatform(context: AfterSale): number {
   const { sale, platformRefund } = context
   if (!sale?.isClosed || !platformRefund) return 0
   const left = sumAmounts(remainingCharges(unreversedChargebacks(context), context, sale))
+  // The difference between `sale.kept` and `left` is what the refunds and chargebacks have already given back.
   return roundToCents(platformRefund - (sumAmounts(sale.kept) - left))
 }
 

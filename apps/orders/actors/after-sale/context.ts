@@ -12,7 +12,7 @@ type Claim = {
   readonly reason: string
 }
 
-/** A fact of the gateway may name the payment that it is about. */
+/** A report of something that has happened at the gateway. `reference` is the gateway's id of the payment concerned. */
 type Fact = { readonly id: string; readonly reference?: string }
 
 export type FailureReport = Fact & { readonly amount?: number; readonly reason: string }
@@ -21,10 +21,13 @@ export type AfterSaleMessage =
   | ({ readonly type: 'REFUND' } & Claim)
   /**
    * A refund that was made elsewhere, as in the gateway's dashboard. With `mayReplace`, it may replace a failed refund
-   * of the cancellation. The events that release 1.1 stored lack that field.
+   * of the cancellation. The intake always sets that field, but the events that release 1.1 stored lack it.
    */
   | ({ readonly type: 'REFUNDED'; readonly mayReplace?: boolean } & Claim & Fact)
-  /** With `asksOrderFirst`, no case opens before the order has said whether it is a shadow run's. */
+  /**
+   * With `asksOrderFirst`, no case opens until the order has answered, since an order of a shadow run must get no case.
+   * The intake always sets that field, but older stored events lack it.
+   */
   | ({ readonly type: 'REFUND_FAILED'; readonly asksOrderFirst?: boolean } & FailureReport)
   | ({ readonly type: 'CHARGEBACK'; readonly reportedAt?: number } & Claim & Fact)
   | ({ readonly type: 'CHARGEBACK_LOST' } & Fact)
@@ -62,17 +65,21 @@ export interface GatewayNotice {
   readonly reference: string
   /** Notices come twice and in any order. Of those with one cause and id, the highest revision holds. */
   readonly revision: number
+  /** What the notice reports has ended, as when a review was closed, so it no longer needs the staff. */
   readonly isOver?: boolean
   readonly amount?: number
   readonly currency?: string
   /** By when the shop must answer the bank. */
   readonly dueAt?: number
   /**
-   * When the order is charged, the service sends a new revision of this notice. So the actor need not poll for the
-   * purchase.
+   * True if the service will send a new revision of this notice when the order is charged. The actor then need not poll
+   * for the purchase.
    */
   readonly isUpdatedAtCharge?: boolean
-  /** The payment was not yet captured when the daily check left it to the staff. */
+  /**
+   * For a `missedPayment`: the payment was not yet captured when the daily check of Stripe left it to the staff. If it
+   * is captured later, the service therefore knows that the staff has done that.
+   */
   readonly isMissedHold?: boolean
 }
 
@@ -86,7 +93,10 @@ export type AfterSaleEvent =
   | ({ readonly type: 'GATEWAY_NOTICE' | 'GATEWAY_ALERT' } & GatewayNotice)
   | CloseCase
   | { readonly type: 'ORDER_CANCELLED'; readonly sale: Sale }
-  /** From the service. With `mayChange`, the actor goes on to read the order's history by itself. */
+  /**
+   * The service reports what a canceled or rejected order has left to do. `mayChange` means that a late message could
+   * add to that, so the actor goes on to read the order's history by itself.
+   */
   | ({ readonly type: 'ORDER_ENDED' } & OrderFollowUp)
   /** The order was erased, and this actor is next. `sale` is given if this actor never got an answer from the order. */
   | { readonly type: 'ORDER_ERASED'; readonly sale?: Sale }
@@ -160,14 +170,16 @@ export interface AfterSale {
   readonly losses?: readonly Fact[]
   readonly failures?: readonly Failure[]
   readonly releases?: readonly Release[]
+  /** The sellers whose refunded shipments a carrier has reported after the order's end. */
   readonly lateShipments?: OrderFollowUp['lateShipments']
+  /** For an order that is paid at the shop's platform: what that platform is to refund, since the order has ended. */
   readonly platformRefund?: OrderFollowUp['platformRefund']
   /** When the actor began to poll the order's history for late messages. */
   readonly rereadsSince?: number
   readonly cases: readonly AfterSaleCase[]
   /** The ids of the cases whose cause never goes away, and of those that notices have opened. */
   readonly incidents?: readonly string[]
-  /** The cases `unpaidRefund` from this time on are open only while the shop holds money of the order. */
+  /** An `unpaidRefund` case that opens from this time on closes by itself when the shop holds no money of the order. */
   readonly closesRefundCasesFrom?: number
   readonly notices?: readonly StoredNotice[]
   /** The order's latest answer; undefined until it has been found. */
@@ -201,7 +213,10 @@ export function openDisputeIds(context: AfterSale): string[] {
   )
 }
 
-/** Whether a chargeback stands, which means that it is open or that the shop has lost it. */
+/**
+ * Whether a chargeback stands, which means that it is open or that the shop has lost it. The second test finds a
+ * chargeback of which only CHARGEBACK_LOST has come so far.
+ */
 export const isChargedBack = (context: AfterSale): boolean =>
   unreversedChargebacks(context).length > 0 || openDisputeIds(context).length > 0
 
@@ -220,7 +235,10 @@ export const firstRefund = ({ refunds }: AfterSale, status: Refund['status']): R
 export const amountPaid = ({ status, amount, paid = 0 }: Refund): number =>
   status === 'paid' ? amount : paid
 
-/** The failed amount of the cancellation's refunds. A failure that matches no known refund counts as one of them. */
+/**
+ * Returns how much of the refunds that the order's cancellation made has failed. Those refunds are not in `refunds`, so
+ * every failure that matches no refund in that list counts as one of the cancellation's.
+ */
 export function failedCancellationAmount({ refunds, failures = [] }: AfterSale): number {
   const unknown = failures.filter(({ refundId }) => !refunds.some(({ id }) => id === refundId))
   return roundToCents(unknown.reduce((sum, { returned = 0 }) => sum + returned, 0))
@@ -250,6 +268,7 @@ export const findByGatewayId = ({ refunds }: AfterSale, id: string): Refund | un
  * the gateway reports it before it answers the call.
  */
 export function reviewReasonOf(refund: Refund, context: AfterSale): string | undefined {
+  // A payment that was never charged has gone back to the customer, so no charge of the order is affected.
   if (isRelease(refund, context)) return undefined
   const { id, isExternal, doubt } = refund
   const own = isExternal && findByGatewayId(context, id)
@@ -262,6 +281,8 @@ export const openReleases = ({ releases = [] }: AfterSale): Release[] =>
 /** The refunds and chargebacks that wait for the order's charge, and that the staff has not given up. */
 export function unmatchedClaims(context: AfterSale): { readonly id: string; readonly at: number }[] {
   if (context.sale?.isCharged) return []
+  // A REFUND waits to be accepted, and an external refund waits to be allocated to a charge. The refund of a payment
+  // that was never charged has no charge to wait for.
   const waiting = context.refunds.filter(
     one => one.status === 'waiting' || (one.isUntold && !isRelease(one, context)),
   )

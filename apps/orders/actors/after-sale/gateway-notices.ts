@@ -17,9 +17,10 @@ export const isNewNotice = (notice: GatewayNotice, known: readonly GatewayNotice
 
 /** Whether a notice calls for a case, given the other notices and what is known of the order. */
 function needsStaff({ cause, id, reference, isOver }: GatewayNotice, context: AfterSale): boolean {
+  // A `dispute` or `returned` notice opens no case of its own. The tests below use such notices to settle others.
   if (isOver || cause === 'dispute' || cause === 'returned') return false
   if (cause === 'missedCancellation' || cause === 'unnamedDispute') return true
-  // These end when the shop wins the dispute.
+  // These two notices have the id of a dispute, and end when the shop wins that dispute.
   if (cause === 'finalDispute' || cause === 'appeal') return !context.reversals.includes(id)
   const { notices = [], sale, releases = [] } = context
   const disputes = notices.filter(one => one.cause === 'dispute' && one.reference === reference)
@@ -27,12 +28,14 @@ function needsStaff({ cause, id, reference, isOver }: GatewayNotice, context: Af
   if (cause === 'inquiry') return !disputes.some(one => one.id === id)
   // The remaining causes are settled once the customer has the whole payment back.
   if (isReturned(context, reference)) return false
+  // A review or a warning is about a possible dispute. Once the payment is disputed, the dispute's case takes over.
   if (cause === 'review' || cause === 'fraudWarning') return disputes.length === 0
   // If the customer disputes a payment that the purchase does not name, the dispute's case takes the place of the
   // payment's case until the shop has won.
   if (notices.some(one => one.cause === 'unnamedDispute' && one.reference === reference && !one.isOver))
     return false
-  // If the purchase came after the order had ended, its references are known only from the releases.
+  // An `unnamedPayment` is settled when a purchase names the payment after all. If the purchase came after the order
+  // had ended, its references are known only from the releases.
   const named = [...(sale?.purchase?.instruments ?? []), ...releases]
   return cause !== 'unnamedPayment' || !named.some(one => one.reference === reference)
 }
@@ -43,6 +46,7 @@ function openNotices(context: AfterSale): StoredNotice[] {
   return (context.notices ?? []).filter(one => needsStaff(one, context) && !isClosed(caseIdOf(one)))
 }
 
+/** Whether the order's purchase has come. A purchase that came after the order's end shows only in its releases. */
 export const hasPurchase = ({ sale, releases }: AfterSale): boolean =>
   sale?.purchase !== undefined || releases !== undefined
 

@@ -29,7 +29,10 @@ const isNewLoss = ({ context, event }: Step): boolean => !isLost(context, event.
 /** Whether a REFUNDED is new. It may reuse the id of a REFUND, if the service has paid nothing of that one. */
 function isNewExternal({ context, event }: Step): boolean {
   const known = context.refunds.find(({ id }) => id === event.id)
+  // The gateway also reports the refunds that this actor has paid, under the gateway's own ids. Those are not new.
   if (known === undefined) return findByGatewayId(context, event.id) === undefined
+  // A REFUND without parts is waiting, was refused, or has failed entirely. If a REFUND_FAILED has named it, this
+  // message is a late report of that failed refund.
   return (
     !known.isExternal && known.parts.length === 0 && !context.failures?.some(one => one.refundId === event.id)
   )
@@ -67,6 +70,8 @@ export const onMessages = afterSaleSetup.createStateConfig({
         guard: isNewExternal,
         actions: enqueueActions(
           ({ context, event: { id, amount, currency, reason, reference, mayReplace }, enqueue }) => {
+            // The money has already moved, so the refund is stored as paid. It takes the place of an unpaid REFUND with
+            // the same id. `isUntold` makes the actor allocate it to the charges after the order's next answer.
             const fact = { id, amount, currency, reason, reference, isExternal: true }
             const refund: Refund = {
               ...fact,
@@ -100,6 +105,7 @@ export const onMessages = afterSaleSetup.createStateConfig({
       guard: isNewFailure,
       actions: enqueueActions(
         ({ context, event: { id, amount, reason, reference, asksOrderFirst }, enqueue }) => {
+          // The report may name the refund by the shop's id, by the key of a part's call, or by the gateway's id.
           const refund =
             context.refunds.find(
               one => one.id === id || context.sale?.kept.some(charge => partKeyOf(charge, one) === id),
@@ -111,6 +117,8 @@ export const onMessages = afterSaleSetup.createStateConfig({
           else enqueue({ type: 'applyFailure', params: failure })
           enqueue.assign({ incidents: addIncident(context, `unpaidRefund:${failure.refundId}`) })
           enqueue({ type: 'count', params: { what: 'refund', outcome: 'failed', by: 'gateway' } })
+          // The intake always sets `asksOrderFirst`. Older stored events lack it, and open their case at once. With the
+          // field and no `sale`, the case waits for the order's answer, since an order of a shadow run gets no case.
           if (asksOrderFirst) enqueue('beginClosingRefundCases')
           if (context.sale || !asksOrderFirst) enqueue('updateCases')
         },
@@ -160,6 +168,7 @@ export const onMessages = afterSaleSetup.createStateConfig({
         enqueue('updateCases')
       }),
     },
+    // An alert is a notice under another type, which keeps it from cluster members of release 1.2 (`alertCauses`).
     GATEWAY_ALERT: { actions: raise(({ event }) => ({ ...event, type: 'GATEWAY_NOTICE' })) },
     ORDER_CANCELLED: {
       actions: [assign({ sale: ({ event }) => event.sale }), 'placeExternal', 'updateCases'],
@@ -177,6 +186,7 @@ export const onMessages = afterSaleSetup.createStateConfig({
     // erasure.
     ORDER_ERASED: [
       { guard: 'isAtRest', actions: assign({ isErasing: true }) },
+      // The actor still has work, and must finish it with the last known `sale`, since the order is gone.
       { actions: assign(({ context, event }) => ({ sale: context.sale ?? event.sale, hasNews: true })) },
     ],
     CLOSE_CASE: {

@@ -9,6 +9,10 @@
  *    and keeps only the paid part, so the card's 80 can be refunded again.
  * 3. The staff refunds the 80 in the gateway's dashboard. Such an external refund is already paid and cannot be
  *    refused. `allocateExternalRefunds` finds its parts, and flags it for review if it does not fit.
+ *
+ * `sale` is the order's latest answer. `sale.kept` has the order's charges, less what the order's own cancellation
+ * refunds. This actor's refunds are not subtracted there. `sale.noted` is the summary of them that the order has
+ * stored.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { RefundSummary, ReservationRequest, Sale } from '../common/messages.js'
@@ -39,14 +43,17 @@ import {
 /** The amounts that these refunds take from each charge. Refused refunds and failed parts take nothing. */
 export const countedParts = (refunds: readonly Refund[]): Charge[] => refunds.flatMap(({ parts }) => parts)
 
-/** The charges with their full amounts, before any refund. */
+/** The charges with their full amounts, before any refund. The nth charge belongs to the nth payment instrument. */
 const originalCharges = ({ kept, purchase }: Sale): Charge[] =>
   kept.map((charge, index) => ({ ...charge, amount: purchase!.instruments[index]!.amount }))
 
 /** The key of the gateway call that pays this refund's part of this charge. */
 export const partKeyOf = ({ key }: Charge, { id }: Refund): string => `${key}:refund:${id}`
 
-/** Whether a refund or chargeback is in the purchase's currency. If either names no currency, they count as equal. */
+/**
+ * Whether a refund or chargeback is in the purchase's currency. If either names no currency, they count as equal. While
+ * the purchase is unknown, a named currency cannot be confirmed, and the result is false.
+ */
 function hasCurrencyOf({ currency }: Refund | Chargeback, sale: Sale | undefined): boolean {
   if (currency === undefined) return true
   if (sale?.purchase === undefined) return false
@@ -65,6 +72,7 @@ function filterByReference(
 
 /** Like `allocateNewestFirst`, but a charge of just that amount comes first. */
 function allocateExactMatchFirst(charges: readonly Charge[], amount: number): Charge[] {
+  // `allocateNewestFirst` begins at the end of the list, so the exact matches are sorted to the end.
   const rank = (charge: Charge) => Number(charge.amount === amount)
   return allocateNewestFirst(
     charges.toSorted((a, b) => rank(a) - rank(b)),
@@ -83,6 +91,7 @@ export function remainingCharges(
 ): Charge[] {
   let left = subtractAmounts(sale.kept, countedParts(context.refunds))
   for (const chargeback of chargebacks) {
+    // If the CHARGEBACK did not name its payment, its CHARGEBACK_LOST may have.
     const reference =
       chargeback.reference ?? context.losses?.find(({ id }) => id === chargeback.id)?.reference
     const named = filterByReference(reference, left, sale)
@@ -114,6 +123,7 @@ export function amountHeld(context: AfterSale): number | undefined {
 /** Whether the books cannot tell how much money a failed refund has left with the shop. */
 function hasUnknownEffect({ reference, returned }: Failure, context: AfterSale, sale: Sale): boolean {
   const belongsToCharge = filterByReference(reference, sale.kept, sale).length > 0
+  // `returned` is absent while the refund is still being paid, and 0 if no amount could be credited back.
   if (belongsToCharge) return !returned
   // The books know nothing of a payment that the order never charged, unless the gateway has given all of it back.
   return !isReturned(context, reference)
@@ -137,7 +147,7 @@ function refundableCharges(context: AfterSale, sale: Sale): Charge[] {
 export function summarizeRefunds(context: AfterSale, sale = context.sale): RefundSummary {
   const taken = countedParts(context.refunds)
   const refunded = sumAmounts(taken)
-  // Only an open order needs the parts. Without charges to compare, they are left out.
+  // Only an open order needs the parts. For any other, the empty list makes `isNewestFirst` true, which omits them.
   const charges = sale && !sale.isClosed ? originalCharges(sale) : []
   const isNewestFirst = isDeepStrictEqual(
     subtractAmounts(charges, taken),
@@ -157,6 +167,7 @@ export function buildReservationRequest(context: AfterSale): ReservationRequest 
   const next = findRefundToJudge(context)
   // An open dispute or another currency makes `decideRefund` refuse the refund, so the order need not reserve it.
   const mayBeAccepted = next && openDisputeIds(context).length === 0 && hasCurrencyOf(next, context.sale)
+  // With a `wanted` of 0, the order only stores the summary and reserves nothing.
   const wanted = mayBeAccepted ? next.amount : 0
   const { refunded, ...summary } = summarizeRefunds(context)
   return { type: 'AFTER_SALE', refunded, wanted, ...summary }
@@ -232,6 +243,7 @@ export function removeFailedParts(refund: Refund, failure: Failure, sale: Sale |
   const named = filterByReference(reference, refund.parts, sale!).filter(part =>
     [refund.id, partKeyOf(part, refund), refund.gatewayIds?.[part.key]].includes(id),
   )
+  // A report without an amount means that the named parts have failed entirely.
   const freed = amount === undefined ? named : allocateExactMatchFirst(named, amount)
   const parts = subtractAmounts(refund.parts, freed).filter(part => part.amount > 0)
   return { ...failed, parts, paid: sumAmounts(parts) }
@@ -297,6 +309,7 @@ function allocateExternalRefund(
   return {
     parts,
     doubt: findReviewReason(refund, context, sale, sumAmounts(left)),
+    // A replacement that gets here is larger than what the cancellation took, so it counts as an ordinary refund.
     ...(refund.isReplacement && { isReplacement: false }),
   }
 }
@@ -314,6 +327,7 @@ function findReviewReason(
   if (openDisputeIds(context).length > 0) return 'a chargeback stood'
   if (plannedByCancellation > 0) return 'the cancellation had planned its own refunds'
   if (amount > left) return `only ${left} was left of the charges`
+  // An open order of version 3 or earlier stores no summary, so its cancellation would not know of this refund.
   if (!sale.isClosed && !sale.noted)
     return 'the order is open on an earlier version, which would refund it again'
   return undefined

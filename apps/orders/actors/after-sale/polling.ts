@@ -8,7 +8,10 @@ import { earlyPayments } from './gateway-notices.js'
 
 const delayMsMin = 1_000
 
-/** `retainMs` counts from an order's last entry. Each ask adds one, so asking this often prevents its deletion. */
+/**
+ * An ended order is deleted when `retainMs` has passed since the last entry of its history. Each ask adds an entry, so
+ * an ask at this interval keeps the order.
+ */
 const keepOrderMs = 7 * dayMs
 
 /** How long a cancelled order's history is polled for late messages from the stream. */
@@ -41,8 +44,10 @@ function nextAskMs(context: AfterSale): number {
   if (!mustPollOrder(context)) return keepOrderMs
   const now = Date.now()
   const payments = earlyPayments(context)
+  // For a payment with `isUpdatedAtCharge`, the service reports the order's charge, so frequent asks are not needed.
   const polledPayments = payments.filter(payment => !payment.isUpdatedAtCharge)
   const messageLists = [context.refunds, context.chargebacks, polledPayments]
+  // Without any message, the time 0 makes the backoff so long that the limit of a day applies.
   const latestMessageAt = Math.max(...messageLists.map(list => list.at(-1)?.at ?? 0))
   const backoffMs = Math.max(delayMsMin, Math.round((now - latestMessageAt) / 2))
 
@@ -51,7 +56,10 @@ function nextAskMs(context: AfterSale): number {
   return Math.min(backoffMs, dayMs, ...untilCasesMs.filter(ms => ms > 0))
 }
 
-/** The delay before the history is read again. It doubles each time, until `rereadMs` has passed. */
+/**
+ * The delay before the history is read again. It equals the time that has passed so far, and so doubles each time. The
+ * last delay is shortened to end with `rereadMs`.
+ */
 function nextRereadMs({ rereadsSince }: AfterSale): number {
   if (rereadsSince === undefined) return Number.POSITIVE_INFINITY
   const passedMs = Date.now() - rereadsSince

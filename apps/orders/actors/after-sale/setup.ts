@@ -95,9 +95,11 @@ export const afterSaleSetup = setup({
         return
       }
       enqueue(action('setRefund', judged))
+      // What follows is for a refund that was refused while the order is open, and so may have reserved its amount.
       if (judged.status !== 'refused' || sale.isClosed) return
 
-      // Withdraw the reservation at once: the order may end before the next ask, and would count it in SETTLED.
+      // Withdraw the reservation at once, by a summary that asks for no further amount. Otherwise the order might end
+      // before the next ask, and would count the reserved amount as refunded in its SETTLED entry.
       const summary = summarizeRefunds(context)
       const isReserved = (sale.noted?.refunded ?? 0) > summary.refunded
       if (isReserved)
@@ -142,7 +144,10 @@ export const afterSaleSetup = setup({
       )
     }),
 
-    /** Allocates external refunds to charges. They keep `isUntold` until the order has recorded them or is closed. */
+    /**
+     * Allocates the refunds that were made at the gateway to the order's charges. If that changes the summary that an
+     * open order has, the refunds keep `isUntold` and the order is asked again. Otherwise they lose that flag.
+     */
     placeExternal: enqueueActions(({ context, enqueue }) => {
       const { sale } = context
       if (!sale?.isCharged || !context.refunds.some(refund => refund.isUntold)) return
@@ -153,6 +158,7 @@ export const afterSaleSetup = setup({
 
     /** Continues with the order's last answer, after the order was erased or was deleted during a long downtime. */
     goOnWithoutOrder: enqueueActions(({ context, enqueue }) => {
+      // If no charge is known, the order may simply not have begun yet, so the actor goes on waiting for it.
       if (!context.sale?.isCharged) return
       const sale = { ...context.sale, hasEnded: true }
       enqueue.assign({ sale })
@@ -181,7 +187,9 @@ export const afterSaleSetup = setup({
       if (purchase === undefined) return
       const report = findDueFraudReport(context, purchase)
       if (report === undefined) return
+      // `count` is 1 to report the fraud, and -1 to take the report back.
       enqueue.assign({ fraudAt: report.count > 0 ? report.at : undefined })
+      // A guest has no risk profile, but the guest's signals, such as the card, have profiles.
       if (!purchase.intake?.isGuest) enqueue.sendTo(ref(riskProfileType, purchase.customer), report)
       for (const key of profileKeysOf(purchase)) enqueue.sendTo(ref(signalProfileType, key), report)
     }),
@@ -244,6 +252,7 @@ function decideRefundWithoutOrder(refund: Refund, context: AfterSale, sale: Sale
   const refused: Refund = { ...refund, status: 'refused', problem: 'the order was deleted' }
   // An order that was still open could have refunded more after that answer.
   if (!sale.isClosed) return refused
+  // `decideRefund` checks that the latest question was about this refund, so it gets the question that is due now.
   const asIfAsked = {
     ...context,
     refunds: allocateExternalRefunds(context, sale),
@@ -275,6 +284,8 @@ function findDueFraudReport(context: AfterSale, purchase: Purchase): FraudReport
   const chargeback = unreversedChargebacks(context).find(({ reason }) => isForFraud(reason))
   const { fraudAt } = context
   if (chargeback !== undefined && fraudAt === undefined) {
+    // The fraud counts from when the shop learned of it. `reportedAt` is the shop's own time and may be wrong, so it is
+    // limited to the period from the purchase to the arrival of the message.
     const knownAt = Math.min(chargeback.reportedAt ?? chargeback.at, chargeback.at)
     return { type: 'CHARGEBACK', at: Math.max(purchase.at, knownAt), count: 1 }
   }
@@ -293,6 +304,7 @@ function matchCasesToCauses(context: AfterSale, causes: readonly string[], now: 
     .map(stored => (closed.includes(stored) ? { ...stored, closed: { at: now } } : stored))
   const opened = causes
     .filter(id => !kept.some(stored => stored.id === id))
+    // The id of a case begins with its kind, as in `chargeback:cb-1`.
     .map((id): AfterSaleCase => ({ id, kind: id.split(':')[0] as CaseKind, since: now }))
   return { cases: [...kept, ...opened], closed, opened }
 }

@@ -71,6 +71,7 @@ export interface OrderFollowUp {
   readonly mayChange: boolean
 }
 
+/** What an order that is being canceled reads from its after-sale actor. */
 export interface RefundStatus {
   readonly isChargedBack: boolean
   /** What the after-sale actor's refunds take from each charge. `otherRefunds` is their sum. */

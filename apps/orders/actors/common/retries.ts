@@ -1,6 +1,9 @@
 /** How the activities of all actors treat their errors. */
 
-/** Makes every error retryable. A call that its provider refuses then stays open, and is listed in Problems. */
+/**
+ * Makes every error retryable, by throwing a plain error with only its message and `retryAfterMs`. A call that its
+ * provider refuses then stays open, and the console lists it under Problems.
+ */
 export async function alwaysRetry<Result>(call: () => Promise<Result>): Promise<Result> {
   try {
     return await call()

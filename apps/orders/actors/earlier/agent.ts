@@ -62,6 +62,7 @@ export function createAgent<Task, Percept, Answer, Action = never, Result = neve
   type Thinking = Thought<Answer, Action>
   const { id, perceive, reason, shortcut, act = refusing(id, 'acts'), turnsMax } = parts
   const keepResult = ({ results }: Context, result: Result) => ({ results: [...results, result] })
+  /** The transition that thinks with the shortcut's function and skips `reasoning`, for a percept that it covers. */
   const byShortcut = ({ covers, reason }: NonNullable<typeof shortcut>) => ({
     guard: ({ context }: { context: Context }) => covers(context.percept!),
     target: 'weighing',
@@ -72,6 +73,7 @@ export function createAgent<Task, Percept, Answer, Action = never, Result = neve
   return setup({
     types: {} as { input: Task; context: Context; output: AgentOutcome<Answer> },
     actors: {
+      // If `reason` is a plain function, `reasoning` calls it directly, and the placeholder is never invoked.
       reason: anySource(typeof reason === 'function' ? refusing(id, 'asks') : reason),
       act: anySource(act),
     },
@@ -108,6 +110,7 @@ export function createAgent<Task, Percept, Answer, Action = never, Result = neve
                 },
               },
             },
+      // Looks at the latest thought, and either ends the agent or runs the action that the thought requests.
       weighing: {
         always: [
           { guard: 'hasAnswer', target: 'concluded' },

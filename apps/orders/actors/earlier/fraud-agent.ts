@@ -33,6 +33,7 @@ export const fraudAgent = createAgent<FraudCase, FraudCase, FraudVerdict>({
   id: 'fraud',
   perceive: facts => facts,
   shortcut: {
+    // Only a purchase with `scorer` asks for the shop's model. An underpaid purchase is rejected without any model.
     covers: ({ purchase }) => purchase.intake?.scorer === undefined || isUnderpaid(purchase),
     reason: facts => ({ answer: isUnderpaid(facts.purchase) ? underpaid : scoreFraud(model2, facts) }),
   },

@@ -31,7 +31,10 @@ const compensationFailed = (agent: string) =>
     })),
   ] as const
 
-/** Refunded amount, counting only charges that are known to have been made. */
+/**
+ * Returns the total refunded, including the refund that has just ended. That refund counts only if the gateway has
+ * moved money (`moved`) and the order has a receipt for its charge.
+ */
 function refundedAfter(context: OrderContext, moved: boolean): number {
   const compensation = newest(context)
   const counts = moved && context.charges.some(charge => charge.key === compensation.key)

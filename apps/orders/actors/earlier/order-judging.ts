@@ -133,6 +133,7 @@ export const judging = {
       onDone: {
         target: 'assessed',
         actions: assign({
+          // An agent that gave no answer leaves no verdict, and `assessed` then rejects the order.
           verdict: ({ event: { output } }) => (output.status === 'concluded' ? output.answer : undefined),
           features: undefined,
         }),

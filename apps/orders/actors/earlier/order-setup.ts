@@ -35,6 +35,7 @@ const ofShipments =
   ({ context: { facts, purchase } }: { context: OrderContext }): boolean =>
     purchase!.shipments[how](({ seller }) => isKnown(facts, fact, seller))
 
+/** Whether the compensation that runs next, which is the newest, is of this kind. */
 const isNext =
   (by: Compensation['by']) =>
   ({ context }: { context: OrderContext }): boolean =>
@@ -90,6 +91,8 @@ export const orderSetup = setup({
 /** Records the event as a fact, with its time. */
 export const recordFact = orderSetup.assign(({ context, event }) => {
   const at = event.at ?? context.at
+  // A DELIVERED may imply its handover, and a purchase may say that no PAYMENT_APPROVED will follow. The implied fact
+  // is then recorded too.
   const facts = { ...withHandover(context.facts, event), [factOf(event)]: at }
   if (event.type === 'PURCHASED' && event.intake?.isPaymentApproved) facts.PAYMENT_APPROVED ??= at
   return {

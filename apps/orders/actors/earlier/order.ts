@@ -28,6 +28,7 @@ import { paying } from './order-paying.js'
 import { finish, orderSetup, publish, recordFact } from './order-setup.js'
 import { shipping } from './order-shipping.js'
 
+/** Records a fact that has overtaken one which it depends on. FACT_EARLY names it by the last key of `facts`. */
 const onEarlyFact = {
   guard: and(['isNew', 'isEarly'] as const),
   actions: [recordFact, publish('FACT_EARLY', 'shop', ({ facts }) => ({ fact: Object.keys(facts).at(-1) }))],

@@ -73,6 +73,7 @@ const activities = {
   ),
 }
 
+/** Derives the machine of version 1 or 2 from that of version 3, with the retry policies above and this fraud model. */
 function machineWith(model: FraudModel): typeof orderMachine {
   const fraudAgent = createAgent<FraudCase, FraudCase, FraudVerdict>({
     id: 'fraud',
@@ -83,6 +84,7 @@ function machineWith(model: FraudModel): typeof orderMachine {
   return orderMachine.provide({
     actors: { ...activities, fraudAgent },
     guards: {
+      // Unlike in version 3, a mail that could not be sent leaves the order to an operator too.
       isCompensated: ({ context }) => context.compensations.length === 0 && context.unresolved.length === 0,
     },
   })

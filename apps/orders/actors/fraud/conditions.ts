@@ -28,6 +28,7 @@ export function explainMatches(conditions: readonly Condition[], inputs: Inputs)
       const actual = inputs[condition.input]
       return {
         signal: condition.input,
+        // A condition overrules the decision, and adds nothing to the probability of fraud.
         weight: 0,
         ...(typeof actual === 'number' ? { value: actual } : { category: actual }),
         condition: formatCondition(condition),

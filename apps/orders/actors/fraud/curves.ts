@@ -45,6 +45,7 @@ export interface TrainedModel extends Thresholds {
 export function inputsOf(facts: FraudCase): Inputs {
   const { purchase, features } = facts
   const { amount } = purchase
+  // An amount as a multiple of the customer's mean amount of the month. Without earlier orders, it counts as usual.
   const timesUsual = (mean: number): number =>
     features.amountMonth > 0 ? rounded((mean * features.ordersMonth) / features.amountMonth) : 1
   const inputs: Record<string, number | string> = {
@@ -68,7 +69,10 @@ export function inputsOf(facts: FraudCase): Inputs {
   return inputs
 }
 
-/** Where `value` lies among the knots `x`: 1.5 is halfway between the second and the third. */
+/**
+ * Where `value` lies among a curve's points `x`, as a fractional index: 1.5 is halfway between the second and the
+ * third. A value beyond either end gets the index of that end.
+ */
 export function placeAmong(x: readonly number[], value: number): number {
   let index = 0
   while (index < x.length - 2 && value > x[index + 1]!) index++
@@ -81,12 +85,14 @@ export function weighInputs(model: TrainedModel, inputs: Inputs): Reason[] {
   for (const { input, x, y } of model.curves) {
     const value = inputs[input]
     if (typeof value !== 'number') continue
+    // Interpolate between the two points of the curve that enclose the value.
     const place = placeAmong(x, value)
     const before = y[Math.floor(place)]!
     const weight = rounded(before + (y[Math.ceil(place)]! - before) * (place % 1))
     terms.push({ signal: input, weight, value })
   }
   for (const { input, weights, other, missing } of model.categories ?? []) {
+    // The empty text stands for a missing input, which has a weight of its own.
     const category = inputs[input] ?? ''
     if (typeof category !== 'string') continue
     const weight = category === '' ? missing : (weights.find(([known]) => known === category)?.[1] ?? other)

@@ -21,6 +21,7 @@ export const noCount: FadingCount = { at: 0, hour: 0, day: 0, week: 0, month: 0 
  * Adds `events` that happened at `at`. With 0 it only lets time pass, and with -1 it takes an event of that time back.
  */
 export function counted(count: FadingCount, at: number, events: number): FadingCount {
+  // The result holds for the later of the two times. So either the old numbers fade, or the late events do.
   const latest = Math.max(count.at, at)
   const sum = (before: number, spanMs: number): number =>
     Math.max(0, rounded(before * faded(latest - count.at, spanMs) + events * faded(latest - at, spanMs), 1e6))
@@ -35,6 +36,7 @@ export function counted(count: FadingCount, at: number, events: number): FadingC
 
 /** The count that has seen the events of both. */
 export function addCounts(one: FadingCount, other: FadingCount): FadingCount {
+  // Both counts are first brought to the later of their two times.
   const [a, b] = [counted(one, other.at, 0), counted(other, one.at, 0)]
   return {
     at: a.at,

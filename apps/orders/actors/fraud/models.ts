@@ -49,7 +49,10 @@ export const personalSignals = ['card', 'email', 'phone', 'device']
 
 export const isPersonal = (signal: string): boolean => personalSignals.includes(signal)
 
-/** The weight of one doubt about a signal. It is enough to send an otherwise ordinary order to a person. */
+/**
+ * The weight of one doubt about a signal. It nearly cancels the bias of -6, and so lifts an otherwise ordinary order
+ * above `reviewFrom`.
+ */
 const doubt = 5.7
 
 /**
@@ -57,6 +60,7 @@ const doubt = 5.7
  * within minutes, or a chargeback for fraud in the last two months. For any other, only its share of fraud counts.
  */
 const limits = {
+  // The counts fade with time: after two months, one chargeback has faded from 1 to about 0.13.
   personal: { customersMonth: 3, ordersHour: 4, chargebacksMonth: 0.13 },
   shared: { fraudShareMonth: 0.2 },
 }

@@ -70,6 +70,7 @@ export function reasonInWords(reason: Reason): string {
 }
 
 function inputInWords({ signal, value, category }: Reason): string {
+  // A reason about a signal has a name such as `card.ordersDay`. Any other reason leaves both parts empty.
   const [, name = '', feature = ''] = /^(\w+)\.(\w+)$/.exec(signal) ?? []
   const ofSignal = signalWords.get(feature)
   const text = ofSignal
@@ -77,7 +78,9 @@ function inputInWords({ signal, value, category }: Reason): string {
     : (words.get(signal) ?? signal.replace(shopPrefix, "The shop's input "))
   if (category !== undefined) return category === '' ? `${text} is missing` : `${text}: ${category}`
   if (value === undefined) return text
+  // These two inputs are 0 or 1, for no and yes.
   if (signal === 'night' || signal === 'hastyNewcomer') return value === 0 ? `${text}: no` : text
+  // The counts of a signal fade, and so have decimals. From 1 on, they are shown as whole numbers.
   return `${text}: ${Number(value.toFixed(ofSignal && value >= 1 ? 0 : 2))}`
 }
 

@@ -60,6 +60,7 @@ export function filePurchase(kept: readonly KeptPurchase[], purchase: KeptPurcha
   let index = kept.length
   while (index > 0 && kept[index - 1]![0] > purchase[0]) index--
   const filed = kept.toSpliced(index, 0, purchase)
+  // Drop the purchases that even a purchase with the greatest permitted delay would no longer have in its window.
   const oldest = filed.at(-1)![0] - windows.monthMs - latenessMsMax
   const recent = filed[0]![0] < oldest ? filed.filter(([at]) => at >= oldest) : filed
   return recent.length > purchasesMax ? recent.slice(-purchasesMax) : recent

@@ -89,6 +89,7 @@ export function afterPurchase(
     ...(customer !== undefined && { customer }),
     purchases: filePurchase(profile.purchases, [at, amount]),
     firstAt: Math.min(profile.firstAt ?? at, at),
+    // Counting 0 events only fades the chargebacks to the time of this purchase.
     features: chargebacks
       ? { ...features, chargebacksMonth: rounded(counted(chargebacks, at, 0).month) }
       : features,
@@ -97,6 +98,7 @@ export function afterPurchase(
 
 /** Returns the customer's whole history: the service's own purchases and chargebacks, and the imported ones. */
 function mergeImported(own: RiskProfile): CustomerHistory {
+  // An imported history without `firstAt` is empty, as `noHistory` is.
   if (own.imported?.firstAt === undefined) return own
   const { purchases, firstAt, chargebacks } = own.imported
   return {
@@ -134,7 +136,10 @@ export function answerOrder(
 
 const removeMark = ({ mark: _, ...profile }: RiskProfile): RiskProfile => profile
 
-/** A chargeback for fraud ends an allowance that was given before it became known. */
+/**
+ * Removes the staff's allowance of the customer, if it was given before a chargeback for fraud became known. With a
+ * `knownAt` of infinity, any allowance ends. Without `knownAt` there is no chargeback, and the allowance stays.
+ */
 function endAllowance(profile: RiskProfile, knownAt = 0): RiskProfile {
   return profile.mark?.kind === 'allow' && profile.mark.at <= knownAt ? removeMark(profile) : profile
 }
@@ -160,6 +165,7 @@ export const riskProfileStore = createStore({
   context: emptyProfile,
   on: {
     PURCHASE: (profile: RiskProfile, event: Omit<RiskProfileEvent, 'type'>) => afterPurchase(profile, event),
+    // A new chargeback ends any allowance. A negative `count` takes a chargeback back, and leaves the mark alone.
     CHARGEBACK: (profile: RiskProfile, event: Omit<FraudReport, 'type'>) =>
       afterReport(event.count > 0 ? endAllowance(profile, Number.POSITIVE_INFINITY) : profile, event),
     IMPORT: (profile: RiskProfile, event: CustomerImport): RiskProfile => ({

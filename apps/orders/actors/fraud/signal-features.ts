@@ -26,6 +26,7 @@ export interface SignalProfile {
 export interface SignalUse {
   readonly type: 'PURCHASE'
   readonly at: number
+  /** 16 bits of a hash that stand for the customer (`useBy`). */
   readonly tag: number
 }
 
@@ -63,6 +64,7 @@ export function withSignals(
   return { ...features, signals: Object.fromEntries(named) }
 }
 
+/** Counts one more order, and notes its customer. If orders come out of turn, a customer keeps the later time. */
 export function afterUse(profile: SignalProfile, { at, tag }: SignalUse): SignalProfile {
   const last = profile.customers.find(([other]) => other === tag)?.[1] ?? at
   const customers = profile.customers.filter(([other]) => other !== tag)
@@ -79,6 +81,7 @@ export function mergeSignals(one: SignalProfile, other: SignalProfile): SignalPr
   return {
     orders: addCounts(one.orders, other.orders),
     chargebacks: addCounts(one.chargebacks, other.chargebacks),
+    // The list is sorted newest first, so a customer whom both profiles know keeps the later time.
     customers: [...one.customers, ...other.customers]
       .sort((a, b) => b[1] - a[1] || a[0] - b[0])
       .filter(([tag], index, all) => all.findIndex(([first]) => first === tag) === index)
@@ -88,9 +91,11 @@ export function mergeSignals(one: SignalProfile, other: SignalProfile): SignalPr
 
 /** The features at the latest order, which they include. */
 export function signalFeatures({ orders, customers, ...profile }: SignalProfile): SignalFeatures {
+  // Counting 0 events only fades the chargebacks to the time of the latest order.
   const chargebacks = counted(profile.chargebacks, orders.at, 0)
   const customersIn = (spanMs: number): number =>
     customers.reduce((sum, [, at]) => sum + faded(orders.at - at, spanMs), 0)
+  // The faded number of orders counts as at least 1, so that a fraction of an order cannot inflate the share.
   const share = (span: 'day' | 'week' | 'month'): number => chargebacks[span] / Math.max(1, orders[span])
   return {
     ordersHour: rounded(orders.hour),

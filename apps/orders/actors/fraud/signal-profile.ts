@@ -51,6 +51,7 @@ const isIdle = ({ context }: { context: Context }): boolean =>
  * be removed before its expiry.
  */
 function untilIdle({ context: { usedAt, mark } }: { context: Context }): number {
+  // A new profile enters `counting` before it handles its first event, so `usedAt` is still 0.
   const unusedMs = usedAt === 0 ? idleMs : usedAt + idleMs - Date.now()
   return mark ? Math.max(unusedMs, Math.min(idleMs, mark.until - Date.now())) : unusedMs
 }
@@ -87,6 +88,7 @@ const machine = setup({
     // Until it is deleted, an ask is answered from this state.
     expired: {
       type: 'final',
+      // Forget all counts. `imported` is cleared only if it is there, so that other stored profiles replay unchanged.
       entry: assign(({ context }) => (context.imported ? { ...unused, imported: undefined } : unused)),
     },
   },
@@ -96,10 +98,11 @@ export const signalProfile = defineMachine({
   machine,
   version: '1',
   create: () => undefined,
+  // An expired profile is deleted as soon as `rememberIdsMs` allows, and a later order starts a new one under its key.
   reopen: 'ended',
   retainMs: 0,
   rememberIdsMs: '1m',
-  // Without `entries`, each pass of the pruning would read every profile.
+  // Limits the history. With `ms` alone, each pass that prunes histories would have to read every profile.
   keep: { entries: 32, ms: '7d' },
   onBug: 'wait',
   exportEvents: false,

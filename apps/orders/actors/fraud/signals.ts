@@ -30,7 +30,7 @@ export const signals = {
   /** A second purchase less than a day after the first. */
   hastyNewcomer: ({ features }: FraudCase) =>
     features.ordersMonth > 0 && features.tenureMs < windows.dayMs ? 1 : 0,
-  /** Number of additional payment instruments. Honest customers too may pay with several vouchers. */
+  /** 0.2 for each further payment instrument, at most 1. Honest customers too may pay with several vouchers. */
   instruments: ({ purchase }: FraudCase) => between(0, (purchase.instruments.length - 1) / 5, 1),
   /** The payments are less than the price of the items. */
   underpaid: ({ purchase }: FraudCase) =>
@@ -45,6 +45,7 @@ function between(low: number, value: number, high: number): number {
   return Math.min(high, Math.max(low, value))
 }
 
+/** `amountScale` is the number of units of the order's currency that are worth about a euro. */
 function inEuros(amount: number, { intake }: Purchase): number {
   return amount / (intake?.amountScale ?? 1)
 }

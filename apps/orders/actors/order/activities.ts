@@ -109,6 +109,7 @@ const pauseAfterMs = '23h'
 export function chargeActivity(delays: Delays, needsNoKey?: (request: ChargeRequest) => boolean) {
   return activity(
     ({ input, services }: ActivityArguments<ChargeRequest & TrialMode>) =>
+      // In a trial mode, the shop's platform takes the payment, so the order goes on with a placeholder receipt.
       input.isPaidElsewhere ? Promise.resolve({ receiptId: skippedId }) : services.charge(input),
     {
       retry: {
@@ -128,10 +129,12 @@ export function chargeActivity(delays: Delays, needsNoKey?: (request: ChargeRequ
  * `signal`, because an abort would not take the request back, and would lose its answer.
  */
 export function orderActivities(delays: Delays = {}, undoDelays: Delays = delays) {
+  // A mail is given up after a minute, since the order can go on without it.
   const mail: ActivityOptions = { retry: delays, overallMs: '1m' }
   return {
     charge: chargeActivity(delays),
     notify: activity(({ input, signal, services }: ActivityArguments<Notice & TrialMode>) => {
+      // A shadow run only scores its orders, and so calls neither the mail nor the carrier.
       if (input.isShadow) return Promise.resolve({ messageId: skippedId })
       const sent = services.notify(input, signal)
       return input.about === 'confirmed' ? sent : addOtherRefunds(sent, input.orderId, services)
@@ -176,6 +179,7 @@ async function addOtherRefunds<Answer>(
 ): Promise<Answer> {
   const answer = await call
   const lookup = await lookUps?.findClaims(orderId).catch(() => undefined)
+  // A boolean only tells whether a chargeback stands, and means that the order's own total is still right.
   return typeof lookup === 'object' ? { ...answer, otherRefunds: lookup.otherRefunds } : answer
 }
 

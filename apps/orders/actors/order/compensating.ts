@@ -74,6 +74,8 @@ function isDeliveredValueUnclear(
 const plan = update(context => {
   const { compensations, purchase, bookings, facts, charges, afterSale, reason } = context
   const earlierRefunds = afterSaleRefundParts(afterSale, charges)
+  // `begun` has a compensation for each call that the order has begun. Each refund is reduced by what the after-sale
+  // actor has already refunded of its charge.
   const begun = compensations.flatMap((compensation): Compensation[] =>
     compensation.by === 'refund' ? subtractAmounts([compensation], earlierRefunds) : [compensation],
   )
@@ -138,6 +140,9 @@ const onFailure = (agent: string) =>
 /** Late facts are published for whoever has to settle the order. */
 const onLateFact = onFact(publish('FACT_LATE', 'carrier', (_, event) => ({ fact: factOf(event) })))
 
+/**
+ * The state `unresolved` records RETRY_UNDO among the facts, so this guard stays true from the staff's first retry on.
+ */
 const isRetriedByStaff = ({ context }: WithContext): boolean => 'RETRY_UNDO' in context.facts
 const isWithholding = ({ context }: WithContext): boolean => context.withheld !== undefined
 /** A mail that could not be sent needs no person. */
@@ -170,8 +175,11 @@ function mustWithhold({
 }
 
 /**
- * Holds back all or part of the next refund. A chargeback withholds this refund and all that follow. A refund that was
- * made elsewhere only lowers this refund. If `checking` has just finished, `event` is its result.
+ * Holds back all or part of the next refund. These actions run in `next`, and if `checking` has just finished, `event`
+ * is still its result. `leftOfCharge` tells three cases apart:
+ * - undefined: a chargeback stands, so this refund and all that follow are withheld.
+ * - 0: refunds made elsewhere have taken the whole charge, so this refund is dropped.
+ * - above 0: those refunds have taken a part, so this refund is lowered to the rest.
  */
 const withhold = [
   publish('REFUND_WITHHELD', 'shop', (context, event) => {
@@ -200,6 +208,7 @@ export const compensating = state({
         { guard: { type: 'isNext', params: 'retract' }, target: 'retracting' },
         // A refund that the staff retries is their decision, even after a chargeback.
         { guard: and([isRefundNext, isRetriedByStaff]), target: 'refunding' },
+        // This transition has no target, so the list is tried again after `withhold` has dropped or lowered the refund.
         { guard: and([isRefundNext, isWithholding]), actions: withhold },
         { guard: isRefundNext, target: 'checking' },
         { guard: needsStaff, target: 'unresolved' },
@@ -234,6 +243,7 @@ export const compensating = state({
         src: 'findChargeback',
         input: ({ context }) => context.orderId,
         onDone: [
+          // `withheld: 0` is only a flag here. It makes `next` run `withhold`, which works out the amounts.
           { guard: mustWithhold, target: 'next', actions: assign({ withheld: 0 }) },
           { target: 'refunding' },
         ],
@@ -261,6 +271,7 @@ export const compensating = state({
               if (!event.output.refunded) return
               const { amount } = newestCompensation<'refund'>(context)
               const paid = paidAmountOf(event.output, amount)
+              // If the gateway has paid less than was asked, only the paid amount counts, and the rest is a shortfall.
               if (paid < amount && chargeOf(context)) enqueue.assign(lowerRefund(context, paid))
               enqueue(update(lowered => ({ refunded: addNewestRefund(lowered, lowered.refunded) })))
               if (paid > 0)
@@ -275,6 +286,7 @@ export const compensating = state({
     unresolved: {
       tags: ['waiting', 'unresolved'],
       entry: [
+        // The staff's case is dated by `at`, which must be now rather than the time of the shop's last message.
         update(({ at }) => ({ at: Math.max(at, Date.now()) })),
         publish('UNRESOLVED', 'shop', ({ unresolved }) => ({ unresolved })),
       ],

@@ -32,7 +32,7 @@ export interface OrderContext {
    * must be withheld or lowered, because of a chargeback or a refund that was made elsewhere.
    */
   readonly withheld?: number
-  /** Absent until the order has a refund or chargeback. */
+  /** What the after-sale actor has last told the order about refunds and chargebacks. Absent if there are none. */
   readonly afterSale?: RefundSummary
   /** The after-sale actor has refunded the whole order before any shipment was handed over. */
   readonly isRefundedUnshipped?: boolean
@@ -47,7 +47,7 @@ export interface OrderContext {
   readonly isRefundUnclear?: boolean
   /** The latest CANCEL that named a shipment. */
   readonly partCancel?: { readonly shipment: string; readonly reason: string; readonly at: number }
-  /** It was cancelled in a shadow run, before its purchase came. */
+  /** The order was canceled in a shadow run before its purchase came. Otherwise the purchase records the shadow run. */
   readonly isShadow?: boolean
   /** The ids of the cases that the staff has closed. */
   readonly closedCases?: readonly string[]
@@ -62,7 +62,7 @@ export interface OrderContext {
 /** A requested review and its answer. */
 export interface Review {
   readonly askedAt: number
-  /** Absent with the default term. */
+  /** The deadline, if the shop has set its own time for reviews. Absent if the default of a day applies. */
   readonly dueAt?: number
   readonly answer?: { readonly approved: boolean; readonly by: string; readonly reason?: string }
 }

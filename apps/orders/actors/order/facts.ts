@@ -87,8 +87,10 @@ export function isNew(facts: Facts, purchase: Purchase | undefined, event: Order
 
 /** Whether an event arrives before one that it depends on. */
 export function isEarly(facts: Facts, event: OrderEvent): boolean {
+  // An event that is not in `usualOrder`, such as CANCEL, gets -1, and so is never early.
   const place = (usualOrder as readonly string[]).indexOf(event.type)
   const seller = shipmentOf(event)
+  // For an event about the whole order, it is enough that the earlier fact is known of any one shipment.
   const known = (fact: string) =>
     seller === undefined
       ? facts[fact] !== undefined || Object.keys(facts).some(name => name.startsWith(`${fact}/`))

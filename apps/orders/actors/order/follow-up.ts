@@ -34,7 +34,8 @@ export async function readEnd(history: AsyncIterable<HistoryEntry>): Promise<Ord
     if (!('event' in command)) continue
     const event = command.event as OrderEvent
     if (outcome === 'unhandled') end.late.push({ event, at })
-    // The intake dates every message. A reviewer's cancellation has a name, and an operator's has no time.
+    // Only the shop's own CANCEL has a time and no reviewer: the intake dates every message of the shop, a reviewer's
+    // cancellation has a name, and an operator's has no time.
     if (event.type === 'CANCEL' && event.at !== undefined && !('reviewer' in event))
       end.shopCancels.push(event.at)
   }
@@ -54,10 +55,13 @@ export function latePurchases({ late }: OrderEnd): (Purchase & { readonly receiv
  */
 function planPlatformRefund({ purchase, facts, bookings }: OrderContext, end: OrderEnd): OrderFollowUp {
   const nothing = { holds: [], lateShipments: [], mayChange: false }
+  // `facts.CANCEL` is the time of the CANCEL that ended the order. If a CANCEL of the shop has that time, it is the
+  // one.
   if (!purchase || purchase.intake?.isShadow || end.shopCancels.some(at => at === facts.CANCEL))
     return nothing
   const isPaid =
     'PAYMENT_APPROVED' in facts || end.late.some(({ event }) => event.type === 'PAYMENT_APPROVED')
+  // Nothing is owed yet, but a PAYMENT_APPROVED may still come.
   if (!isPaid) return { ...nothing, mayChange: true }
   const delivered = deliveredShipments(purchase, bookings, facts).reduce((sum, { value }) => sum + value, 0)
   return { ...nothing, platformRefund: Math.max(0, roundToCents(purchase.amount - delivered)) }
@@ -73,10 +77,12 @@ export function planFollowUp(snapshot: OrderSnapshot, end: OrderEnd, releasesSin
   // If CANCEL came first, the order has ended without a purchase, and only its history may have one.
   const [latePurchase] = context.purchase ? [] : latePurchases(end)
   const purchase = context.purchase ?? latePurchase
+  // The purchase may still come, but matters only if its payments would then be released.
   if (!purchase) return { holds: [], lateShipments: [], mayChange: releasesSince !== undefined }
   if (purchase.intake?.isPaidElsewhere) return planPlatformRefund(context, end)
 
   const { instruments, currency, shipments } = purchase
+  // Releases are not retroactive: they must have been on when the order ended, or when its late purchase came.
   const isReleased = releasesSince !== undefined && (latePurchase?.receivedAt ?? end.at) >= releasesSince
   // Instruments are charged in turn, so those after the last charge were never charged.
   const holds = instruments
@@ -92,6 +98,7 @@ export function planFollowUp(snapshot: OrderSnapshot, end: OrderEnd, releasesSin
   return {
     holds: isReleased ? holds : [],
     lateShipments: unpaid.filter(one => !before.includes(one)).map(({ seller }) => seller),
+    // If the order was charged, a carrier may yet report one of the remaining shipments.
     mayChange: context.charges.length > 0 && now.length < shipments.length,
   }
 }

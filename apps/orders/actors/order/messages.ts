@@ -15,7 +15,7 @@ import { advanceTime, operator, orderSetup, publish, update } from './setup.js'
 type Step<Event = OrderEvent> = { readonly context: OrderContext; readonly event: Event }
 type StepOf<Type extends OrderEvent['type']> = Step<Extract<OrderEvent, { type: Type }>>
 
-/** Records the event under its type, and its shipment if it names one. */
+/** Records the event's time under its type, and its shipment if it names one. A DELIVERED may also imply a handover. */
 export const recordFact = update((context, event) => {
   const at = event.at ?? Date.now()
   return {
@@ -28,6 +28,7 @@ const recordPurchase = update(({ facts }, event) => {
   if (event.type !== 'PURCHASED') return {}
   const { at, currency, intake } = event
   const purchase = { ...purchaseOf(event), ...(currency && { currency }) }
+  // With `isPaymentApproved`, no PAYMENT_APPROVED will follow, so that fact is recorded here, unless it came earlier.
   return { purchase, facts: intake?.isPaymentApproved ? { PAYMENT_APPROVED: at, ...facts } : facts }
 })
 
@@ -40,6 +41,7 @@ const mayCancel = (step: StepOf<'CANCEL'>): boolean =>
   isNewFact(step) && (step.event.reviewer === undefined || handedOverShipments(step.context).length === 0)
 const isWholeCancel = (step: StepOf<'CANCEL'>): boolean =>
   mayCancel(step) && step.event.onlyShipment === undefined
+/** Whether a CANCEL names a shipment, and another one than the latest such CANCEL did. */
 const isNewPartCancel = (step: StepOf<'CANCEL'>): boolean =>
   mayCancel(step) && step.event.onlyShipment !== step.context.partCancel?.shipment
 const isOpenCase = ({ context, event }: StepOf<'CLOSE_CASE'>): boolean =>
@@ -86,8 +88,11 @@ const reserveRefund = update((context, event) => {
   if (event.type !== 'AFTER_SALE') return {}
   const { charges, isRefundedUnshipped: wasUnshipped = false } = context
   const left = subtractAmounts(charges, afterSaleRefundParts(event, charges))
+  // `wanted` becomes the amount that is reserved: all that was asked for, or 0. The after-sale actor sees which it was
+  // from the total `refunded` in the order's answer.
   const canRefund = isFullyCharged(context) && !context.purchase?.intake?.isPaidElsewhere
   const wanted = canRefund && event.wanted <= sumAmounts(left) ? event.wanted : 0
+  // A summary has `parts` only if its refunds did not take the newest charge first. The reservation then joins them.
   const parts = event.parts && [...event.parts, ...allocateNewestFirst(left, wanted)]
   const refunded = roundToCents(event.refunded + wanted)
   // Whether the refunds take all of the charges, and did so before any shipment was handed over.
@@ -95,6 +100,7 @@ const reserveRefund = update((context, event) => {
     refunded > 0 && wanted === sumAmounts(left) && (wasUnshipped || handedOverShipments(context).length === 0)
   return {
     afterSale: { refunded, isChargedBack: event.isChargedBack, ...(parts && { parts }) },
+    // The flag is written only when it changes, so it stays absent from the context of most orders.
     ...(isRefundedUnshipped !== wasUnshipped && { isRefundedUnshipped }),
   }
 })
@@ -111,6 +117,8 @@ export const onMessages = orderSetup.createStateConfig({
         'conclude',
       ],
     },
+    // Each of these transitions records a new fact. The first that applies only decides which entry is published, if
+    // any.
     PAYMENT_APPROVED: [onEarlyFact, onFact()],
     HANDED_TO_CARRIER: [onEarlyFact, onShipmentFact('SHIPMENT_HANDED_OVER'), onFact()],
     DELIVERED: [onEarlyFact, onShipmentFact('SHIPMENT_DELIVERED'), onFact()],
@@ -121,6 +129,7 @@ export const onMessages = orderSetup.createStateConfig({
           recordFact,
           orderSetup.assign(({ context, event }) => ({
             reason: 'reason' in event ? event.reason : undefined,
+            // Usually the purchase says that an order belongs to a shadow run. Without a purchase, the CANCEL says so.
             ...(event.type === 'CANCEL' && event.isShadow && !context.purchase && { isShadow: true }),
           })),
           cancelAccepted,

@@ -31,6 +31,7 @@ export function deliveredShipments(
   bookings: readonly Booking[],
   facts: Facts,
 ): Shipment[] {
+  // A carrier's report may come before the order is booked. Until the booking, it does not count.
   if (bookings.length === 0) return []
   return purchase.shipments.filter(
     ({ seller }) => isKnown(facts, 'HANDED_TO_CARRIER', seller) && isKnown(facts, 'DELIVERED', seller),
@@ -48,8 +49,11 @@ export function planCompensations(
   facts: Facts,
 ): readonly Compensation[] {
   if (purchase === undefined) return begun
+  // `kept` is the value of the delivered goods that no charge has paid for yet. It shrinks with each charge below.
   let kept = deliveredShipments(purchase, bookings, facts).reduce((sum, shipment) => sum + shipment.value, 0)
   return begun.flatMap((compensation): Compensation[] => {
+    // A booking is left alone if its carrier has the shipment. If the booking has failed, `bookings` is empty, and
+    // every shipment's booking is canceled.
     if (compensation.by === 'cancelBooking')
       return bookings.length > 0 && isKnown(facts, 'HANDED_TO_CARRIER', compensation.seller)
         ? []
@@ -66,6 +70,7 @@ export function afterSaleRefundParts(
   note: RefundSummary | undefined,
   charges: readonly Charge[],
 ): readonly Amount[] {
+  // The summary omits `parts` if its refunds have taken from the newest charge first.
   return note?.parts ?? allocateNewestFirst(charges, note?.refunded ?? 0)
 }
 

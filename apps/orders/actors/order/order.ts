@@ -65,6 +65,8 @@ const finish = (outcome: OrderOutcome, ended: ReturnType<typeof publish>) =>
     update(() => ({ outcome })),
     ended,
     publish('SETTLED', 'shop', ({ charges, refunded: cancelled, afterSale, otherRefunds }) => {
+      // `cancelled` is what the cancellation has refunded. The after-sale actor's refunds are added: `otherRefunds` is
+      // their total as the cancellation last read it, and is more recent than the summary `afterSale`.
       const [taken, refunded] = [
         sumAmounts(charges),
         roundToCents(cancelled + (otherRefunds ?? afterSale?.refunded ?? 0)),
@@ -119,6 +121,7 @@ export const orderMachine = orderSetup.createMachine({
           'cancelled',
           publish('CANCELLED', 'shop', ({ reason, unresolved }) => ({ reason, byHand: unresolved })),
         ),
+        // Sends the final amounts to the after-sale actor, which opens the cases that the cancellation has left.
         'handOverCases',
       ],
     },

@@ -98,6 +98,8 @@ export const paying = {
     },
   }),
 
+  // `notifying` does not react to a CANCEL while the mail is being sent, so this state checks before anything is
+  // booked.
   notified: state({
     always: [{ guard: 'isCancelled', target: '#order.compensating' }, { target: 'booking' }],
   }),

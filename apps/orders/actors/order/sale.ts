@@ -87,6 +87,7 @@ export function saleOf({ context, value, status }: OrderSnapshot): Sale {
   return {
     purchase,
     kept: subtractAmounts(isClosed ? finalCharges(context) : charges, takenByCancellation),
+    // A closed order charges nothing more, so it counts as charged even if it has no charge.
     isCharged: isClosed || (isFullyCharged(context) && charges.length > 0),
     isClosed,
     hasEnded,
@@ -94,6 +95,7 @@ export function saleOf({ context, value, status }: OrderSnapshot): Sale {
     refunded,
     withheld,
     isStopped: context.reason === chargebackReason && facts.CANCEL === undefined,
+    // The cancellation refunds something, and what the shop keeps is less than the goods that have left are worth.
     isShippedUnpaid: cancellationParts.length > 0 && shippedValue > leftAfterCancellation,
     ...(unpaid > 0 && { unpaid }),
     ...(context.isRefundedUnshipped && !areGoodsStopped && { isRefundedUnshipped: true }),

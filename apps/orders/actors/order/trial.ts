@@ -15,6 +15,7 @@ export function trialModeOf({
   purchase,
   isShadow,
 }: Pick<OrderContext, 'purchase' | 'isShadow'>): TrialMode | undefined {
+  // The context's own `isShadow` is for an order that was canceled before its purchase came.
   if (purchase ? purchase.intake?.isShadow : isShadow) return { isPaidElsewhere: true, isShadow: true }
   return purchase?.intake?.isPaidElsewhere ? { isPaidElsewhere: true } : undefined
 }
@@ -24,7 +25,10 @@ export function shadowFlagOf(context: OrderContext): Pick<TrialMode, 'isShadow'>
   return trialModeOf(context)?.isShadow ? { isShadow: true } : undefined
 }
 
-/** A call that reaches no provider needs no compensation. */
+/**
+ * A call that reaches no provider needs no compensation. An order that is paid elsewhere skips only the gateway, and a
+ * shadow run skips the mail and the carrier too.
+ */
 export function needsCompensation(context: OrderContext, { by }: Compensation): boolean {
   const mode = trialModeOf(context)
   return !(by === 'refund' ? mode?.isPaidElsewhere : mode?.isShadow)
