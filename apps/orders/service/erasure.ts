@@ -27,7 +27,10 @@ export interface Erasure {
 interface EndedOrder {
   readonly id: string
   readonly hasReview: boolean
-  /** For an after-sale actor that has begun meanwhile, and may have come too late to ask the order. */
+  /**
+   * What the order would tell its after-sale actor about its money. It is set only if that actor has not got it yet: a
+   * refund may start the actor during the erasure, when the order can no longer be asked.
+   */
   readonly sale: Sale | undefined
 }
 
@@ -45,11 +48,13 @@ export async function eraseCustomer(client: Client, customer: string): Promise<E
     client.list(afterSale, { where: { customer } }),
   ])
     for await (const { key } of list) ids.add(key)
-  // A guest whom the shop sent as the customer 0 is stored under that id, like all the others.
+  // The staff names a guest as `guest:<order id>`. Some shops send every guest with the customer id `allGuests`, and
+  // the queries above do not find such an order under the guest's name. So the order is read by its id.
   const guestOrder = /^guest:(.+)/.exec(customer)?.[1]
   if (guestOrder && (await readOrderFile(client, guestOrder)).purchase?.customer === allGuests)
     ids.add(guestOrder)
-  // An order whose CANCEL came first has its customer only in its history.
+  // An order whose CANCEL came before its purchase has no attribute `customer`, so the queries have missed it too. Its
+  // buyer, who may again be such a guest, is only in its history.
   for await (const { key, attributes } of client.list(order, { state: 'cancelled' })) {
     if (attributes.customer) continue
     const buyers = latePurchases(await readEnd(client.actor(order, key).history())).map(one => one.customer)
@@ -81,6 +86,7 @@ export async function eraseCustomer(client: Client, customer: string): Promise<E
     hasReview: Boolean(orderSnapshot?.context.review),
     sale: orderSnapshot && !afterSaleSnapshot?.context.sale ? saleOf(orderSnapshot) : undefined,
   }))
+  // The orders whose after-sale actors get new work during the erasure. Those actors stay, and are reported as open.
   const kept: string[] = []
   await finishInterrupted(client, customer)
   while (ended.length > 0) {
@@ -99,6 +105,7 @@ export async function eraseCustomer(client: Client, customer: string): Promise<E
 async function recordErasing(client: Client, customer: string, orders: readonly EndedOrder[]): Promise<void> {
   const profile = client.actor(riskProfile, customer)
   try {
+    // Version 1 of the profile does not handle ERASING.
     if ((await profile.getSnapshot())?.version === '1') await profile.upgrade()
     await profile.send({ type: 'ERASING', orderIds: orders.map(({ id }) => id) })
   } catch (error) {
@@ -149,11 +156,15 @@ async function eraseOrders(client: Client, orders: readonly EndedOrder[]): Promi
   return afterSales.busy
 }
 
-/** An import must know since when the service has had orders, even if the first of them are erased. */
+/**
+ * Records the time of the earliest purchase that was ever erased. `npm run import` must know since when the service has
+ * had orders, even if the first of them are erased.
+ */
 async function recordErasedPeriod(client: Client, purchaseTimes: readonly number[]): Promise<void> {
   if (purchaseTimes.length === 0) return
   // Rounded down, since an export may leave out the seconds.
   const at = Math.floor(purchaseTimes.reduce((a, b) => Math.min(a, b)) / 60_000) * 60_000
+  // This `feed` actor turns nothing on. It only stores a time: TURN_ON keeps the earliest `at` as `since`.
   const record = client.actor(feed, erasedOrdersFeed)
   const since = (await record.getSnapshot())?.context.since
   if (since === undefined || at < since) await record.send({ type: 'TURN_ON', at })
@@ -176,6 +187,7 @@ async function closeAfterSale(client: Client, id: string, sale?: Sale): Promise<
 function isBusy(afterSaleSnapshot: DurableSnapshot<typeof afterSaleMachine> | undefined): boolean {
   if (afterSaleSnapshot?.status !== 'active') return false
   return (
+    // In these two states the actor is asking its order, whose answer may give it work.
     afterSaleSnapshot.matches({ order: 'finding' }) ||
     afterSaleSnapshot.matches({ order: 'asking' }) ||
     hasOpenWork(afterSaleSnapshot.context)
@@ -189,7 +201,8 @@ function isBusy(afterSaleSnapshot: DurableSnapshot<typeof afterSaleMachine> | un
 export async function eraseOrphans(client: Client, retainDays: number): Promise<void> {
   const orphans: string[] = []
   const retainMs = retainDays * dayMs
-  // Rereading a history keeps an after-sale actor from being idle, but does not keep its order.
+  // After an order's end, its after-sale actor may poll the order's history for up to `rereadMs`. That does not delay
+  // the order's deletion, so an orphan may have been idle for that much less than `retainMs`.
   for await (const { key } of client.list(afterSale, { olderThanMs: retainMs, idleMs: retainMs - rereadMs }))
     if ((await client.actor(order, key).getSnapshot()) === undefined) orphans.push(key)
   // Erasures that run at the same time share one compaction.

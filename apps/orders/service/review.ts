@@ -33,6 +33,7 @@ declare module 'perdure' {
 const reviewer = defineAgent({
   type: 'reviewer',
   version: '1',
+  // A placeholder. The real model depends on the settings, so `prepareCall` takes it from the services.
   model: 'set/by-prepareCall',
   prepareCall: ({ services, ...call }) => ({ ...call, model: services.reviewers!.model }),
   instructions:
@@ -99,6 +100,7 @@ export function withAgent(
     ...providers,
     reviewers: { model: provider(LLM_MODEL), askPerson: providers.askReviewer },
     async askReviewer(request, signal) {
+      // If one of the shop's rules is among the reasons, such as a large amount or a block, only a person may answer.
       if (request.reasons.some(isRule)) return await providers.askReviewer(request, signal)
       await (await runtime()).actor(review, request.orderId).start(request)
       return { messageId: request.key }

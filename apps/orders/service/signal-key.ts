@@ -19,6 +19,7 @@ interface KeyPeriod {
 }
 
 const feedName = 'signal-key'
+/** The fingerprint of a period without a SIGNAL_KEY. */
 const noKey = 'none'
 
 /**
@@ -78,6 +79,7 @@ async function readPeriods(client: Client): Promise<KeyPeriod[]> {
   return periods.sort((a, b) => a.number - b.number)
 }
 
+/** Counts the unexpired blocks of signals that were set in a period with another key than the present one. */
 async function countBlocksOfOtherKeys(
   client: Client,
   periods: readonly KeyPeriod[],
@@ -85,6 +87,7 @@ async function countBlocksOfOtherKeys(
 ): Promise<number> {
   if (periods.every(period => period.fingerprint === fingerprint)) return 0
   let count = 0
+  // Ordering by `markedAt` lists only the profiles that have that attribute. A signal's mark is always a block.
   const marked = client.list<ReturnType<typeof markAttributes>>(signalProfile, { orderBy: '-markedAt' })
   for await (const { attributes } of marked) {
     // A block from before the first record is taken to have the first key.

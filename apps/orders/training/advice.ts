@@ -31,6 +31,8 @@ export function adviseDeploy(training: Training, test: readonly Example[]): stri
   const countStopped = (withBundled: boolean): number =>
     frauds.filter(order => decide(training, order, withBundled) !== 'accept').length
 
+  // `alone` and `both` are the reviews a day without and with the bundled model. `missed` is the number of the test's
+  // frauds that only the bundled model stops.
   const [alone, both] = [countReviews(false), countReviews(true)]
   const missed = countStopped(true) - countStopped(false)
   const breaksBudget =

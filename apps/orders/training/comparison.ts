@@ -36,6 +36,7 @@ interface Scored extends Score, Pick<Example, 'isFraud' | 'amount'> {
  * @param models by name, the score of each order
  */
 export function compare(test: readonly Example[], models: ReadonlyMap<string, readonly Score[]>): Result[] {
+  // Each customer gets a number, which is their index in the counts of a draw.
   const numbers = new Map<string, number>()
   for (const { customer } of test) if (!numbers.has(customer)) numbers.set(customer, numbers.size)
   const days = daysOf(test)
@@ -47,6 +48,8 @@ export function compare(test: readonly Example[], models: ReadonlyMap<string, re
         const [{ probability, decision }, { isFraud, amount, customer }] = [scores[index]!, test[index]!]
         return { probability, decision, isFraud, amount, customer: numbers.get(customer)! }
       })
+    // Draw 0 has the figures of the test itself, and row 0 of each draw is the average precision. All models get the
+    // same draws, so `gain` subtracts the first model's precision (`baseline`) draw by draw.
     const draws = Array.from(drawCustomers(numbers.size), counts => measure(ranked, counts, days))
     const valuesOf = (row: number): number[] => draws.map(figures => figures[row]!.value)
     baseline ??= valuesOf(0)
@@ -69,6 +72,7 @@ function* drawCustomers(customerCount: number): Generator<Uint8Array> {
     const counts = new Uint8Array(customerCount)
     let state = hash('sha256', String(draw), 'buffer').readUInt32BE()
     for (let index = 0; index < customerCount; index++) {
+      // A linear congruential generator, since `Math.random` takes no seed.
       state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0
       counts[Math.floor((state / 2 ** 32) * customerCount)]!++
     }
@@ -125,6 +129,7 @@ function traceCaught(ranked: readonly Scored[], days: number): Result['caught'] 
   let frauds = 0
   for (const [index, { isFraud, probability }] of known.entries()) {
     if (isFraud) frauds++
+    // No threshold can separate orders with equal probabilities, so they give one point.
     if (known[index + 1]?.probability !== probability) points.push([(index + 1) / days, frauds / total])
   }
   return points

@@ -28,11 +28,14 @@ export interface Findings {
 /** @param warnings those from reading the orders */
 export function examine(training: Training, warnings: readonly string[]): Findings {
   const { options, earlier, later, present, model, tested } = training
+  // The test ends with the last order that has a label. It needs enough frauds, and at least one good order. It uses
+  // the model `tested`, which is `model` with a threshold for reviews that was chosen from the week before the test.
   const test = later.slice(0, later.findLastIndex(({ isFraud }) => isFraud !== undefined) + 1)
   const frauds = test.filter(({ isFraud }) => isFraud).length
   const isTested = frauds >= testFraudsMin && frauds < labeled(test).length
   const { results, conclusions } = isTested ? runTest(training, test) : { results: [], conclusions: [] }
   const inputs = rankInputs(training)
+  // A leak is a way in which a model may have known the labels in advance.
   const leaks = inputs
     .filter(({ input, auc }) => input.startsWith(shopPrefix) && auc > 0.99)
     .map(
@@ -99,6 +102,7 @@ function runTest(training: Training, test: readonly Example[]): Pick<Findings, '
       ['new, as deployed', test.map(example => scoreDeployed(training, tested, example))],
     ]),
   )
+  // The orders for which the bundled model makes this decision, and the new model a milder one.
   const added = (decision: Score['decision']): Example[] =>
     test.filter(
       ({ bundled }, index) => bundled.decision === decision && stricter(alone[index]!, bundled) === bundled,
@@ -150,6 +154,7 @@ function rankInputs(training: Training): { input: string; effect: number; auc: n
   const names = new Set([...model.curves, ...(model.categories ?? [])].map(({ input }) => input))
   return Array.from(names, input => {
     const ranked = samples
+      // `rankingOf` only needs an order, so the input's weight stands in for the probability.
       .map(({ isFraud, weights }) => ({ isFraud, probability: weights.get(input) ?? 0 }))
       .sort((a, b) => b.probability - a.probability)
     // The mean weight of the frauds minus the mean weight of the good orders. `frauds - samples.length` is the number

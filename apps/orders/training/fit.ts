@@ -57,6 +57,7 @@ export function fitCurves(
 ): Pick<TrainedModel, 'bias' | 'curves' | 'categories'> {
   const names = namesIn(samples)
   const curves = knotsOf(samples, names)
+  // The place of the first category's weight, after the bias and all knots.
   const firstLevel = curves.reduce((sum, { x }) => sum + x.length, 1)
   let size = firstLevel
   const levels = names
@@ -66,12 +67,14 @@ export function fitCurves(
   const total = (isFraud: boolean): number =>
     samples.reduce((sum, sample) => sum + (sample.isFraud === isFraud ? sample.weight : 0), 0)
   const weights = new Float64Array(size)
+  // The fit begins with the bias at the overall log-odds of fraud, and ends when no weight moves by more than 0.01.
   weights[0] = Math.log(total(true) / total(false))
   for (let round = 0, moved = 1; round < 50 && moved > 0.01; round++) {
     const gradient = new Float64Array(size)
     const hessian = Array.from({ length: size }, () => new Float64Array(size))
     for (const row of rows) addLoss(row, weights, gradient, hessian)
     for (const curve of curves) addStiffness(curve, weights, gradient, hessian)
+    // Pull each category's weight toward 0, which is the weight of the usual category.
     for (let place = firstLevel; place < size; place++) {
       gradient[place]! += stiffnessAt(weights[place]!) * weights[place]!
       hessian[place]![place]! += stiffnessAt(weights[place]!)
@@ -127,7 +130,8 @@ function levelsOf(samples: readonly Sample[], input: string, addWeight: () => nu
     .slice(0, categoriesMax)
   const other = common.reduce((rest, [, count]) => rest - count, samples.length - numbers - missing)
   const sizes = [...common.map(([, count]) => count), other, missing]
-  // An input that has numbers is usual at their median.
+  // `usual` is the index in `sizes` of the group whose weight stays 0, which is the largest group. An input with enough
+  // numbers is usual at their median instead, so -1 lets every group have a weight.
   const usual = numbers >= samplesMin ? -1 : sizes.indexOf(Math.max(...sizes))
   const places = sizes.map((count, index) =>
     index === usual || count < samplesMin ? undefined : addWeight(),
@@ -140,6 +144,7 @@ function levelsOf(samples: readonly Sample[], input: string, addWeight: () => nu
 /** Chooses the knots of each input's curve. An input that hardly varies gets no curve. */
 function knotsOf(samples: readonly Sample[], names: readonly string[]): Knots[] {
   const kinds = [false, true].map(isFraud => samples.filter(sample => sample.isFraud === isFraud))
+  // The number of weights so far. Place 0 is the bias.
   let size = 1
   return names.flatMap(input => {
     const [good = [], frauds = []] = kinds.map(kind =>
@@ -147,6 +152,7 @@ function knotsOf(samples: readonly Sample[], names: readonly string[]): Knots[] 
         kind.map(({ inputs }) => inputs[input]).filter(value => typeof value === 'number'),
       ).sort(),
     )
+    // The value at a quantile. If there are no values, it gives an empty list, which `flat` drops.
     const at = (values: ArrayLike<number>, share: number) => values[Math.floor(share * values.length)] ?? []
     const shares = input.startsWith(shopPrefix) ? shopQuantiles : quantiles
     const knots = [
@@ -169,6 +175,7 @@ function rowOf({ inputs, isFraud, weight }: Sample, curves: readonly Knots[], le
   for (const { input, x, first, usual } of curves) {
     const value = inputs[input]
     if (typeof value !== 'number') continue
+    // Here `place` is a position among the knots. At 1.25, knot 1 gets a share of 0.75, and knot 2 a share of 0.25.
     const place = placeAmong(x, value)
     for (let knot = Math.floor(place); knot <= Math.ceil(place); knot++) {
       if (knot === usual) continue

@@ -29,6 +29,7 @@ export async function* ordersOfFile(
     .sort((a, b) => b.reportedAt! - a.reportedAt!)
   warnOfEarlyReports(reports, warn)
   const [customers, profiles] = [new Map<string, RiskProfile>(), new Map<string, SignalProfile>()]
+  // Replaces the profile under `key` with the result of `by`, and returns the new profile.
   const change = <Profile>(
     all: Map<string, Profile>,
     key: string,
@@ -40,7 +41,8 @@ export async function* ordersOfFile(
   for (let order = orders.pop(); order; order = orders.pop()) {
     const { orderId, isRejected } = order
     const purchase = purchaseOf(order.event)
-    // Strictly before, so that no order sees its own chargeback.
+    // First add the chargebacks that were reported before this purchase to their profiles. The comparison is strict, so
+    // that no order sees its own chargeback.
     while ((reports.at(-1)?.reportedAt ?? Number.POSITIVE_INFINITY) < purchase.at) {
       const { event, reportedAt: at } = reports.pop()!
       const [fraud, report] = [purchaseOf(event), { at: at!, count: 1 }]

@@ -18,5 +18,5 @@ export function progress(what: string): () => void {
   }
 }
 
-/** A text with parts of a file, without the control characters that a terminal would obey. */
+/** Makes a text with parts of a file safe for a terminal: each control character but a line break becomes a space. */
 export const printable = (text: string): string => text.replace(/[^\P{Cc}\n]/gu, ' ')

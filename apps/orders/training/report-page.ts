@@ -62,12 +62,18 @@ ${cells.map(([value, interval]) => html`<td>${value} <small>${interval}</small><
   return html`<table><tr><td></td>${results.map(({ name }) => html`<th scope="col">${name}</th>`)}</tr>${rows}</table>`
 }
 
+/**
+ * Draws the share of the frauds that each model finds, by the orders that are reviewed a day. The x axis has five round
+ * steps. It reaches about five times the budget or, if that is more, twice the reviews with which the new model finds
+ * half of the frauds.
+ */
 function drawCaught([present, trained]: readonly Result[], reviewsPerDay: number): Html {
   const [forHalf] = trained!.caught.find(([, share]) => share >= 0.5)!
   const widest = Math.min(trained!.caught.at(-1)![0], Math.max(5 * reviewsPerDay, 2 * forHalf))
   const step = Number((widest / 5).toPrecision(1))
   const lines = [trained!, present!].map(({ caught }) =>
     caught
+      // Keep the first point beyond the axis too, so that the line reaches the chart's edge.
       .filter((_, index) => (caught[index - 1]?.[0] ?? 0) < 5 * step)
       .map(([x, y]): Point => [x / 5 / step, y]),
   )
@@ -83,6 +89,7 @@ ${drawChart(
 )}`
 }
 
+/** Draws a curve with its knots evenly spaced. All curves get the same range of weights, from `low` to `high`. */
 function drawCurve({ input, x, y }: Curve, [low, high]: Point): Html {
   const step = Math.ceil((high - low) / 8)
   const [first, last] = [Math.floor(low / step), Math.ceil(high / step)]
@@ -112,6 +119,7 @@ function drawChart(title: string, xLabels: string[], yLabels: string[], lines: r
     return html`<line x1="50" x2="450" y1="${y}" y2="${y}"/><text x="44" y="${y}" dy="4" text-anchor="end">${label}</text>`
   })
   const columns = xLabels.map((label, index) => {
+    // Many labels would overlap, so every second one is set lower.
     const y = xLabels.length > 9 && index % 2 === 1 ? 220 : 207
     return html`<text x="${left(index / (xLabels.length - 1))}" y="${y}">${label}</text>`
   })

@@ -12,6 +12,7 @@ export async function findPurchase(client: Client, orderId: string): Promise<Pur
   const actor = client.actor(order, orderId)
   const { purchase, outcome } = (await actor.getSnapshot())?.context ?? {}
   if (purchase) return purchase
+  // An order whose CANCEL came first has ended without a purchase. A purchase that came later is only in its history.
   const [late] = outcome ? latePurchases(await readEnd(actor.history())) : []
   return late ?? (await client.actor(afterSale, orderId).getSnapshot())?.context.sale?.purchase
 }

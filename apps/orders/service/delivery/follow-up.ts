@@ -4,7 +4,12 @@ import type { OrderFollowUp } from '../../actors/common/messages.js'
 import { readFollowUp } from '../../actors/look-ups.js'
 import { afterSale } from '../definitions.js'
 
-/** Sends the chosen parts of the follow-up and its `platformRefund`, unless all are empty. A repeat does no harm. */
+/**
+ * Reads what a cancelled or rejected order leaves to do, and sends that to its after-sale actor, unless there is
+ * nothing. A repeat does no harm. The amount that the shop's platform must refund (`platformRefund`) is always sent.
+ * @param parts what else to send: `holds` are the uncharged payments to release, `lateShipments` are refunded shipments
+ * that a carrier has reported after the end, and `mayChange` makes the actor watch for further messages
+ */
 export async function sendFollowUp(
   client: Client,
   orderId: string,

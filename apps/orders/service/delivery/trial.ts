@@ -7,7 +7,7 @@ import { order } from '../definitions.js'
 import type { Settings } from '../settings.js'
 import { findPurchase } from './find-purchase.js'
 
-/** The mode of new orders. */
+/** Returns the trial mode of new orders, or undefined if the service charges them itself. */
 export function trialModeIn({ GATEWAY, SHADOW }: Settings): TrialMode | undefined {
   if (GATEWAY !== 'off') return undefined
   return { isPaidElsewhere: true, ...(SHADOW === 'on' && { isShadow: true }) }
@@ -30,6 +30,8 @@ export async function findTrialMode(
 ): Promise<TrialMode | undefined> {
   const purchase = await findPurchase(client, orderId)
   if (purchase) return trialModeOf({ purchase })
+  // The purchase may have come since the read above. Or the order was cancelled in a shadow run before any purchase,
+  // and then has `isShadow` in its context.
   const context = (await client.actor(order, orderId).getSnapshot())?.context
   return context?.purchase || context?.isShadow ? trialModeOf(context) : fallback
 }

@@ -15,6 +15,7 @@ export async function callApi<Reply>(
   [type, key, verb]: readonly [string, string, string?],
   body: object = {},
 ): Promise<Reply> {
+  // A URL parser takes `.` and `..` for steps in the path, even if they are percent-encoded.
   if (/^\.\.?$/.test(key))
     throw new Error(`a URL cannot name the ${type} '${key}', so an operator must use the console`)
   const path = `/actors/${type}/${encodeURIComponent(key)}`
@@ -30,6 +31,7 @@ export async function requestApi<Reply>(
   path: string,
   body?: object,
 ): Promise<Reply> {
+  // No connection is made. `Request` only needs an absolute URL.
   const url = `http://localhost${path}`
   const request =
     body === undefined

@@ -19,6 +19,7 @@ export function readClaim(message: Claim, intake: IntakeOptions): ClaimMessage {
   const options = optionsOf(message)
   if (given.type === 'CHARGEBACK_REVERSED' || given.type === 'CHARGEBACK_LOST')
     return { orderId, claim: given, options }
+  // With `asksOrderFirst`, the actor opens no case before the order has said whether it belongs to a shadow run.
   if (given.type === 'REFUND_FAILED') return { orderId, claim: { ...given, asksOrderFirst: true }, options }
   if (given.type === 'REFUND' && intake.trialMode)
     throw new BadMessage(
@@ -30,13 +31,15 @@ export function readClaim(message: Claim, intake: IntakeOptions): ClaimMessage {
         'For a refund that was paid elsewhere, send REFUNDED',
     )
   const { currency: named, ...claim } = given
-  // A bank may dispute a charge in another currency, and that chargeback counts too.
+  // No currency is expected here, since a bank may dispute a charge in another currency, and that chargeback counts
+  // too.
   const currency = named === undefined ? undefined : readCurrency(named, undefined)
   return {
     orderId,
     claim: {
       ...claim,
       ...(currency && { currency }),
+      // A refund that was made elsewhere may take the place of a cancellation's refund that has failed.
       ...(claim.type === 'REFUNDED' && { mayReplace: true }),
     },
     options,

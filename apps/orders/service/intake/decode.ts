@@ -5,6 +5,7 @@ import { Message } from './schemas.js'
 
 export const messageBytesMax = 256 * 1024
 
+/** The message types by their folded names, so that `order_created` finds `OrderCreated`. */
 const types = new Map(
   Message.options.flatMap(({ shape }) => [...shape.type.values]).map(type => [folded(type), type]),
 )
@@ -12,6 +13,7 @@ const utf8 = new TextDecoder('utf-8', { fatal: true })
 
 /** The fields of a message under their usual names. Change this to read messages of another shape. */
 export function fieldsOf(bytes: Uint8Array): Record<string, unknown> {
+  // Folded names are in lower case and have no separators: `orderid` stands for `order_id` and `Order ID` too.
   const fields = Object.fromEntries(
     givenFields(parseObject(bytes)).map(([name, value]) => [folded(name), value]),
   )
@@ -35,7 +37,8 @@ function parseObject(bytes: Uint8Array): object {
   try {
     body = JSON.parse(utf8.decode(bytes))
   } catch (error) {
-    // Without the error's excerpt of the message, which may be a signal's value.
+    // The error of `JSON.parse` ends with an excerpt of the message, as in `, ..."a":x}" is not valid JSON`. That is
+    // cut off, since it may show a signal's value.
     throw new BadMessage(`expected JSON in UTF-8: ${String(error).replace(/, (\.{3})?".*/s, '')}`)
   }
   if (typeof body !== 'object' || body === null || Array.isArray(body))

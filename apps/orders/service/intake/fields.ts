@@ -31,7 +31,7 @@ export function isKey(text: string): boolean {
   }
 }
 
-/** "1.000" is not read, since it is a thousand in much of the world. */
+/** A decimal number as a text. The lookahead refuses one like "1.000", which is a thousand in much of the world. */
 const quotedNumber = /^\s*(?!-?[1-9]\d{0,2}\.\d{3}\s*$)-?\d+(\.\d+)?\s*$/
 
 /** Also takes the number in quotes. */
@@ -74,6 +74,7 @@ const isoTime = z
   .transform(inIso8601)
   .pipe(z.iso.datetime({ offset: true }))
   .transform(Date.parse)
+/** A time in seconds or milliseconds since 1970. Any number below 1e11 is in seconds, since 1e11 ms is only 1973. */
 const epochTime = numeric(z.number().min(1e9).max(1e13)).transform(given =>
   Math.round(given < 1e11 ? given * 1000 : given),
 )
@@ -103,6 +104,8 @@ export function line<Fields>(schema: z.ZodType<Fields>, names: Readonly<Record<s
     Object.entries(names).flatMap(([usual, others]) => [usual, ...others].map(other => [other, usual])),
   )
   return z.looseObject({}).transform((given, context): Line<Fields> => {
+    // The line is parsed twice: `plain` has only the fields under their exact names, and `whole` also has those under
+    // other names. For `{ sku, unit_price }`, `renamed` adds `price`. A field under its exact name always wins.
     const exact = Object.fromEntries(givenFields(given))
     const renamed = Object.entries(exact).flatMap(([name, value]) => {
       const usual = usualNames.get(folded(name))

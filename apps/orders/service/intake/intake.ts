@@ -22,8 +22,10 @@ export function readMessage(
   if (error) throw new BadMessage(issuesOf(error))
   if (data.type === 'OrderCreated' || data.type === 'PURCHASED')
     return readPurchase(data, receivedAt, options)
+  // Only the messages about refunds and chargebacks have an `id`.
   if ('id' in data) return readClaim(data, options)
   const { orderId, ts: at = receivedAt, ...fact } = data
+  // A shop may never report the handover to the carrier, so a delivery counts as that too.
   if (fact.type === 'DELIVERED') return { orderId, event: { ...fact, at, impliesHandover: true } }
   if (fact.type !== 'CANCEL') return { orderId, event: { ...fact, at } }
   const { shipment, ...cancel } = fact
@@ -32,7 +34,9 @@ export function readMessage(
     event: {
       ...cancel,
       at,
+      // An order cannot cancel a part of itself. It takes such a CANCEL only if it has no other shipment.
       ...(shipment && { onlyShipment: shipment }),
+      // An order gets its mode from its purchase, but a CANCEL may come first and end the order.
       ...(options.trialMode?.isShadow && { isShadow: true }),
     },
   }

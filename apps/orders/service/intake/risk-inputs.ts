@@ -32,6 +32,7 @@ export function readRiskInputs(given: unknown, onDropped?: (cause: string) => vo
 
 /** A value in quotes counts like one without, since a file cannot tell them apart. Undefined if it is invalid. */
 export function normalizeRiskValue(value: unknown): number | string | undefined {
+  // `|| 0` turns -0 into 0.
   if (typeof value === 'number') return Math.abs(value) < 1e15 ? value || 0 : undefined
   if (typeof value === 'boolean') return Number(value)
   if (typeof value !== 'string') return undefined

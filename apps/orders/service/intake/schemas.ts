@@ -19,6 +19,8 @@ const item = line(
     .refine(({ price, freight }) => price >= 0 || freight === 0, 'expected no freight on a coupon')
     .transform(({ sku, seller, price, ...rest }) => ({
       sku,
+      // A negative price is a coupon. A coupon without a seller is for the whole order, and is spread over the sellers
+      // later. Any other item without a seller is shipped by the shop itself.
       seller: seller ?? (price < 0 ? undefined : 'shop'),
       price: roundToCents(price * (rest.quantity ?? 1)),
       ...rest,
@@ -42,6 +44,7 @@ const payment = line(
 const items = z.array(item).max(1_000)
 
 const envelope = { orderId: key, ts: time.optional() }
+/** The fields of both types of purchase. The `unknown` ones are read in purchase.ts, where the settings are known. */
 const purchase = {
   ...envelope,
   customer: key.optional(),
@@ -51,9 +54,11 @@ const purchase = {
   riskInputs: z.unknown().optional(),
 }
 
+/** The fields of a message that reports what has happened at the gateway. An invalid `reference` is dropped. */
 const fact = { orderId: key, id: name, reference: name.optional().catch(undefined) }
 const amount = money.refine(amount => amount > 0, 'expected more than 0')
 const reason = z.string().max(2_000).default('not given')
+/** The fields of a message by which money goes back to the customer. */
 const claim = { orderId: key, id: name, amount, currency: z.unknown().optional(), reason }
 
 /** Other fields are dropped, so a caller cannot set `intake`. The events of the staff are not here. */
@@ -74,6 +79,7 @@ export const Message = z.discriminatedUnion('type', [
     type: z.literal('CANCEL'),
     ...envelope,
     reason,
+    // An invalid name is replaced and not dropped, since a CANCEL without `shipment` would cancel all shipments.
     shipment: name.catch('unnamed').optional(),
   }),
   z.object({ type: z.literal('REFUND'), ...claim, reportedAt: time.optional() }),

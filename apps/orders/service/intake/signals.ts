@@ -33,6 +33,7 @@ export const Signals = z
           path: [name],
           message: 'expected a text of up to 1,000 characters',
         })
+      // An object has got its issue above. It is not converted, since `String` may throw for it.
       return [name, typeof value === 'object' ? '' : String(value)]
     }),
   )
@@ -76,6 +77,7 @@ function normalized(name: string, value: string): string {
   if (name === 'email') return mailbox(plain)
   if (name === 'phone') return plain.replace(/\D/g, '').replace(/^00/, '')
   if (name !== 'ip') return plain
+  // A server that listens on IPv6 reports the IPv4 address 1.2.3.4 as `::ffff:1.2.3.4`.
   const ip = removePort(plain).replace(/^::ffff:(?=\d+\.)/, '')
   // The URL parser gives an IPv6 address its shortest form, in brackets.
   return URL.canParse(`http://[${ip}]`) ? new URL(`http://[${ip}]`).hostname : ip

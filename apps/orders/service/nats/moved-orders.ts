@@ -18,6 +18,10 @@ export async function recordMovedOrders(client: Client): Promise<void> {
   if ((await record.getSnapshot()) === undefined) await record.send({ type: 'TURN_ON', at: Date.now() })
 }
 
+/**
+ * Sends the follow-ups if they are owed. After a failure it goes on with the other orders, and then retries those that
+ * are not in `sent`.
+ */
 export async function followUpMovedOrders(client: Client): Promise<void> {
   const record = client.actor(feed, movedOrdersFeed)
   const sent = new Set<string>()

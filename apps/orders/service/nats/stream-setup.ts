@@ -12,7 +12,10 @@ export interface FoundStreams {
 
 export const afterSaleSubject = 'orders.after-sale'
 
-/** @throws an error that says what to change */
+/**
+ * @param published the subjects to which the service publishes the entries of orders
+ * @throws an error that says what to change
+ */
 export async function setUpStreams(
   nats: NatsConnection,
   { ORDERS_SUBJECT, REPLICAS, PERDURE_NATS_DOMAIN }: Settings,

@@ -42,7 +42,8 @@ export function httpProvider(base: string, token: string | undefined) {
       const status = response.statusCode
       if (status < 300) return parseAnswer(name, status, await readText(response))
       const message = `${name} was answered ${status}: ${(await readText(response).catch(String)).slice(0, 200)}`
-      // A 401 or 404 is a wrong setting, which must not cancel orders.
+      // Only 402 and 422 are the provider's refusal, as of a card. Any other status is retried: a 401 or 404 comes from
+      // a wrong setting, which must not cancel orders.
       if (status === 402 || status === 422) throw new NonRetryableError(message)
       throw Object.assign(new Error(message), retryAfter(String(response.headers['retry-after'] ?? '')))
     }

@@ -14,7 +14,11 @@ const inTime = timeout(20_000, { strategy: TimeoutStrategy.Aggressive, abortOnRe
 
 export type Log = (line: string) => void
 
-/** Gives the calls of a provider a time limit, a check of their answers, and one circuit breaker. */
+/**
+ * Gives the calls of a provider a time limit, a check of their answers, and one shared circuit breaker. The returned
+ * function builds one such call from its name and the schema of its answer.
+ * @param callOf returns the provider's unprotected call with this name
+ */
 export function protect<Name extends string>(provider: string, log: Log, callOf: (name: Name) => Call) {
   const circuit = new CircuitBreaker(state => log(`The circuit of ${provider} is ${state}.`))
   return <Answer>(name: Name, answer: z.ZodType<Answer>): Call<Answer> => {

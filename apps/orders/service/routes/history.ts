@@ -34,7 +34,9 @@ export type ImportOutcome = 'written' | 'unchanged' | 'withheld'
 
 const number = z.number()
 const key = z.string().refine(isKey, 'expected the key of a profile')
+/** The `[time, amount]` of a customer's purchases, or the `[tag, time]` of a signal's latest customers. */
 const Pairs = z.array(z.tuple([number, number]))
+/** A count that fades over an hour, a day, a week and a month, as it stood at the time `at`. */
 const Count = z.object({ at: number, hour: number, day: number, week: number, month: number })
 const Period = z.object({ since: number, until: number })
 const Step = z.discriminatedUnion('type', [
@@ -60,6 +62,7 @@ const Signals = z.array(
   }),
 )
 
+/** The key of the only `historyImport` actor, which remembers what has been imported. */
 const recordKey = 'shop'
 
 /** Each write is a PUT: it can be repeated, and a page of another site cannot send it. */
@@ -83,6 +86,7 @@ export function historyRoutes(client: Client, settings: Settings): Hono {
 }
 
 async function readStatus(client: Client, { SIGNAL_KEY, RETAIN_DAYS }: Settings): Promise<HistoryStatus> {
+  // Profiles outlive their orders. If a profile is older than the retention, its first orders may have been deleted.
   const hasOlderProfiles = async (days: number): Promise<boolean> => {
     const query = { olderThanMs: `${days}d` } as const
     return (await client.count(riskProfile, query)) + (await client.count(signalProfile, query)) > 0
@@ -99,7 +103,9 @@ async function importCustomer(client: Client, entry: CustomerImport): Promise<Im
   const actor = client.actor(riskProfile, entry.customer)
   const before = await actor.getSnapshot()
   if (isDeepStrictEqual(before?.context.imported ?? noHistory, entry.imported)) return 'unchanged'
+  // The profile lacks an order that the service should know already, which is the only trace that an erasure leaves.
   if (mayBeErased(before?.context ?? emptyProfile, entry)) return 'withheld'
+  // Version 1 of the profile does not handle IMPORT.
   if (before?.version === '1') await actor.upgrade()
   const { handled, snapshot } = await actor.ask({ type: 'IMPORT', ...entry })
   assertHandled(handled)

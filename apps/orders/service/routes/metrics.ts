@@ -39,6 +39,7 @@ async function caseMetrics(runtime: Runtime): Promise<string> {
   const oldest = await Promise.all([...counts].map(([kind, count]) => (count > 0 ? findOldest(1, kind) : [])))
   for (const { kind, orderId, since } of oldest.flat()) {
     const seconds = Math.max(0, Math.round((Date.now() - since) / 1000))
+    // Prometheus treats an empty label as no label.
     waited.set({ kind, order: seconds < namedFromSeconds ? '' : orderId }, seconds)
   }
   return await registry.metrics()

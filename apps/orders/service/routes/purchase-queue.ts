@@ -37,7 +37,10 @@ export class PurchaseQueue {
   #waitingBytes = 0
   #placesTaken = 0
   #unfinished = 0
-  /** Whether the urgent places have failed to serve everybody, since the queue was last empty. */
+  /**
+   * Whether a purchase has left unstored after `urgentFromMs`, since the queue was last empty. The urgent places have
+   * then failed to prevent a refusal, and stay unused until the queue is empty again.
+   */
   #isOverloaded = false
   #warnedAt = Number.NEGATIVE_INFINITY
 
@@ -100,6 +103,10 @@ export class PurchaseQueue {
     }
   }
 
+  /**
+   * Gives a purchase a place, which it keeps until its turn ends or `placeMsMax` has passed. In the second case the
+   * write is `slow`: it no longer counts in `#placesTaken`, but still counts in `#unfinished`.
+   */
   #takePlace(onEnd: () => void): EndTurn {
     let state: 'placed' | 'slow' | 'ended' = 'placed'
     this.#placesTaken++
@@ -125,6 +132,7 @@ export class PurchaseQueue {
     const earlier = this.#pendingByOrder.get(orderId)
     let end = () => {}
     const pending = new Promise(resolve => {
+      // If an earlier purchase of this order is still pending, resolving with its promise waits for that one too.
       end = () => resolve(earlier)
     })
     this.#pendingByOrder.set(orderId, pending)

@@ -15,6 +15,8 @@ const allOf = new Intl.ListFormat('en')
 export function explainAllowance({ order, answers }: FullFile, mark: Mark | undefined): string | undefined {
   const verdict = order?.context.verdict
   if (verdict === undefined || verdict.decision === 'accept') return undefined
+  // `answers.customer` is what the customer's profile said when the order was checked. If that had no allowance but the
+  // profile has one now, the allowance had either expired or was given later.
   if (answers.customer?.mark === 'allow') return explainOverruled(verdict, answers)
 
   if (mark?.kind !== 'allow' || answers.customer === undefined) return undefined

@@ -30,6 +30,7 @@ export function shipmentsTable(file: FullFile): Html | undefined {
   if (bookings.length === 0 && summarizeReports(file) === undefined) return undefined
   const rows = (purchase?.shipments ?? []).map(({ seller, value }) => {
     const bookingId = bookings.find(booking => booking.seller === seller)?.bookingId
+    // An order records the id `off` if the service has called no carrier, as with CARRIER=off.
     const booking = bookingId === 'off' ? 'by the shop' : bookingId
     return [seller, amountText(value, purchase?.currency), booking, describeReport(facts, seller)]
   })
@@ -37,6 +38,7 @@ export function shipmentsTable(file: FullFile): Html | undefined {
 }
 
 function describeReport(facts: Facts, seller: string): string {
+  // A report is stored as `DELIVERED/<seller>` if it is about one shipment, and as `DELIVERED` if it is about all.
   const timeOf = (type: string) => timeText(facts[`${type}/${seller}`] ?? facts[type]!)
   if (isKnown(facts, 'DELIVERED', seller)) return `has delivered it (${timeOf('DELIVERED')})`
   if (isKnown(facts, 'HANDED_TO_CARRIER', seller)) return `has taken it (${timeOf('HANDED_TO_CARRIER')})`

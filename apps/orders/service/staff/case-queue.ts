@@ -39,6 +39,10 @@ export async function readCaseQueue(client: Client): Promise<CaseQueue> {
   }
 }
 
+/**
+ * Reads the cases of either the orders or the after-sale actors. Usually one list holds them all, and the counts and
+ * the oldest cases are taken from that list. Further queries are made only if the list is cut off at `listedMax`.
+ */
 async function readQueueOf(client: Client, holder: Holder): Promise<CaseQueue> {
   async function list(limit: number, kind?: CaseKind): Promise<WaitingOrder[]> {
     const query = { ...withCases(kind), orderBy: 'caseSince', limit } as const

@@ -48,6 +48,7 @@ export async function addHistory(client: Client, file: OrderFile): Promise<FullF
     addAnswer(answers, entry)
     if (!('event' in command)) continue
     const event = command.event as OrderEvent
+    // An order that has ended handles no report of a carrier, so such a report is only in its history.
     if (outcome === 'unhandled' && (event.type === 'HANDED_TO_CARRIER' || event.type === 'DELIVERED'))
       facts[factOf(event)] ??= event.at ?? at
     if (outcome !== 'applied') continue
@@ -55,6 +56,8 @@ export async function addHistory(client: Client, file: OrderFile): Promise<FullF
     const decision = decisionIn(event)
     if (decision) decisions.push({ at, ...decision })
   }
+  // Two kinds of decision are not events in the order's history. A review that has timed out is answered by `clock`,
+  // and the after-sale actor keeps its closed cases in its context.
   const { review, at = 0 } = file.order?.context ?? {}
   if (review?.answer?.by === 'clock') decisions.push({ at, what: 'Rejected, since nobody answered in time' })
   for (const { closed, ...one } of file.afterSale?.cases ?? []) {
@@ -69,6 +72,7 @@ export async function addHistory(client: Client, file: OrderFile): Promise<FullF
 function addAnswer(answers: RecordedAnswers, { at, command, outcome }: HistoryEntry): void {
   if (outcome !== 'applied' || command.kind !== 'result' || command.outcome.status !== 'done') return
   const { output } = command.outcome
+  // The sender is a profile's address. A signal's profile has the key `<name of the signal>.<hash>`.
   const [type, encodedKey = ''] = command.sender?.split('/') ?? []
   if (type === riskProfile.type) answers.customer = { mark: (output as ProfileAnswers | undefined)?.mark, at }
   if (type === signalProfile.type) {
@@ -100,5 +104,6 @@ function decisionIn(event: OrderEvent): Omit<Decision, 'at'> | undefined {
   }
 }
 
+/** A case's id begins with its kind, as in `chargeback:cb-1`. */
 const describeClosing = (caseId: string, title?: string): string =>
   `Case “${title ?? kindTitles[caseId.split(':')[0] as CaseKind]}” closed`

@@ -21,7 +21,7 @@ interface Submission {
   readonly form: Form
 }
 
-/** Returns the path of the next page. */
+/** Carries out a form, and returns the path of the next page. The name of the pressed button tells which form it is. */
 export function submitForm(submission: Submission): Promise<string> {
   const { form } = submission
   if (form('mark')) return setMarks(submission)
@@ -71,7 +71,8 @@ async function removeMarks({ client, reviewer, file, form }: Submission): Promis
   const selected = subjectsOf(file.purchase).filter(subject => form(fieldOf(subject)))
   if (selected.length === 0) refuse(400, 'Select the marks to remove.')
   const marks = await readMarks(client, selected)
-  // Somebody may have set a new mark since the page was shown, and the reviewer has not read its note.
+  // A checkbox's value is the time at which its mark was set. If that differs, somebody has set a new mark since the
+  // page was shown, and the reviewer has not read its note.
   if (marks.some(mark => String(mark.at) !== form(fieldOf(mark))))
     refuse(409, 'Nothing was removed, since one of these marks has changed. Read them, and select again.')
   await Promise.all(marks.map(mark => changeMark(client, reviewer, mark, undefined)))
@@ -84,7 +85,9 @@ export function refundOnCancel({ order, afterSale }: OrderFile): number | undefi
   const { purchase, facts } = order.context
   if (!purchase || purchase.intake?.isShadow || 'CANCEL' in facts) return undefined
   if (handedOverShipments(order.context).length > 0) return undefined
-  // An order learns of refunds only once it is charged, but the platform can also make one during its review.
+  // Usually the order's own copy of the refunded sum is enough. But the order gets that sum only once it is charged,
+  // and the shop's platform can refund during a review. So for an order that is paid elsewhere, the after-sale actor's
+  // sum is used. The 0 is what a cancellation has refunded so far.
   const refunded = purchase.intake?.isPaidElsewhere
     ? totalRefunded(0, afterSale)
     : (order.context.afterSale?.refunded ?? 0)
@@ -95,6 +98,7 @@ async function cancelOrder(submission: Submission): Promise<string> {
   const { reviewer, file, form } = submission
   const tooLate = 'You cannot cancel this order: a carrier has it, or it is canceled or has ended.'
   const refund = refundOnCancel(file) ?? refuse(409, tooLate)
+  // The field has the amount that the page showed, and that the reviewer has confirmed.
   if (form('refund') !== String(refund))
     refuse(409, 'The order was not canceled. Confirm the amount of its refund, which may have changed.')
   // The shop may show the reason to its customer, so the note stays out of it.

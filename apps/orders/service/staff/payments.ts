@@ -39,6 +39,7 @@ export function paymentsTable(file: OrderFile, links: Links): Html | undefined {
 }
 
 function paymentRows({ orderId, order, afterSale, purchase }: OrderFile): Row[] {
+  // If the order was deleted, its after-sale actor still has a copy of the charges that the shop has kept.
   const charges = order?.context.charges ?? afterSale?.sale?.kept ?? []
   const releases = afterSale?.releases ?? []
   // If the purchase came after the order's end, its payments are known only from the releases.
@@ -50,7 +51,8 @@ function paymentRows({ orderId, order, afterSale, purchase }: OrderFile): Row[] 
     const uncharged = release
       ? releaseWords[release.status]
       : 'no charge recorded; the gateway may have the money'
-    // The intake stores every payment of an OrderCreated as a card, whatever it is.
+    // The intake stores every payment of an OrderCreated as a card, whatever it is. Only the purchase of such a message
+    // has `isPaymentApproved`, so `card` is shown only for a purchase without that flag.
     const isTypeKnown =
       instrument !== 'card' || (purchase !== undefined && !purchase.intake?.isPaymentApproved)
     return {
@@ -67,7 +69,7 @@ function paymentRows({ orderId, order, afterSale, purchase }: OrderFile): Row[] 
 function cancellationRows({ order, afterSale }: OrderFile): Row[] {
   const { refunded = 0, withheld = 0 } = order?.context ?? afterSale?.sale ?? {}
   const { shortfalls = [], reason } = order?.context ?? {}
-  // The part that has failed has a row of its own.
+  // The gateway may report later that a part of `refunded` has failed. That part gets its row from `refundRows`.
   const paid = roundToCents(refunded - (afterSale ? failedCancellationAmount(afterSale) : 0))
   return [
     { amount: paid, status: 'paid' },
@@ -82,6 +84,7 @@ function refundRows({ refunds, failures = [] }: AfterSale): Row[] {
     what: isExternal ? `Refund ${id}, made at the gateway` : `Refund ${id}`,
     status: `${status}${problem ? `: ${problem}` : ''}${paid ? ` (${amountText(paid)} of it was paid)` : ''}`,
   }))
+  // A failure that matches none of these refunds, such as that of the cancellation's refund, gets a row of its own.
   const others = failures.filter(({ refundId }) => !refunds.some(({ id }) => id === refundId))
   return [
     ...known,

@@ -58,6 +58,8 @@ export class StaffSearch {
     // A customer's id may be an email address, and people write an order's number with or without `#`.
     const customers = [...new Set([text, text.toLowerCase()])].filter(isKey).map(customer => ({ customer }))
     const orderIds = [text, text.startsWith('#') ? text.slice(1) : `#${text}`].filter(isKey)
+    // The staff may have blocked a kind of signal that no order has had yet. So marks are read for all `signals`, but
+    // orders are queried only by the names that the index has.
     const indexed = signals.filter(({ signal }) => names.includes(signal))
     const [found, files] = await Promise.all([
       this.#find([...customers, ...signals], [...customers, ...indexed]),

@@ -40,6 +40,7 @@ export function signOut(c: Context): void {
 /** Undefined if nobody is signed in. */
 export async function reviewerOf(c: Context, settings: Settings): Promise<string | undefined> {
   if (!settings.STAFF_TOKEN) return staff
+  // The cookie holds only the time at which it expires. The token that verifies its signature tells whose it is.
   for (const { name, token } of accountsOf(settings))
     if (Number(await getSignedCookie(c, token, cookie)) > Date.now()) return name
   return undefined

@@ -9,6 +9,10 @@ export function stateInWords({ order, afterSale }: OrderFile): string {
   return afterSale && unreversedChargebacks(afterSale).length > 0 ? `${words}, charged back` : words
 }
 
+/**
+ * Returns the name of the order's stage: `awaitingPayment` for `{ open: { stage: 'awaitingPayment', … } }`. For any
+ * other state with substates, it returns the name of the outer state.
+ */
 function stageOf(value: StateValue): string {
   if (typeof value === 'string') return value
   const inner = value.open ?? value.stage

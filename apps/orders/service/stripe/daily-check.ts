@@ -1,6 +1,6 @@
 /**
  * Once a day, reads the PaymentIntents for whose events the service is still waiting. Such an event may have been lost,
- * or its intent may lack the order's mark.
+ * or its intent may lack the mark, which is the entry of its metadata that names the order.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type Stripe from 'stripe'
@@ -16,6 +16,7 @@ const recentMs = recentDays * dayMs
 
 /** Runs until the process ends. */
 export async function checkPaymentsDaily(targets: EventTargets): Promise<never> {
+  // `day` counts the checks that have succeeded. On day 0, 30, 60 and so on, the age of the orders has no limit.
   for (let day = 0; ; ) {
     const isDone = await checkPayments(targets, day % recentDays === 0 ? undefined : recentMs).then(
       () => true,
@@ -42,6 +43,8 @@ async function checkPayment(orderId: string, reference: string, targets: EventTa
   const intent = await stripe.paymentIntents.retrieve(reference, {}, { maxNetworkRetries: 5 })
   const mark = await marks.check(orderId, intent)
   if (mark === 'missing') return await checkUnmarked(orderId, intent, targets)
+  // An intent that is marked for another order is left alone. In any status but these three, the intent is neither paid
+  // nor canceled, so no event was missed.
   if (mark !== 'own' || !['requires_capture', 'succeeded', 'canceled'].includes(intent.status)) return
   const order = await orders.find(orderId)
   if (order === undefined) return

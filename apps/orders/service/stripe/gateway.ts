@@ -1,6 +1,7 @@
 /**
  * The gateway's calls, on a PaymentIntent that the shop has created. Each reads the intent first, and changes it only
- * if it is marked for the order. Stripe captures or cancels an intent once, so those requests need no key of ours.
+ * if it is marked for the order, which means that its metadata has the order's id. Stripe captures or cancels an intent
+ * once, so those requests need no key of ours.
  */
 import { NonRetryableError } from 'perdure'
 import Stripe from 'stripe'
@@ -40,6 +41,10 @@ export class StripeGateway {
     this.#waitsForReviews = waitsForReviews
   }
 
+  /**
+   * Captures the intent's hold, unless the checkout has captured it already. A NonRetryableError ends the attempts to
+   * charge. Any other error is retried.
+   */
   async charge(request: ChargeRequest): Promise<{ receiptId: string }> {
     const { orderId } = request
     // The notices are read before the intent, so that a review which opens in between is not taken for one that has
@@ -61,7 +66,7 @@ export class StripeGateway {
     return await this.#retryLater(request, `is not paid yet: its status is ${status}`)
   }
 
-  /** A payment without a receipt is left to `release`. */
+  /** Pays a cancellation's refund. A payment without a receipt was never charged, and is left to `release`. */
   async refund(request: RefundRequest): Promise<{ refunded: boolean; paidAmount?: number }> {
     if (request.receiptId === undefined) return { refunded: false }
     const mark = { perdure_call: 'refund', perdure_key: request.key } as const
@@ -74,13 +79,16 @@ export class StripeGateway {
     return await payRefund(this.#stripe, await this.#getIntent(request), amount, {
       perdure_call: 'refundPart',
       perdure_key: key,
+      // The key is `<chargeKey>:refund:<id of the shop's REFUND>`.
       perdure_refund: key.slice(`${chargeKey}:refund:`.length),
     })
   }
 
+  /** Gives back a payment that its ended order has never charged: cancels the hold, or refunds what was captured. */
   async release(request: ReleaseRequest): Promise<{ released: boolean }> {
     const intent = await this.#stripe.paymentIntents.retrieve(request.reference!)
     const mark = await this.#marks.check(request.orderId, intent)
+    // An intent without a mark is not changed. If the customer has paid it, the staff gets a case.
     if (mark === 'missing') await this.#notices.reportUnmarked(request.orderId, intent)
     if (mark !== 'own') return { released: false }
     if (intent.status === 'succeeded') return { released: await this.#payBack(intent, request) }
@@ -137,6 +145,7 @@ export class StripeGateway {
       problem = `${reference} is ${paid.obstacle}`
     }
     const reason = `the order has ended, but its payment was not refunded: ${problem}`
+    // The after-sale actor opens a case for a failed refund.
     await this.#orders.send(orderId, { type: 'REFUND_FAILED', id: intent.id, reference, reason })
     return false
   }

@@ -11,6 +11,7 @@ type Intent = Stripe.PaymentIntent
 const readMark = ({ metadata }: Intent, key: string): string | undefined =>
   orderKey.safeParse(metadata[key]).data
 
+/** The value that STRIPE_MARK had when the purchase was recorded. */
 const keyOf = ({ intake }: Purchase): string => intake?.stripeMark ?? defaultMark
 
 export class IntentMarks {
@@ -23,7 +24,10 @@ export class IntentMarks {
     this.#orders = orders
   }
 
-  /** Reads the mark of an intent that the order's purchase names. */
+  /**
+   * Tells whether an intent that the order's purchase names is marked for this order, for another, or not at all.
+   * STRIPE_MARK may have changed since the purchase, so the key that the purchase has recorded is tried too.
+   */
   async check(orderId: string, intent: Intent): Promise<'own' | 'other' | 'missing'> {
     const current = readMark(intent, this.key)
     if (current === orderId) return 'own'
@@ -40,6 +44,8 @@ export class IntentMarks {
     const purchase = await this.#orders.findPurchase(current)
     const isTrial = purchase ? purchase.intake?.isPaidElsewhere : (await this.#orders.find(current))?.isShadow
     if (isTrial) return undefined
+    // The intent may have marks under two keys. An order whose purchase names the intent is preferred. Without such an
+    // order, the mark under the present key counts, since that order's purchase may be still to come.
     return isPaidWith(purchase, intent.id) ? current : ((await this.#findByEarlierKey(intent)) ?? current)
   }
 

@@ -8,7 +8,10 @@ import { hasFailed, isRefundedInFull, listRefunds } from './refunds.js'
 
 type Intent = Stripe.PaymentIntent
 
-/** The two revisions of a notice whose cause begins once and ends once, such as a review. */
+/**
+ * The two revisions of a notice whose cause begins once and ends once, such as a review. Of the notices with one cause
+ * and id, the after-sale actor keeps the highest revision, so a late `begun` never replaces `ended`.
+ */
 const begun = { revision: 0 }
 const ended = { revision: 1, isOver: true }
 
@@ -24,6 +27,7 @@ export function noticeOf(
   // appeal, replaces an earlier one.
   const dueAt = 1_000 * (warning.evidence_details?.due_by ?? 0)
   const dispute = { ...about, ...(dueAt > 0 && { dueAt }) }
+  // Stripe gives an inquiry the form of a dispute, with a status that begins with `warning_`.
   if (!warning.status.startsWith('warning_')) return { cause: 'dispute', ...dispute, revision: dueAt }
   return { cause: 'inquiry', ...dispute, ...(warning.status === 'warning_closed' ? ended : begun) }
 }
@@ -43,6 +47,11 @@ export class Notices {
     await this.checkFullRefund(orderId, intent)
   }
 
+  /**
+   * Reports a payment that the staff may have to look at.
+   * @param cause `unnamedPayment` if no purchase names the intent, and `unmarkedPayment` if the intent's metadata names
+   * no order. The two `missed` causes are for an intent that was paid or canceled without its event arriving
+   */
   async reportPayment(
     orderId: string,
     intent: Intent,
@@ -57,6 +66,7 @@ export class Notices {
       ...begun,
       amount,
       currency: currency.toUpperCase(),
+      // `updateAtCharge` will send this notice again, so the after-sale actor need not poll for the purchase.
       ...(cause === 'unnamedPayment' && { isUpdatedAtCharge: true }),
       ...(cause === 'missedPayment' && intent.status === 'requires_capture' && { isMissedHold: true }),
     })
@@ -92,6 +102,8 @@ export class Notices {
     }
     const notify = (cause: GatewayNotice['cause']) => this.#orders.notify(orderId, { ...notice, cause })
     const purchase = (await this.#orders.find(orderId))?.purchase
+    // The three cases are an appeal that the shop must answer, a dispute of a payment that the purchase does not name,
+    // and a dispute that was lost with no chance to answer.
     if (status === 'appeal_needs_response') await notify('appeal')
     else if (purchase && !isPaidWith(purchase, reference)) await notify('unnamedDispute')
     else if (status === 'lost' && notice.dueAt === undefined) await notify('finalDispute')
@@ -116,10 +128,14 @@ export class Notices {
     }
     if (typeof review !== 'string' || status === 'canceled') return false
     await this.#orders.notify(orderId, { cause: 'review', id: review, reference, ...begun })
+    // The intent may still name a review whose end an event has already reported.
     return !known.some(({ id, isOver }) => id === review && isOver)
   }
 
-  /** Reads and records the intent's refunds. Returns whether it was refunded in full. */
+  /**
+   * Reads the intent's refunds, and records them with `recordRefunds`, which may end the cases about this payment.
+   * Returns whether the intent was refunded in full.
+   */
   async checkFullRefund(orderId: string, intent: Intent): Promise<boolean> {
     const refunds = await listRefunds(this.#stripe, intent)
     await this.recordRefunds(orderId, intent, refunds)
@@ -138,6 +154,7 @@ export class Notices {
         id,
         reference: id,
         revision,
+        // The notice `returned` is over when a failed refund has left the money with the shop again.
         isOver: !isReturned,
       })
   }

@@ -98,6 +98,8 @@ export class Orders {
       const context = (await client.actor(afterSale, orderId).getSnapshot())?.context
       if (!context?.releases) continue
       for (const { status, reference } of context.releases) {
+        // A release is `unchanged` if the gateway has released nothing. If a refund of the payment has failed, the
+        // staff has got a case for it.
         const isLeftToStaff = context.failures?.some(one => one.reference === reference)
         if (status === 'unchanged' && !isLeftToStaff && !isReturned(context, reference))
           yield { orderId, reference }
@@ -112,6 +114,8 @@ export class Orders {
   async notify(orderId: string, notice: GatewayNotice): Promise<void> {
     const actor = (await this.#client()).actor(afterSale, orderId)
     const type = isAlert(notice) ? 'GATEWAY_ALERT' : 'GATEWAY_NOTICE'
+    // A notice is new until the actor has stored it, or a higher revision of it. If it is still new after the ask, the
+    // actor has not taken it.
     let stored = (await actor.getSnapshot())?.context
     if (isNewNotice(notice, stored?.notices)) stored = (await actor.ask({ type, ...notice })).snapshot.context
     if (isNewNotice(notice, stored?.notices) || stored?.isErasing)

@@ -26,7 +26,7 @@ export function combineGateways(stripe: Required<Gateway>, other: Gateway | unde
   return {
     charge: async request => choose(request).charge(request),
     refund: async request => choose(request).refund(request),
-    // A part that the other gateway has no call for becomes a case.
+    // If the other gateway has no `refundPart`, the answer says that nothing was paid, and the staff gets a case.
     refundPart: async request => choose(request).refundPart?.(request) ?? { refundId: 'none', paidAmount: 0 },
     release: async request => choose(request).release?.(request) ?? { released: false },
   }

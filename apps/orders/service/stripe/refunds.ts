@@ -39,7 +39,10 @@ export async function listRefunds(
 const leftOf = (intent: Stripe.PaymentIntent, refunds: readonly Stripe.Refund[]): number =>
   refunds.reduce((left, refund) => (hasFailed(refund) ? left : left - refund.amount), intent.amount_received)
 
-/** Less than nothing is left only where an API before 2025-03-31 reports the freed rest of a hold as a refund. */
+/**
+ * Whether the refunds add up to exactly the captured amount. An API before 2025-03-31 also reports the freed rest of a
+ * hold as a refund. The sum may then exceed the captured amount, and that does not count as a full refund.
+ */
 export const isRefundedInFull = (intent: Stripe.PaymentIntent, refunds: readonly Stripe.Refund[]): boolean =>
   refunds.length > 0 && leftOf(intent, refunds) === 0
 
@@ -83,12 +86,15 @@ export async function payRefund(
     const left = leftOf(intent, refunds)
     const amount = Math.min(toMinorUnits(wanted, currency), left)
     if (amount <= 0) return nothing
+    // In a second attempt, a partial refund is not sent again. Its key would get the same refusal, and without the key
+    // it could be paid twice.
     if (amount < left && isRefusal(keysAnswer)) {
       console.warn(`Stripe has refused a refund of ${payment_intent}: ${keysAnswer?.code ?? 'see its logs'}.`)
       return nothing
     }
     // The key guards against an earlier request that is still on its way. As a hash, any order's id fits the header.
     const idempotencyKey = hash('sha256', `${payment_intent}:${call}:${key}`)
+    // The second attempt at all that is left needs no key, since Stripe refunds no more than it has captured.
     const options = keysAnswer && amount === left ? undefined : { idempotencyKey }
     try {
       return answerOf(await stripe.refunds.create({ payment_intent, amount, metadata }, options))
@@ -97,8 +103,8 @@ export async function payRefund(
       if (error.code === 'charge_disputed' || error.code === 'refund_disputed_payment')
         return { ...nothing, obstacle: 'disputed' }
       if (error.code === 'charge_not_refundable') return { ...nothing, obstacle: 'not refundable' }
-      // Stripe stores these errors, and repeats them for the same key. So try once more. A refund of all that is left
-      // is then sent without a key, since it cannot be paid twice. A partial refund that was refused pays nothing.
+      // Stripe stores these errors, and repeats them for the same key, so a retry of the call would not help. Make the
+      // second attempt instead. It does not apply to a partial refund after a 500, which may have been paid.
       const isRepeated = error.statusCode === 400 || error.statusCode === 500
       if (isRepeated && !keysAnswer && (amount === left || isRefusal(error))) return await pay(error)
       throw error

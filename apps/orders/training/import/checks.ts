@@ -114,7 +114,13 @@ export function warnOfLookalikes(lookalikes: ReadonlyMap<string, string>): void 
   )
 }
 
-/** @throws if orders of the service may be in the file without being recognized */
+/**
+ * Checks that the ids are enough to tell which of the file's orders the service counts itself. They are not if the
+ * service may have deleted orders, or if the file lacks the ids of most of the service's orders from its period.
+ * @param matched the file's orders that the service has under the same id
+ * @param unmatched the service's other orders, by id
+ * @throws if orders of the service may be in the file without being recognized
+ */
 export function checkIdsSuffice(
   { since, until }: Period,
   matched: readonly FiledOrder[],
@@ -122,7 +128,8 @@ export function checkIdsSuffice(
   lookalikes: ReadonlyMap<string, string>,
   { mayLackOrders }: HistoryStatus,
 ): void {
-  // An export may leave out the seconds.
+  // The service's orders that the file should have. An export may leave out the seconds, so its period gets a minute
+  // more.
   const missing = [...unmatched].filter(
     ([id, { at }]) => lookalikes.has(id) || (at >= since && at < until + 60_000),
   )

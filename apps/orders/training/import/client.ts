@@ -52,6 +52,7 @@ export class ImportClient {
   /** @throws if a member cannot take an import */
   async readStatus(): Promise<HistoryStatus> {
     const { system } = await this.request<{ system?: { cluster?: { members: Member[] } } }>('/system')
+    // `versions` has the actor types that a member runs. The service of 1.1 and earlier lacks the type for imports.
     const old = system?.cluster?.members.filter(({ versions }) => !(historyImportType in versions)) ?? []
     if (old.length > 0)
       throw new Error(

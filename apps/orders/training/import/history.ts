@@ -27,6 +27,7 @@ import { computeProfiles, type Profiles } from './profiles.js'
  * that the service's orders go on.
  */
 const batchSize = 50
+/** Stands for a time that is absent, as without `--before`. Every order is earlier. */
 const never = Number.POSITIVE_INFINITY
 
 /** Returns a summary for the terminal. */
@@ -48,6 +49,8 @@ export async function importHistory(options: ImportOptions): Promise<string> {
     throw new Error(`--before leaves no order: the file begins at ${formatTime(file.since)}`)
   if (status.file && !replace) checkNothingIsLost(file, status.file)
   const inService = await service.readOrders(progress("Listing the service's orders"))
+  // The service counts its own orders, so the import must leave them out: those with the same id (`matched`), and all
+  // from `--before` on. `unmatched` are the service's other orders, which the file may have under other ids.
   const matched = hasIds ? matchOrders(orders, inService) : []
   const leftOut = new Set([...matched, ...orders.filter(({ event }) => event.at >= before)])
   const counted = orders.filter(order => !leftOut.has(order))
@@ -66,6 +69,7 @@ export async function importHistory(options: ImportOptions): Promise<string> {
   const exportedAt = options['as-of'] ?? file.until
   const profiles = computeProfiles(orders, { leftOut, exportedAt, isKnown }, progress('Computing profiles'))
   dropInvalidCustomers(profiles)
+  // The service remembers this period as `covered` for the next import. A file with only guests covers no customers.
   const period = { since: file.since, until: Math.min(file.until, before - 1) }
   const completion = { type: 'COMPLETE', covered: profiles.customers.size > 0 ? period : undefined }
   if (replace) await addEmptyProfiles(service, profiles)

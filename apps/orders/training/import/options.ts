@@ -40,6 +40,7 @@ export function readImportOptions(args: string[], env: NodeJS.ProcessEnv): Impor
   if (args.includes('--help') || args.includes('-h')) return undefined
   return {
     ...parseFlags(args, ImportFlags, `expected one FILE\n\n${usage}`),
+    // `--inputs` is accepted as in the training, but profiles store no risk inputs.
     inputs: [],
     token: env.STAFF_TOKEN?.trim() || undefined,
     signalKey: env.SIGNAL_KEY?.trim() || undefined,

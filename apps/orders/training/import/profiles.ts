@@ -52,6 +52,7 @@ export function computeProfiles(
     customers.set(customer, {
       customer,
       imported: addChargeback({
+        // The orders come oldest first, so a `firstAt` in `imported` is earlier, and replaces this one.
         firstAt: at,
         ...imported,
         purchases: filePurchase(imported.purchases, [at, amount]),
@@ -60,7 +61,8 @@ export function computeProfiles(
       knownAt: knownAt ?? (isKnown(at) ? at : undefined),
     })
   }
-  // The service would have deleted these by the end of the file.
+  // The service deletes a signal's profile `idleMs` after its last use, so a profile that was idle for so long at the
+  // file's end is not sent. A profile that is still `emptySignal` is sent, to clear what an earlier import has counted.
   const idleBefore = orders.at(-1)!.event.at - idleMs
   for (const [key, profile] of signals)
     if (profile !== emptySignal && Math.max(profile.orders.at, profile.chargebacks.at) < idleBefore)
