@@ -19,6 +19,8 @@ export function instant(): Instant {
   return { steadyNs: process.hrtime.bigint(), wallMs: Date.now() }
 }
 
+// The indexes of the fields. `STEADY` and `WALL` hold the time of the last renewal on each clock, and `STEADY` is 0
+// while there is no lease. `LOSSES` counts how often the lease has ended.
 const STEADY = 0
 const WALL = 1
 const LOSSES = 2

@@ -42,6 +42,7 @@ const BEATS_PER_LEASE = 3
 export class LeaseRenewal {
   readonly #deps: RenewalDeps
   #about: MemberInfo
+  /** The revision that the key must have for the next heartbeat to succeed. 0 means that the key must not exist. */
   #revision = 0
   #session: string | undefined
   #staleReads = 0
@@ -69,6 +70,8 @@ export class LeaseRenewal {
     if (this.#isReplaced) return false
     if (this.#session === undefined) {
       const found = await kv.get(key)
+      // At the start of the process, unique-id.ts has checked that no running member has this id, so an existing key is
+      // overwritten. After a lost lease, the key may belong to another process that has started since.
       if (cell.losses > 0 && this.#yieldsTo(found)) return false
       this.#rival = undefined
       this.#revision = found?.revision ?? 0
@@ -103,7 +106,8 @@ export class LeaseRenewal {
     if (found === null || record === undefined || this.#isMine(record)) return false
     const { steadyNs } = instant()
     this.#rival ??= { revision: found.revision, seenNs: steadyNs }
-    // A replica that lags may show heartbeats of the process before this one.
+    // The other process has not been seen to renew the key, so this member waits out the lease. A revision up to this
+    // member's own last one is no renewal either: a replica that lags may show heartbeats of an earlier process.
     if (found.revision <= Math.max(this.#rival.revision, this.#revision))
       return Number(steadyNs - this.#rival.seenNs) / 1e6 < BEATS_PER_LEASE * this.#deps.replyTimeoutMs
     this.#isReplaced = true
@@ -129,7 +133,8 @@ export class LeaseRenewal {
    */
   async #conflict(): Promise<void> {
     const found = await this.#deps.kv.get(this.#about.id)
-    // The reply may come from a replica that lags, so it is read again a few times. In a truncated stream it stays behind.
+    // The read shows no newer revision, so it may come from a replica that lags. The next heartbeats try again, but
+    // only a few times, since the revision stays behind for good if the bucket's stream was truncated.
     if (found !== null && found.revision <= this.#revision && ++this.#staleReads < STALE_READS_MAX) return
     this.#staleReads = 0
     const record = found?.operation === 'PUT' ? readMember(found.key, found.value) : undefined
@@ -137,6 +142,7 @@ export class LeaseRenewal {
       this.#revision = found.revision
       return
     }
+    // The refused heartbeat was to begin a session, so there is no lease to lose.
     if (this.#session === undefined) return
     this.#session = undefined
     this.#deps.cell.lost()

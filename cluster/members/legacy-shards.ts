@@ -22,6 +22,8 @@ export async function exceedsDefaultShards(
     if (hasLog && (await jsm.streams.getMessage(names.journalStream, last)) !== null) return true
     return (await notes?.get(String(shard))) !== undefined
   }
+  // Shards are numbered from 0, so the shard with the number `DEFAULT_SHARDS` exists only in a larger cluster. If shard
+  // 0 has left no trace either, the servers tell nothing.
   const [hasFirst, hasMore] = await Promise.all([0, DEFAULT_SHARDS].map(wasOwned))
   return hasFirst || hasMore ? hasMore : undefined
 }
@@ -36,6 +38,8 @@ export function inferShards(
   copies: readonly number[],
   fits: (shards: number) => boolean,
 ): number {
+  // A copy of a shard with a high number settles it. Otherwise the servers decide, and if they tell nothing, the actors
+  // in the copies do.
   const isFormer =
     copies.some(shard => shard >= DEFAULT_SHARDS) ||
     (exceedsDefault ?? (copies.length > 0 && fits(FORMER_DEFAULT_SHARDS)))

@@ -63,9 +63,11 @@ export class OperatorSettings {
     return this.#newest[key] as Value | undefined
   }
 
-  /** Takes note of a stored value. */
+  /** Takes note of a stored value if it is the newest so far, and then saves it in this member's directory. */
   observe(key: string, value: Setting | undefined): void {
     const known = this.get(key)
+    // Members also write the format's key themselves, when they raise the format. Until an operator has changed that
+    // key, its value has no `changedAt`, and needs no copies.
     if (value === undefined || (known === undefined && value.changedAt === undefined)) return
     if (!isNewer(value, known)) return
     this.#newest = { ...this.#newest, [key]: value }
@@ -154,6 +156,7 @@ export class OperatorSettings {
   }
 }
 
+/** Compares by `written` first, and by `changedAt` only if the formats are equal. */
 function isNewer({ written = 0, changedAt = 0 }: Setting, other: Setting = {}): boolean {
   return (written - (other.written ?? 0) || changedAt - (other.changedAt ?? 0)) > 0
 }

@@ -47,6 +47,7 @@ export interface LastRelease {
 
 /** @param record as it was before a claim; undefined: the shard never had an owner. */
 export function lastReleaseOf(record: ShardRecord | undefined): LastRelease {
+  // The record still names an owner, so that owner never released the shard.
   if (record?.owner !== undefined) return { wasKilled: true, isInOrder: false }
   return { wasKilled: record?.wasKilled === true, isInOrder: record?.isInOrder === true }
 }
@@ -85,7 +86,8 @@ export class ShardTable {
   }
 
   /**
-   * Writes the record if the entry is still the one in `seen`. Returns whether it did; if not, the current entry was read.
+   * Writes the record on condition that the shard's key still has the revision of `entry`, or does not exist if `entry`
+   * is undefined. Returns whether it did. If not, the current entry is read into the view.
    * @throws UnavailableError when no server replied: the record may or may not have been written.
    */
   async write(
@@ -107,10 +109,12 @@ export class ShardTable {
         )
     }
     const found = await this.#view.kv.get(key)
-    // The servers may have lost that revision, which the view misses if the bucket has grown again since.
+    // The servers report an older revision than the view has. They may have lost the newer one, which the view does not
+    // notice if the bucket has grown again since. With that entry every write would fail, so it is dropped.
     if (this.get(shard) === entry && (found?.revision ?? 0) < (entry?.revision ?? 0)) {
       this.#view.forget(key)
-      // Or the reply was stale, and the watch would not deliver that revision again.
+      // If the reply only came from a replica that lags, the dropped entry was right. The watch would not deliver that
+      // revision again, so the whole bucket is read.
       this.#view.reloadSoon()
     }
     const value = found === null ? undefined : this.#read(key, found.value)

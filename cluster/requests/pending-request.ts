@@ -152,7 +152,10 @@ export function replyBytes({ token, body }: GroupedReply): number {
   return LENGTH_BYTES + token.length + body.length
 }
 
-/** Tokens are ASCII, at most 255 characters. */
+/**
+ * Writes each reply as the token's length (1 byte), the token, the body's length (4 bytes) and the body. Tokens are
+ * ASCII, and have at most 255 characters.
+ */
 export function packReplies(replies: readonly GroupedReply[]): Uint8Array {
   const bytes = Buffer.allocUnsafe(replies.reduce((sum, reply) => sum + replyBytes(reply), 0))
   let at = 0
@@ -166,7 +169,10 @@ export function packReplies(replies: readonly GroupedReply[]): Uint8Array {
   return bytes
 }
 
-/** Bodies are views of the given bytes. An incomplete one at the end is ignored. */
+/**
+ * Calls `take` for each reply that `packReplies` wrote. The bodies are views of the given bytes. An incomplete reply at
+ * the end is ignored.
+ */
 export function unpackReplies(given: Uint8Array, take: (token: string, body: Uint8Array) => void): void {
   const bytes = Buffer.from(given.buffer, given.byteOffset, given.length)
   for (let at = 0; at < bytes.length; ) {

@@ -70,18 +70,22 @@ interface LocalServer {
 export class Requests {
   readonly #deps: RequestsDeps
   /**
-   * The open requests, by the slot number with which their tokens begin. A map that changes so often would leave
-   * garbage that lives long (see `ListenerList`).
+   * The open requests, by the slot number in their tokens. This is an array because a `Map` that changes so often would
+   * leave garbage that lives long.
    */
   readonly #waiting: (PendingRequest | undefined)[] = []
   readonly #freeSlots: number[] = []
   readonly #subscription: Subscription
   readonly #outgoing: OutgoingReplies
-  /** By the subject that they serve. */
+  /** The handlers of this process that its own requests may reach directly, by the subject that each serves. */
   readonly #local = new Map<string, LocalServer>()
   #token = 0
+  /** The number of received requests that handlers are working on. Requests for a feed do not count. */
   #inProgress = 0
-  /** Open requests that are feeds. Their number is limited by whoever opens them. */
+  /**
+   * The slots of the open requests that do not count towards `remoteRequestsMax`: those of `feed` and `listenAlso`.
+   * Their number is limited by whoever opens them.
+   */
   readonly #feeds = new Set<number>()
   #isClosed = false
   #repliesDenied: Denial | undefined
@@ -172,9 +176,12 @@ export class Requests {
     const local = this.#local.size === 0 ? undefined : this.#localFor(subject)
     const { nc } = this.#deps
     const options = reply === undefined ? undefined : { reply }
+    // A request skips the NATS servers only if this process alone serves its subject. One that is too large for a
+    // message never does, so that it fails wherever its handler runs.
     if (local?.isSole() !== true || body.length > this.#bytesMax) return nc.publish(subject, body, options)
     // The request is handled later, since the caller may be in the middle of a turn of the shard that it asks.
     this.#deps.clock.soon(() => {
+      // If this process has stopped serving the subject meanwhile, the request goes through NATS after all.
       if (this.#local.get(local.subject) === local) local.receive(subject, body, reply ?? '')
       else if (!nc.isClosed() && !nc.isDraining()) nc.publish(subject, body, options)
     })
@@ -192,6 +199,7 @@ export class Requests {
     return this.#deps.nc.info?.max_payload ?? Number.POSITIVE_INFINITY
   }
 
+  /** Like `#open`, but refuses the request if `remoteRequestsMax` requests are open already. */
   #wait(what: string, timeoutMs: number | undefined, listener: FeedListener): PendingRequest {
     const pending = this.#waiting.length - this.#freeSlots.length - this.#feeds.size
     if (pending >= this.#deps.limits.remoteRequestsMax)
@@ -204,6 +212,8 @@ export class Requests {
     if (this.#repliesDenied !== undefined) throw new DeniedError(this.#repliesDenied)
     const { replyPrefix, clock } = this.#deps
     const slot = this.#freeSlots.pop() ?? this.#waiting.length
+    // A token looks like `+12-3f`: the slot, and then a counter. Slots are reused, so the counter keeps a late reply
+    // from reaching the next request in that slot.
     const token = `${GROUP_TOKEN}${slot}-${(++this.#token).toString(36)}`
     const waiting = new PendingRequest(what, { replyPrefix, token, slot }, listener, this.#ended)
     if (timeoutMs !== undefined)
@@ -302,6 +312,10 @@ export class Requests {
     return waiting?.token === token ? waiting : undefined
   }
 
+  /**
+   * Handles a message for an open request. It is a whole reply, the server's notice that nobody serves the subject, or
+   * one part of a large reply. The parts are collected until the reply is complete.
+   */
   #take(waiting: PendingRequest, { headers: head, data }: Msg): void {
     if (head === undefined) return waiting.take(data)
     if (head.code === NO_RESPONDERS)
@@ -328,6 +342,7 @@ export class Requests {
   }
 }
 
+/** The error for a request of a closed client. It is not retryable. */
 function closed(): UnavailableError {
   return new UnavailableError('this client was closed', undefined, false)
 }
@@ -389,8 +404,10 @@ class OutgoingReplies {
   send(subject: string, body: Uint8Array): void {
     if (this.#nc.isClosed()) return
     const dot = subject.lastIndexOf('.')
+    // A token without the mark belongs to a client that cannot read groups.
     if (subject[dot + 1] !== GROUP_TOKEN) return this.#sendAlone(subject, body)
     const to = subject.slice(0, dot)
+    // A reply to this process itself does not go through NATS.
     if (to === this.#own.prefix) {
       this.#toOwn.push({ token: subject.slice(dot + 1), body })
       return this.#flushSoon()

@@ -50,13 +50,20 @@ const QUEUE = 'perdure'
  */
 type ServiceConnection = ConstructorParameters<typeof Svcm>[0]
 
+/**
+ * The statistics of one endpoint. `answering` is the number of requests in progress, and `refused` is the total of
+ * error replies.
+ */
 interface Count {
   answering: number
   refused: number
   lastError?: string
 }
 
-/** The package counts only errors that a handler throws synchronously, so its counters are set before it reports them. */
+/**
+ * An endpoint as `@nats-io/services` passes it to `statsHandler`. That package counts only the errors that a handler
+ * throws synchronously, so `statsHandler` overwrites its counters just before they are reported.
+ */
 interface CountedEndpoint {
   readonly subject: string
   readonly stats?: { num_errors: number; last_error?: string }
@@ -145,6 +152,7 @@ export class PublicService {
 
 function subjectOf(verb: PublicVerb, names: Names): string {
   if (verb === 'poll') return names.polls
+  // The wildcards stand for any attempt's token, and for an address of any type and key.
   return isAboutAttempt(verb) ? names.attempt(verb, '*') : names.request(verb, '*/*')
 }
 

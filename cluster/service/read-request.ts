@@ -79,7 +79,7 @@ export interface RequestDeps {
   readonly limits: Limits
 }
 
-/** Headers of requests besides those of commands, in lower case. */
+/** The headers that requests may have besides those of commands, in lower case. */
 const OPTIONS = {
   /** A state's path, `#tag` or `done`; percent-encoded where it is not printable ASCII. */
   until: 'perdure-until',
@@ -120,7 +120,10 @@ export function readRequest(message: PublicMessage, deps: RequestDeps): PublicRe
   return { verb: 'history', address, ...number('after', 0), ...number('limit', 1) }
 }
 
-/** Refuses a near miss of one of the verb's headers, and a child where the subject names no actor. */
+/**
+ * Refuses a misspelled header, whether it is close to a header of commands (`misspelled`) or to one of the verb's
+ * options. It also refuses `Perdure-Child` with the verbs whose subject names no actor.
+ */
 function assertHeaders({ verb, subject, headers }: PublicMessage, { child, misspelled }: HeaderFields): void {
   if (misspelled !== undefined)
     throw new InvalidEventError(subject, `the header ${intendedHeader(misspelled)}`, `'${misspelled}'`)
@@ -168,6 +171,8 @@ interface Parts {
 }
 
 function askOf({ body }: PublicMessage, { subject, fields, options, deps }: Parts): PublicRequest {
+  // The request is not in a stream, so `sequence` and `identity` are made up. They yield a placeholder id for a command
+  // that has none, which the caller replaces when `isNamed` is false.
   const { command, refusal } = readCommand(
     { subject, sequence: 0, fields, body },
     { name: deps.name, identity: 'ask', limits: deps.limits },
@@ -208,6 +213,10 @@ function optionsOf({ verb, headers }: PublicMessage): Options {
   return options
 }
 
+/**
+ * Reads an option as an integer of at least `least`. Returns `{ [name]: number }` for spreading, or `{}` if the option
+ * is absent. A timeout may also be written as a duration, such as `5s`.
+ */
 function numberOf<Name extends keyof Options>(
   address: Address,
   options: Options,

@@ -9,7 +9,11 @@ export function storedSubjects({ subjects, sources, subject_transform }: StreamC
   return subjects === undefined || sources?.length || subject_transform ? ['>'] : subjects
 }
 
-/** How many of the subjects that `pattern` stands for are matched by the filter. */
+/**
+ * Returns how many of the subjects that `pattern` stands for are matched by the filter. In both, `*` stands for one
+ * token, and `>` for all remaining tokens. For the pattern `orders.*`, the filter `orders.>` matches all, `orders.paid`
+ * matches some, and `users.*` matches none.
+ */
 export function matchOf(filter: string, pattern: string): 'all' | 'some' | 'none' {
   const [wanted, stored] = [filter.split('.'), pattern.split('.')]
   let match: 'all' | 'some' = 'all'

@@ -32,12 +32,14 @@ export function requestFailed(stream: string, error: unknown): UnavailableError 
   return causedBy(error, new UnavailableError(`request for stream ${stream} failed: ${messageOf(error)}`))
 }
 
+/** The errors that `causedBy` has marked as standing for an unanswered request. */
 const unanswered = new WeakSet<Error>()
 /** Code of servers that have no leader at present. */
 const NO_LEADER_CODE = 10008
 
 /**
- * Returns `error`, which describes the NATS client's error `cause`. `isUnanswered` then gives the same result for both.
+ * Returns `error`, which replaces the NATS client's error `cause`. If `isUnanswered` is true for `cause`, it is from
+ * now on true for `error` too.
  */
 export function causedBy(cause: unknown, error: UnavailableError): UnavailableError {
   if (isUnanswered(cause)) unanswered.add(error)
@@ -141,9 +143,11 @@ export async function isLogShortOfSpace(
   const { config, state } = log
   const inStream = config.max_bytes > 0 ? config.max_bytes - state.bytes : Number.POSITIVE_INFINITY
   const inAccount = ((account.bytesMax ?? Number.POSITIVE_INFINITY) - account.bytes) / config.num_replicas
+  // Both numbers are the bytes still free. The log has a third of its space when the free rest is twice its size.
   return 2 * state.bytes > Math.min(inStream, inAccount)
 }
 
+/** The codes by which JetStream says that the account or a server has run out of resources. */
 const FULL_CODES: readonly number[] = [10002, 10023, 10028, 10047]
 /** Code of any failure to store; the description tells the reason. */
 const FAILED_CODE = 10077

@@ -13,6 +13,7 @@ const RETIRED = 'retired'
 const RUN_KEY = 'perdure.retiredBy'
 
 export function isClosed({ config }: StreamInfo): boolean {
+  // The search skips the first token, since that is the cluster's name, which may be 'retired' too.
   return config.subjects?.some(subject => subject.split('.').includes(RETIRED, 1)) === true
 }
 
@@ -59,6 +60,7 @@ export class StreamGates {
   /** Makes the log refuse all commits. It still takes the message that marks the cut of a backup. */
   async closeLog(): Promise<void> {
     const { name, journalStream } = this.#names
+    // Nobody publishes on the first subject. It is only there for `isClosed` to find.
     await this.#streams.update(journalStream, { subjects: [`${name}.j.${RETIRED}`, `${name}.j.*.*.cut`] })
   }
 
@@ -68,6 +70,10 @@ export class StreamGates {
     await this.#updateCommands('cmd', '')
   }
 
+  /**
+   * Makes the command stream listen on `<name>.<token>.*.*`. Commands are published with the token `cmd`, so any other
+   * token closes the stream. An empty `runId` clears the recorded run.
+   */
   async #updateCommands(token: string, runId: string): Promise<void> {
     const { name, commandsStream } = this.#names
     const { config } = await this.#streams.info(commandsStream)

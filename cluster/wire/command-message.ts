@@ -90,6 +90,7 @@ function bodyOf(command: Command): unknown {
   if (command.kind === 'start') return { type: '$start', input: command.input }
   const end = endRequestIn(command)
   if (end !== undefined) return { type: `$${end.type}`, reason: end.reason }
+  // Other commands, and messages whose answer goes to an actor (`ask`), arise only within the cluster.
   if (command.kind !== 'message' || command.ask !== undefined)
     throw new InvalidEventError(command.target, 'a command from outside', `one of kind '${command.kind}'`)
   const { event, start } = command
@@ -128,7 +129,10 @@ export interface PackedCommand {
 /** Length fields of key, headers and body. */
 const LENGTH_BYTES = 4 + 4 + 4
 
-/** The address that groups for a type and shard are sent to. */
+/**
+ * Returns the address to which groups for a type and a shard are sent (see `packCommands`). The servers choose the
+ * shard by hashing the address, so this tries the keys `+0`, `+1` and so on until one leads to that shard.
+ */
 export function commandGroupAddress(type: string, shard: number, shards: number): Address {
   for (let number = 0; ; number++) {
     const address = `${type}/${GROUP_MARK}${number}` as Address
@@ -152,6 +156,7 @@ export function commandGroupSubject(subject: string): CommandGroupSubject | unde
 
 export interface GroupedCommand {
   readonly key: string
+  /** The command's headers, as lines of `name:value`. */
   readonly head: string
   readonly body: Uint8Array
 }

@@ -55,7 +55,7 @@ export type RawHeaders = Iterable<readonly [name: string, values: readonly strin
 /** The headers known here. If one is given twice, the first counts. */
 export type HeaderFields = Readonly<Fields>
 
-/** Header names, as usually written and in lower case. */
+/** The key in `HEADER` for each header name. A name is listed as it is usually written, and in lower case. */
 const FIELDS = new Map(
   Object.entries(HEADER).flatMap(([field, name]) =>
     [name, name.toLowerCase()].map(written => [written, field as keyof typeof HEADER] as const),
@@ -102,12 +102,14 @@ export function intendedHeader(name: string, known: readonly string[] = OWN_HEAD
   if (!/^perdure[-_].{1,64}$/i.test(name)) return undefined
   const rest = (header: string) => header.slice(PREFIX.length).toLowerCase().replaceAll('-', '_')
   const names = known.map(rest)
+  // `Perdure-Children` and `Perdure-Child-Id` count as misspellings of `Perdure-Child` too.
   const meant = nearMiss(rest(name).replace(/^child(?:ren|_?id)$/, 'child'), names)
   return meant === undefined ? undefined : known[names.indexOf(meant)]
 }
 
 /** Percent-encodes a text for use as a header's value. */
 export function headerText(text: string): string {
+  // The two ranges cover printable ASCII, except for the space and `%`.
   return /[^!-$&-~]/.test(text) ? text.replace(/[^!-$&-~]+/g, encodeURIComponent) : text
 }
 
@@ -152,6 +154,7 @@ export function readBody(bytes: Uint8Array, type: string = JSON_TYPE): Read {
   if (media !== JSON_TYPE && media !== MSGPACK_TYPE)
     return { expected: `content-type ${JSON_TYPE} or ${MSGPACK_TYPE}`, found: `'${type}'` }
   try {
+    // The value was just parsed and nobody else has it, so `true` spares a copy.
     return takePayload(media === JSON_TYPE ? fromJson(bytes) : decodeReceived(bytes), true)
   } catch (error) {
     return { expected: `a body of ${media}`, found: toErrorValue(error).message }

@@ -66,6 +66,7 @@ type Envelope = Pick<Command, 'commandId' | 'target'>
 
 type ReplyOptions = Omit<ReadCommand, 'command' | 'refusal'>
 
+/** The options of a command without a reply. It also serves as the empty object for an option that is absent. */
 const NO_REPLY: ReplyOptions = {}
 
 /** What follows `<name>.r.` in the subject for a reply: two or three tokens, without wildcards. */
@@ -75,6 +76,8 @@ const REPLY_TOKENS = /^[^\s.*>]+(\.[^\s.*>]+){1,2}$/
 const UNREADABLE = '$unreadable'
 
 export function readCommand(message: StoredMessage, deps: ReadDeps): ReadCommand {
+  // Each reader below returns its part or a refusal. A refused message still needs an address and an id for its dead
+  // letter, so invalid ones are replaced. Its sender is told of the refusal if the reply subject is valid.
   const { fields } = message
   const target = targetOf(message.subject, fields, deps)
   const address = isRefusal(target) ? placeholderAddress(message.subject) : target
@@ -240,6 +243,7 @@ function readReplyHeader(
 function readUntilHeader(address: Address, { until }: HeaderFields): Part<string | undefined> {
   if (until === undefined) return undefined
   const text = textOf(until)
+  // A lone `#` would be a tag without a name.
   if (text !== undefined && text !== '#') return text
   const expected =
     "a Perdure-Until that is a state's path 'a.b', '#tag' or 'done', percent-encoded where needed"
@@ -320,6 +324,7 @@ function readStartCommand(
   if (unknown !== undefined)
     return refused(`only the fields 'input' and 'event' with '${type}'`, `'${unknown}'`)
   if (start !== undefined) return refused(`one input with '${type}'`, 'another in Perdure-Start')
+  // With an event, the command may have a delay and may be for a child. A plain start may do neither.
   if (event !== undefined) {
     if (!isEvent(event) || event.type.startsWith('$'))
       return refused(`an event of the machine's own as the 'event' of '${type}'`, describeValue(event))

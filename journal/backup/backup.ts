@@ -103,8 +103,10 @@ function copy(
       stepPages: BACKUP_STEP_PAGES,
       syncBytes: BACKUP_SYNC_BYTES,
     }
+    // `readByThread` makes a compaction wait for this job before it replaces the journal's file.
     const copied = await readByThread(from, inWorker<BackedUp>('copy', job, `a ${kind}`, signal))
     if (download !== undefined) rmSync(dirname(download), { recursive: true })
+    // The replica may have later commits than the restored moment. This empty file forbids the runtime to replace them.
     if (download !== undefined && !replaceReplica) writeFileSync(journalFiles(unfinished).keepReplica, '')
     await amend?.(unfinished)
     return copied
@@ -129,6 +131,7 @@ export async function atomicDirectory<Filled>(
   begin(unfinished)
   try {
     const filled = await fill(unfinished)
+    // `syncDirectory` syncs the directory that contains its argument: here the copy, and below the target's parent.
     syncDirectory(journalFiles(unfinished).journal)
     // Checked again: a runtime may have started there meanwhile.
     assertFree(target)
@@ -139,7 +142,7 @@ export async function atomicDirectory<Filled>(
   } catch (error) {
     discard(unfinished)
     const failure = translated(error, journalFiles(target).journal)
-    // Defined, since the message of a signal's reason cannot be assigned.
+    // The failure may be a signal's reason, whose `message` cannot be assigned. So the property is defined instead.
     if (failure instanceof Error && existsSync(unfinished))
       Reflect.defineProperty(failure, 'message', {
         value: `${failure.message}; the incomplete copy ${unfinished} could not be removed`,
@@ -161,8 +164,9 @@ export async function restoredDirectory<Filled>(
   try {
     const filled = await fill(unfinished)
     assertEmpty(target, WITHOUT_DATA)
-    // The high-water mark moves first and the journal last. No runtime starts on a mark without its journal, so none
-    // can start while only some of the files are there.
+    // The files move one by one. The high-water mark, a small file that records the journal's last commit, moves first,
+    // and the journal last. No runtime starts on a mark without its journal, so none can start while only some of the
+    // files are there.
     const [first, last] = [basename(highWater), basename(journal)]
     const others = readdirSync(unfinished).filter(name => name !== first && name !== last)
     for (const name of [first, ...others, last]) {
@@ -205,6 +209,7 @@ function discard(unfinished: string): void {
     }
 }
 
+/** Creates the directory in which the copy is built. It must not exist, so two processes cannot both write to it. */
 function begin(unfinished: string): void {
   try {
     mkdirSync(unfinished, { mode: OWNER_ONLY })

@@ -32,6 +32,8 @@ export function checkIntegrity(directory: string): JournalIntegrity {
   return translating(files.journal, () => {
     const db = connect(files.journal, { readOnly: true, durability: 'full' })
     try {
+      // On a read-only connection (`true`), this changes no file. It checks the schema, and makes an older one
+      // readable.
       migrate(db, true)
       db.exec('BEGIN')
       const end = endOf(new SegmentTable(db).newest())
@@ -49,8 +51,12 @@ export function checkIntegrity(directory: string): JournalIntegrity {
   })
 }
 
-/** Estimates the size of the rows for the commits that are not yet materialized. */
+/**
+ * Estimates the size of the rows for the commits that are not yet materialized, that is, written to the actors' tables.
+ */
 function backlogBytes(db: Connection): number {
+  // A commit may hold only a patch of an actor's state. All commits go into one memtable here, so the state before the
+  // patch is never in an `older` memtable, but in the actor's row.
   const before = {
     older: () => undefined,
     materialized: (address: Address) => materializedState(db, address),
@@ -58,6 +64,7 @@ function backlogBytes(db: Connection): number {
   return rowBytesOf(memTableOf(unmaterializedSegments(db, new SegmentTable(db)), before))
 }
 
+/** Reads the record of every actor, only so that the table reports the damaged ones to its callback. */
 function findDamagedRecords(db: Connection): Address[] {
   const damaged: Address[] = []
   const table = new ActorTable(db, ({ what, address }) => {
@@ -79,11 +86,14 @@ function findDamagedRecords(db: Connection): Address[] {
 export function assertChainIntact(db: Connection, end: HighWaterMark): void {
   const segments = new SegmentTable(db)
   let number = segments.base()?.number ?? 0
+  // `walkFrom` verifies each segment as it reads it. In a journal that was created from a checkpoint, the chain starts
+  // after `base`.
   for (const { header } of segments.walkFrom(1)) number = header.number
   if (number !== end.number)
     throw new SetupError('JournalCorrupt', `${db.name} ends with commit ${number}: expected ${end.number}`, {
       file: db.name,
     })
+  // `contentsOf` throws if a segment cannot be decoded.
   for (const segment of unmaterializedSegments(db, segments)) contentsOf(segment)
 }
 

@@ -45,6 +45,7 @@ const READ_BYTES = 1024 * 1024
 export async function runBackupJob(job: BackupJob): Promise<BackedUp> {
   if (isBareJournal(job.from)) return restoreBare(job)
   const [from, to] = [journalFiles(job.from), journalFiles(job.to)]
+  // Releases before format 6 kept the option `redact` in a file beside the journal, which the copy needs too.
   if (existsSync(from.legacyRedact)) {
     copyFileSync(from.legacyRedact, to.legacyRedact)
     syncFile(to.legacyRedact)
@@ -52,6 +53,7 @@ export async function runBackupJob(job: BackupJob): Promise<BackedUp> {
   return job.kind === 'backup' ? backup(job) : restore(job)
 }
 
+/** Returns whether the path names a single journal file, and not the directory of a backup. */
 export function isBareJournal(path: string): boolean {
   return statSync(path, { throwIfNoEntry: false })?.isFile() === true
 }
@@ -59,9 +61,11 @@ export function isBareJournal(path: string): boolean {
 async function backup(job: BackupJob): Promise<BackedUp> {
   const from = journalFiles(job.from)
   const to = journalFiles(job.to)
-  // Read before the database: a later mark could belong to a commit made in between.
+  // The high-water mark records the journal's last commit, and shows whether the database has lost its end. It is read
+  // before the database, since a later mark could belong to a commit made in between.
   const mark = readHighWater(from.highWater)
-  // Also before the database: the file is deleted once its commands are committed.
+  // An earlier restore may have left a file of commands for the runtime to apply. It is also copied before the
+  // database, since the runtime deletes the file once those commands are committed.
   const commandsSha256 = copyCommands(from, to)
   const db = reader(from)
   let end: HighWaterMark
@@ -160,6 +164,8 @@ function restoreBare({ from, to }: BackupJob): BackedUp {
     writeMark(target, end)
     return { position: end.position, bytes: fileBytes(target.journal) }
   } catch (thrown) {
+    // The checks ran on the copy, but the damage is in the user's file, so the error names that file. A full disk does
+    // concern the copy.
     const error = translated(thrown, target.journal)
     if (!(error instanceof SetupError) || error.code === 'JournalFull') throw error
     throw new SetupError(
@@ -200,11 +206,15 @@ async function copyPages(db: Connection, file: string, { stepPages, syncBytes }:
         syncFile(file)
         synced = copied
       }
+      // better-sqlite3 takes the result as the number of pages to copy in the next step.
       return stepPages
     },
   })
 }
 
+/**
+ * Creates the copy's high-water mark. The constructor writes and syncs the file, so its sync interval (1) is unused.
+ */
 function writeMark(files: JournalFiles, end: HighWaterMark): void {
   new HighWaterFile(files.highWater, end, 1).close()
 }

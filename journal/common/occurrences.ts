@@ -23,7 +23,11 @@ import type { ActorRecord, Invocation, Task } from '#actors/model/record.js'
 import type { StoredDeadLetter } from '#actors/ports/journal.js'
 import { itemsOf } from '#actors/util/shared-list.js'
 
-/** Where the failures of an actor are looked up, in this order. Entries are newest first. */
+/**
+ * Where the failures of an actor are looked up, in this order. Entries are newest first.
+ * An **occurrence** is one actor or dead letter within a problem. Its `letter` is the dead letter's id, or empty for an
+ * actor. Its `seq` is the entry that has the error, or 0 if no such entry is known.
+ */
 export interface Past {
   recent(): Iterable<JournalEntry>
   /** Its problems before the recent entries. */
@@ -47,6 +51,7 @@ export function retriedTasks({ address, invocations, quarantine }: Work): Retrie
   return itemsOf(invocations).flatMap(invocation =>
     itemsOf(invocation.tasks).flatMap((task, index) => {
       const { error, state } = task
+      // No further attempt begins while the actor is quarantined, or once the invocation was stopped.
       const isRetried = RETRIED.has(state) && quarantine === undefined && !invocation.isStopping
       if (error === undefined || !(isRetried || state === 'paused')) return []
       const cause = causeOf(isRetried ? 'retrying' : 'paused', address, invocation.src, error)
@@ -76,11 +81,14 @@ function suspendedOccurrences({ address, quarantine }: Work): CausedOccurrence[]
 function taskOccurrence(address: Address, failure: TaskFailure, past: Past): CausedOccurrence {
   const { at } = failure
   const source = isOfCompensation(failure) ? SAGA_COMPENSATION : BACKGROUND_TASK
+  // The failure of a compensation wraps the call's error, as in "a compensation has failed: <message>".
   const isCause = (error: ErrorValue | undefined) =>
     source === SAGA_COMPENSATION && error
       ? failure.message.endsWith(`: ${error.message}`)
       : error?.message === failure.message
   const cause = causeOf('failed', address, failure.name === TICKS_SKIPPED ? SCHEDULE_TICKS : source, failure)
+  // The entry with the error has the time of the failure. Once the search is past that time, it returns 0, since there
+  // is no such entry. Undefined means that the search must go on in older entries.
   const seqIn = (entries: Iterable<JournalEntry>): number | undefined => {
     for (const entry of entries) {
       if (entry.at < at) return 0
@@ -103,6 +111,8 @@ function taskOccurrence(address: Address, failure: TaskFailure, past: Past): Cau
  * `open` until that entry is found in the recent entries, the known problems or the older entries.
  */
 function retryingOccurrences(record: Work, past: Past): CausedOccurrence[] {
+  // A family is the problems that differ only in their messages. `families` has the one problem that stands for each
+  // family, `byTask` has the problem of each task, and `open` has the occurrence for each problem.
   const families = new Map<string, string>()
   const byTask = new Map<string, string>()
   const open = new Map<string, CausedOccurrence>()
@@ -112,10 +122,11 @@ function retryingOccurrences(record: Work, past: Past): CausedOccurrence[] {
     if (families.get(family) !== cause.id) continue
     byTask.set(`${invocation.epoch}.${index}`, cause.id)
     const firstAt = Math.min(invocation.startedAt, open.get(cause.id)?.firstAt ?? Number.POSITIVE_INFINITY)
-    // An attempt that was lost in a crash has no result.
+    // `lastAt` and `seq` stay like this if no entry is found, as for an attempt that was lost in a crash.
     open.set(cause.id, { cause, address: record.address, letter: '', firstAt, lastAt: record.at, seq: 0 })
   }
   const found: CausedOccurrence[] = []
+  // Completes an open occurrence. A failure from before the invocation began belongs to an earlier invocation.
   const take = (id: string | undefined, lastAt: number, seq: number) => {
     const occurrence = id === undefined ? undefined : open.get(id)
     if (occurrence === undefined || lastAt < occurrence.firstAt) return
@@ -157,6 +168,8 @@ export function failedOccurrences(address: Address, at: number, past: Past): Cau
 }
 
 function failedOccurrence(address: Address, at: number, past: Past): CausedOccurrence {
+  // If the actor ended before the recent entries, its known problem spares a search of the older ones. The known
+  // problem of a background task or of a saga's compensation is from the time when the actor still ran.
   const recent = endingEntry(past.recent())
   const known = recent
     ? undefined

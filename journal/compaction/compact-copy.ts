@@ -32,18 +32,23 @@ export interface CompactJob {
   readonly to: string
   /** Descriptor of the journal's file. The job cannot open its own: closing that would drop SQLite's locks. */
   readonly descriptor: number
+  /** How many bytes of the copy the parent thread has synced so far. */
   readonly synced: SyncedBytes
   /** Number of the commit up to which all removals are applied to rows and segments. */
   readonly upTo: number
   readonly limits: JournalLimits
 }
 
-/** Makes the copy, or continues it, until it is less than one round behind. Runs in a thread of its own. */
+/**
+ * Makes the copy, and adds the commits that came meanwhile in **rounds** of limited size, until less than one round is
+ * missing. It runs in a thread of its own. A later job for the same directory continues the copy.
+ */
 export async function makeCopy({ from, to, descriptor, synced, upTo, limits }: CompactJob): Promise<void> {
   const files = journalFiles(to)
   const source = connect(journalFiles(from).journal, { readOnly: true, durability: 'normal' })
   let db: Connection | undefined
   try {
+    // The caller creates the file, so an empty file means that this is the first job.
     if (statSync(files.journal).size === 0) {
       source.pragma('synchronous = OFF')
       source.run('VACUUM INTO ?', files.journal)
@@ -52,20 +57,24 @@ export async function makeCopy({ from, to, descriptor, synced, upTo, limits }: C
     }
     syncFile(files.journal)
     db = connect(files.journal, { readOnly: false, durability: 'normal' })
+    // The mark says that the file may still hold bytes of erased actors. Up to `upTo`, the copy has none.
     clearErasureMark(db, upTo)
     const [original, copied] = [new SegmentTable(source), new SegmentTable(db)]
     const writer = new Writer({ ...files, db, durability: 'normal', limits, notify: () => {} })
     try {
-      // Each pass is shorter than the one before, so few commits are left for `replaceByCopy`.
+      // A pass is the rounds that it takes to reach the journal's last commit (`isLast`). Each pass is shorter than the
+      // one before, so few commits are left for `replaceByCopy`.
       for (let passes = 0; passes < PASSES && existsSync(to); ) {
         const { round, isLast } = nextRound(
           segmentsWithRecords(original, endOf(copied.newest()).number),
           limits,
         )
+        // This calls `copyNewBlobs(source, db)` within a transaction on each connection.
         source.transaction(db.transaction(copyNewBlobs))(source, db)
         if (round.length > 0) writer.commitAsRows(round, undefined)
         if (!isLast || ++passes > PASSES_WITH_WAL_CHECKPOINT) continue
-        // Otherwise closing would do this, while commits accumulate.
+        // One of the first passes has ended. Without this WAL checkpoint, closing the copy would make a long one, while
+        // new commits accumulate.
         checkpointWal(db)
         for (const connection of [source, db]) connection.pragma('shrink_memory')
         checkpointWalBeside(source, descriptor)
@@ -102,6 +111,7 @@ function checkpointWalBeside(source: Connection, descriptor: number): void {
   // SQLite syncs the file only in a WAL checkpoint that reaches the last commit, which under load is the writer's.
   // The open read keeps the writer from that until the pages are on the disk.
   const checkpointAndSync = source.transaction(() => {
+    // Any read would do. It makes the transaction take its read lock.
     source.pragma('user_version')
     db.pragma('wal_checkpoint(PASSIVE)')
     fsyncSync(descriptor)

@@ -42,7 +42,10 @@ export interface CompactionDeps {
   materialize(): void
   /** Replaces the journal's file by the one in that directory, as `replaceByCopy` does. */
   replace(directory: string, replaced: number[]): void
-  /** Opens new connections, which have the locks that the host may have dropped. */
+  /**
+   * Opens new connections. When any code in this process closes a descriptor of the journal's file, the operating
+   * system drops SQLite's locks on that file, and only new connections take them again.
+   */
   reopen(): void
   /** What else has the file open, and must be stopped while that is replaced. */
   around(): AroundCompaction | undefined
@@ -53,7 +56,10 @@ export interface CompactionDeps {
 let lastCopy: Promise<unknown> = Promise.resolve()
 
 export class Compaction {
-  /** The commit number up to which the running compaction waits for materialization; 0 if none runs. */
+  /**
+   * The last commit that the running compaction covers, or 0 if none runs. The commits up to it must be materialized
+   * (written to the actors' tables) before the file is rewritten.
+   */
   materializesUpTo = 0
   readonly #deps: CompactionDeps
   #running: Promise<Compacted> | undefined
@@ -79,6 +85,7 @@ export class Compaction {
   /** Resolves after a compaction that includes all commits so far. Concurrent calls share one. */
   async run(): Promise<Compacted> {
     const end = this.#deps.end()
+    // A running compaction that began before the last commit does not cover it, so another must follow.
     while (this.#running !== undefined && this.materializesUpTo < end) await this.#running.catch(() => {})
     this.#running ??= this.#start()
     return await this.#running
@@ -136,6 +143,7 @@ export class Compaction {
         this.#running = undefined
         this.materializesUpTo = 0
       })
+    // An erasure that was committed during this compaction needs another one.
     done
       .then(() => {
         if (!this.#isStopped && this.#deps.hasErasure()) this.runIfDue()
@@ -158,6 +166,7 @@ export class Compaction {
     this.#assertRunning()
     const bytesBefore = this.#deps.space().bytes
     try {
+      // A writer without `reopen` has no connection of its own that it could move to a new file.
       if (writing.reopen === undefined || bytesBefore <= limits.compactInPlaceBytesMax)
         await this.#vacuum(upTo)
       else {
@@ -166,10 +175,12 @@ export class Compaction {
         await copy
       }
     } catch (error) {
+      // If the journal was closed meanwhile, the caller is told that, and not the error that the closing has caused.
       this.#assertRunning()
       throw isLocked(error) ? inUse(this.#deps.files.journal) : this.#withSpaceNeeded(error)
     } finally {
       this.#attributes = undefined
+      // A closed journal has no blobs or writer to resume.
       this.#assertRunning()
       this.#deps.blobs.resume()
       writing.endCompaction()
@@ -207,7 +218,9 @@ export class Compaction {
     await this.#exclusively(
       async () => {},
       () => {
+        // The result is 0 if a reader kept the write-ahead log from being emptied.
         if (writing.run({ kind: 'vacuum', upTo }) === 0) throw inUse(files.journal)
+        // The hook restarts Litestream next, which must find the journal locked. The locks may have been dropped.
         if (this.#deps.around() !== undefined) this.#deps.reopen()
       },
     )
@@ -230,6 +243,8 @@ export class Compaction {
     if (around === undefined) return rewrite()
     await prepare()
     await Promise.allSettled(readingThreads(this.#deps.files.directory))
+    // The hook is the user's code, and may call its argument twice, or after it has returned. `once` rewrites the file
+    // at most once, and only while the hook runs.
     let rewritten: Promise<void> | undefined
     let isOver = false
     const once = async () => {
@@ -265,7 +280,7 @@ export class Compaction {
       return true
     }
     if (await tryOnce()) return
-    // A backup may take long.
+    // The reader may be a backup, which takes long. So it is awaited before queries are held back.
     await Promise.allSettled(readingThreads(directory))
     await withoutQueries(directory, async () => {
       while (!(await tryOnce()));
@@ -289,6 +304,7 @@ export class Compaction {
       upTo,
       limits,
     }
+    // `replace` leaves the old files open and adds their descriptors here, so that they can be freed in steps (step 4).
     const replaced: number[] = []
     try {
       const replace = () => {

@@ -40,6 +40,7 @@ export async function syncWhileWriting(
   const follow = async () => {
     while (isWriting) {
       const now = fstatSync(file)
+      // The file has grown too much during one sync, so the disk does not keep up.
       if (now.size - before.size > SYNC_BYTES_MAX) return
       const hasChanged = now.size !== before.size || now.mtimeMs !== before.mtimeMs
       // No pause between syncs: the more one covers, the longer a commit waits for the disk.
@@ -64,6 +65,7 @@ export async function flushInSteps(path: string, from: number): Promise<void> {
   const file = openSync(path, constants.O_RDWR | constants.O_DSYNC)
   const bytes = Buffer.allocUnsafe(FLUSH_BYTES)
   try {
+    // `nlink` is 0 once the file is deleted. Each pause lasts as long as the write before it.
     for (let at = from; fstatSync(file).nlink > 0; at += FLUSH_BYTES) {
       const began = performance.now()
       const length = readSync(file, bytes, 0, FLUSH_BYTES, at)
