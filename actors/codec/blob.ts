@@ -60,6 +60,7 @@ export function addBlobSource(source: BlobSource): () => void {
 /** Finds a source that has the blob. Equal hashes mean equal bytes, so any such source will do. */
 async function sourceOf(hash: string): Promise<BlobSource> {
   const all = [...sources]
+  // A single source is not asked first. If it lacks the blob, its `read` throws.
   if (all.length === 1) return all[0]!
   if (all.length === 0)
     throw new UnavailableError(
@@ -72,6 +73,8 @@ async function sourceOf(hash: string): Promise<BlobSource> {
     return source
   }
   return Promise.any(all.map(has)).catch(({ errors }: AggregateError) => {
+    // No source has confirmed the blob. A source that has failed may still have it, so its error is preferred to "not
+    // found". The error of a source that was closed meanwhile is the last choice.
     const ofOpenSources = errors.filter((_, at) => sources.has(all[at]!))
     throw ofOpenSources.find(error => !(error instanceof BlobNotFoundError)) ?? ofOpenSources[0] ?? errors[0]
   })
@@ -91,7 +94,8 @@ async function* readFromAny(hash: string): AsyncGenerator<Uint8Array> {
       return
     } catch (error) {
       if (source !== undefined && !sources.has(source)) interruption = error
-      // A blob that only the closed source had is not deleted, so the interruption is the cause to report.
+      // If only the closed source had the blob, the others report it as not found. The blob was not deleted, so the
+      // caller gets the error of the interrupted read instead.
       else throw error instanceof BlobNotFoundError ? (interruption ?? error) : error
     }
   }
@@ -148,7 +152,10 @@ export function asLoaded(blob: Blob, content: Blob): Blob {
   return loaded
 }
 
-/** The blobs that the running `withBlobs` has met. Each is encoded with its index here in place of its hash. */
+/**
+ * The blobs that the running `withBlobs` has met. Each is encoded with its index in `blobs` in place of its hash. The
+ * index is padded to the length of a hash, as in `???…?0`.
+ */
 let carried: { readonly blobs: Blob[]; readonly replace: (blob: Blob) => Blob } | undefined
 const PLACEHOLDER = '?'.repeat(HASH_CHARS)
 
@@ -236,6 +243,7 @@ export function blobHashesIn(encoded: Uint8Array): string[] {
   const bytes = Buffer.from(encoded.buffer, encoded.byteOffset, encoded.length)
   const hashes = new Set<string>()
   for (let at = bytes.indexOf(MARK); at !== -1; at = bytes.indexOf(MARK, at + MARK.length)) {
+    // A reference is encoded as `{ '\0': ['blob', [hash, …]] }`, so its key NUL is two bytes before the mark.
     const hash = bytes[at - 2] === 0 && bytes.toString('latin1', at + HASH_AT, at + HASH_AT + HASH_CHARS)
     if (isBlobHash(hash)) hashes.add(hash)
   }

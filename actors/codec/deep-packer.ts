@@ -9,6 +9,7 @@ export function packDeep(packr: Packr, tree: unknown): Buffer {
   try {
     return packr.pack(tree)
   } catch (error) {
+    // A stack overflow is a RangeError.
     if ((error as Error).name !== 'RangeError') throw error
     return packWithoutRecursion(packr, tree)
   }
@@ -24,6 +25,7 @@ function packWithoutRecursion(packr: Packr, tree: unknown): Buffer {
       parts.push(packr.pack(value))
       continue
     }
+    // A map is written as its keys and values in turn. They are pushed in reverse, so that they are popped in order.
     const items = Array.isArray(value) ? value : Object.entries(value).flat()
     parts.push(items === value ? header(items.length, 0x90, 0xdc) : header(items.length / 2, 0x80, 0xde))
     for (let index = items.length - 1; index >= 0; index--) left.push(items[index])
@@ -31,7 +33,10 @@ function packWithoutRecursion(packr: Packr, tree: unknown): Buffer {
   return Buffer.concat(parts)
 }
 
-/** Returns the header of a list or map. A small count fits in the type byte, and a larger one follows that byte. */
+/**
+ * Returns the header of a list or map. A count below 16 is added to the type byte `short`. A larger count follows the
+ * type byte `long` in two bytes, or `long + 1` in four.
+ */
 function header(count: number, short: number, long: number): Uint8Array {
   if (count < 16) return Uint8Array.of(short | count)
   if (count <= 0xffff) return Uint8Array.of(long, count >> 8, count)

@@ -12,13 +12,17 @@ export const HAS_OTHER_SPECIAL = 2
 /** A negative integer has other bytes in a state with special values than in one without. */
 export const HAS_NEGATIVE = 4
 
-/** Each item has three slots: its key unless it is in a list, its plain value or `Part`, and its offset within the part's bytes. */
+/**
+ * Each item of a list or object takes three consecutive slots in `Part.slots`: its key (undefined in a list), its plain
+ * value or `Part`, and its offset within the part's bytes. So `{ a: 1, b: [] }` has the slots `['a', 1, 1, 'b', Part,
+ * 4]`. `VALUE` and `OFFSET` are added to the index of an item's first slot.
+ */
 export const SLOTS = 3
 export const VALUE = 1
 export const OFFSET = 2
 
 const PART_HEAP_BYTES = 128
-/** Its slots, and a share for numbers that V8 allocates. */
+/** The memory of one item: its slots, and an allowance for numbers that V8 allocates on the heap. */
 const ITEM_HEAP_BYTES = 32
 
 /**
@@ -63,6 +67,7 @@ export function flagsOf(kept: unknown): number {
  * such as a Map, whose changes only encoding can show.
  */
 export function stampOf(value: unknown): number | string | undefined {
+  // A special primitive, such as a bigint or -0, cannot change in place, so any constant serves as its stamp.
   if (typeof value !== 'object' || value === null) return ''
   if (prototypeHere(value) === NativeDate.prototype) return (value as Date).getTime()
   return value instanceof Reference ? `${value.address} ${value.instance}` : undefined
@@ -71,6 +76,7 @@ export function stampOf(value: unknown): number | string | undefined {
 /** Returns whether `value` would be encoded as `kept` was. NaN always counts as changed, since its bits may differ. */
 export function isUnchanged(kept: unknown, value: unknown): boolean {
   if (isPart(kept)) return kept.source === value && hasSameContents(kept, value)
+  // `===` takes -0 for 0, but the two are encoded differently.
   return kept === value && (kept !== 0 || Object.is(value, 0))
 }
 
@@ -85,7 +91,7 @@ function hasSameItems(slots: Part['slots'], items: readonly unknown[]): boolean 
   for (let index = 0; index < items.length; index++) {
     const kept = slots[SLOTS * index + VALUE]
     const item = items[index]
-    // V8 does not inline the recursive call, which most primitives can do without.
+    // An equal primitive skips the recursive call, which V8 does not inline. A 0 needs the call, as `item` may be -0.
     if ((kept !== item || kept === 0) && !isUnchanged(kept, item)) return false
   }
   return true
@@ -94,7 +100,7 @@ function hasSameItems(slots: Part['slots'], items: readonly unknown[]): boolean 
 function hasSameFields(slots: Part['slots'], object: object): boolean {
   if (prototypeHere(object) !== Object.prototype || Object.getOwnPropertySymbols(object).length > 0)
     return false
-  // Not `for…in`, for the reason given in plain-writer.ts.
+  // Not `for…in`: after one unusual object, Node 26 optimizes and deoptimizes that loop without end.
   const keys = Object.keys(object)
   if (slots.length !== SLOTS * keys.length) return false
   const values = Object.values(object)

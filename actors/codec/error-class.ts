@@ -15,6 +15,7 @@ const RESTORED_FROM = Symbol.for('perdure.restoredFrom')
 
 const storedErrors = new WeakSet<Error>()
 
+/** What a restored instance was made from. `error` is the decoded error, without its `classInstance`. */
 interface Origin {
   readonly error: Error
   /** The properties of the instance before any code got it. */
@@ -29,12 +30,15 @@ interface Origin {
 export function withDefinedClass(error: Error): Error {
   storedErrors.add(error)
   const instance: unknown = Reflect.get(error, CLASS_INSTANCE)
+  // The field holds no error if this process lacks the class. A step of an older storage format (`hasLegacyValues`)
+  // gets no instance either, as in the release that wrote that format.
   if (typeof instance !== 'object' || instance === null || !isError(instance) || hasLegacyValues())
     return error
   Reflect.deleteProperty(error, CLASS_INSTANCE)
   const name = { value: error.name, writable: true, configurable: true }
   for (const [key, property] of Object.entries({ ...Object.getOwnPropertyDescriptors(error), name })) {
-    // The stored details may have lost parts. A numeric code becomes text, as in every error and release.
+    // The instance keeps its own `details`, since the stored ones may have lost parts. Every other field is
+    // overwritten. So a numeric `code` becomes a string, as it does in every stored error.
     const isKept = key === 'details' && Reflect.get(instance, key) !== undefined
     if (!isKept) Reflect.defineProperty(instance, key, property)
   }
@@ -65,6 +69,8 @@ export function withoutDefinedClass(instance: object): Error | undefined {
   const present = Object.getOwnPropertyDescriptors<object>(instance)
   for (const key of Object.keys(properties)) if (!Object.hasOwn(present, key)) delete properties[key]
   for (const [key, property] of Object.entries(present)) {
+    // A property that only the class's `decode` has set is stored with the instance, and does not belong to the error.
+    // Any other property is taken over if code has added or changed it.
     const isOfDefinition = Object.hasOwn(restored, key) && !Object.hasOwn(error, key)
     const isSame = Object.hasOwn(restored, key) && Object.is(property.value, restored[key]?.value)
     if (!isOfDefinition && !isSame) properties[key] = property

@@ -28,7 +28,10 @@ const SETTINGS_OBJECT = /^(options|raw|agent|client|connection|command)$/
 const REQUEST_FIELDS = ['url', 'uri', 'baseURL', 'headers', 'host', 'hostname', 'connectionString', 'args']
 /** Names that count as credentials only in a client's error, since applications use these names too. */
 const CLIENT_CREDENTIAL = /^(token( \d+)?|header|parameters)$|signature/
-/** Names that count as credentials only in the query of a URL, where few tokens are anything else. */
+/**
+ * Names that count as credentials only in the query of a URL. There, every token is taken for a secret, except those
+ * for paging, such as `pageToken`.
+ */
 const URL_CREDENTIAL =
   /^((app|auth|client|consumer|license|subscription|user) ?)?key$|^sig$|(?<!(page|next|continuation) ?)token$/
 
@@ -60,14 +63,21 @@ function isObject(value: unknown): value is object {
   }
 }
 
-/** Whether a client or a driver has attached something to the object. The AWS SDK and TypeORM are known by fields that are kept. */
+/**
+ * Returns whether the object comes from an HTTP client or a database driver, because it has one of their attachments.
+ * The AWS SDK is recognized by `$metadata` and TypeORM by `driverError`, although those two fields are kept.
+ */
 export function isOfClient(object: object): boolean {
   return Object.keys(object).some(
     name => name === '$metadata' || name === 'driverError' || isAttached(wordsOf(name), read(object, name)),
   )
 }
 
-/** Returns whether a field must be left out, because it is a credential or a client has attached it. */
+/**
+ * Returns whether a field must be left out, because it is a credential or a client has attached it.
+ * @param isInClient whether the field lies within an object of an HTTP client or a driver (`isOfClient`), where more
+ * names count as credentials
+ */
 export function isWithheld(name: string, value: unknown, isInClient: boolean): boolean {
   if (typeof value === 'number' || typeof value === 'boolean' || value === null) return false
   const words = wordsOf(name)
@@ -88,6 +98,7 @@ export function withoutUrlSecrets(text: string): string {
 function withoutSecretParameters(text: string, depth: number): string {
   return text.replace(URL_PARAMETER, (_, separator: string, name: string, value: string) => {
     const words = wordsOf(name)
+    // A URL is checked as strictly as a client's error. A value that is nested too deeply to check is hidden whole.
     const isSecret = isCredential(words, true) || URL_CREDENTIAL.test(words) || depth >= FIELD_DEPTH_MAX
     return `${separator}${name}=${isSecret ? '[redacted]' : withoutSecretParameters(value, depth + 1)}`
   })
@@ -97,9 +108,9 @@ const FIELD_DEPTH_MAX = 16
 
 /** The state that is shared while the fields of one error and its causes are copied. */
 export interface FieldSearch {
-  /** How many more values may be visited. */
+  /** How many more values may be visited. Once it is negative, the search ends and the whole field is left out. */
   values: number
-  /** Whether the error is a client's. */
+  /** Whether the error comes from an HTTP client or a database driver (`isOfClient`). */
   readonly isInClient: boolean
   /** For what is neither plain data nor a primitive: its storable form, or undefined. */
   special(value: unknown): unknown
@@ -153,6 +164,7 @@ function copyOfCollection(
   search: FieldSearch,
   inner: (part: unknown) => unknown,
 ): unknown {
+  // A collection with more items than may still be visited ends the search at once.
   if ((Array.isArray(value) ? value.length : value.size) > search.values) search.values = -1
   if (search.values < 0) return undefined
   if (Array.isArray(value)) return Array.from(value, inner)
@@ -172,8 +184,10 @@ export function withholdInClientErrors(copy: unknown): void {
   if (isCollection(copy)) copy.forEach(withholdInClientErrors)
   else if (isPlainObject(copy)) Object.values(copy).forEach(withholdInClientErrors)
   else if (copy instanceof Error && opaqueFormOf(copy) === undefined) {
+    // Any error may hold a client's error. `cause` and `errors` are named because they are usually not enumerable.
     withholdInClientErrors(Object.values({ ...copy, cause: copy.cause, errors: read(copy, 'errors') }))
     if (!isOfClient(copy)) return
+    // The value is known to be storable, so this search has no limit, and keeps special values as they are.
     const search = { values: Number.POSITIVE_INFINITY, isInClient: true, special: (value: unknown) => value }
     const kept = fieldsOf(copy).map(([name, field]) => [name, keptPart(field, search)] as const)
     for (const name of Object.keys(copy)) Reflect.deleteProperty(copy, name)

@@ -1,7 +1,13 @@
 /**
- * Converts anything that was thrown into plain data: errors of any library with their causes and collected errors, or values that are not errors.
- * The result is bounded in parts, depth and bytes. Every release reads `code` as a text and `errors` as a list of errors, so other values of
- * these two are stored apart, and `withIrregularFields` puts them back for the user's code.
+ * Converts anything that was thrown into plain data: errors of any library with their causes and collected errors, or
+ * values that are not errors. The result is bounded in parts, depth and bytes.
+ *
+ * Every release reads `code` as a text and `errors` as a list of errors. Other values of these two fields are called
+ * irregular. They are stored apart, and `withIrregularFields` puts them back for the user's code.
+ *
+ * `hasLegacyValues()` is true while a step of an older storage format runs or is replayed. Such a step must give the
+ * same result as in the release that wrote that format. So by these legacy rules, an error keeps only its standard
+ * fields, and has neither its class name nor fields of its own.
  *
  * Invariant: nothing here throws. A property whose getter throws counts as missing.
  */
@@ -37,7 +43,10 @@ const FIELDS_MAX = 100
 /** Fields with a meaning of their own. */
 const STANDARD_FIELDS = ['name', 'message', 'code', 'details', 'cause', 'errors', 'stack']
 
-/** See actors/errors/as-thrown.ts. */
+/**
+ * The field of a stored error that keeps what the stored form would lose, such as a numeric `code` or a thrown value
+ * that is no error. as-thrown.ts writes it, so that a machine's `onError` can get what was really thrown.
+ */
 export const AS_THROWN = 'asThrown'
 const IRREGULAR_FIELDS = 'irregularFields'
 /** The fields of Perdure's own error classes, which say no more than their codes and details. */
@@ -84,6 +93,7 @@ function storedForm(thrown: unknown, budget: Budget, depth: number): ErrorValue 
     return {
       ...value,
       ...irregularFields(thrown, value, budget, depth),
+      // An error that is already in its stored form may be converted again, and then keeps this field.
       ...(Object.hasOwn(thrown, AS_THROWN) && within({ [AS_THROWN]: read(thrown, AS_THROWN) }, budget)),
       ...ownFields(thrown, value, budget, depth),
     }
@@ -112,6 +122,7 @@ function standardFields(thrown: object, budget: Budget, depth: number): ErrorVal
   if (errors !== undefined) value.errors = errors
   // Errors that collect others often have no message, as after a connection was tried at two addresses.
   if (value.message === '') {
+    // The collected errors may have used up the budget. This copy of it still allows a short message.
     const left = { ...budget, bytes: Math.max(budget.bytes, HEAD_CHARS_MAX) }
     value.message = cut((errors ?? []).map(error => error.message).join('; '), left)
   }
@@ -121,10 +132,12 @@ function standardFields(thrown: object, budget: Budget, depth: number): ErrorVal
 /** Stores apart a `code` that is neither a string nor a number, and `errors` that are not a list of errors. */
 function irregularFields(thrown: object, value: ErrorValue, budget: Budget, depth: number): object {
   const fields = (['code', 'errors'] as const).flatMap(name => {
+    // If `thrown` is already a stored error, it has the value under `irregularFields`.
     const field = read(thrown, name) ?? irregularFieldsIn(thrown)[name]
     const isRegular = value[name] !== undefined || (name === 'errors' && isList(field))
     if (isRegular || field === null) return []
-    // An error in there may be a client's.
+    // Errors by field, as in `{ email: error }`, are converted one by one, since an HTTP client's error among them may
+    // hold credentials.
     const hasErrors =
       isPlainObject(field) && Object.keys(field).some(key => isError(Object(read(field, key))))
     const kept = (hasErrors ? storedParts : storedWhole)(field, budget, depth)
@@ -161,7 +174,8 @@ function ownFields(thrown: object, value: ErrorValue, budget: Budget, depth: num
     return storedFields(thrown, added, budget, depth)
   }
   if (isError(thrown)) return fieldsOfError(thrown, value.name, budget, depth)
-  // A value such as a list or a date has no fields that could stand for it.
+  // What was thrown is no error. An object that is not plain, such as a list or a date, is stored whole as `details`.
+  // If that fails, its fields are stored instead, unless it is a collection.
   const isValue = !isPlainObject(thrown) && value.details === undefined
   const fields = isValue ? storedFields({}, [['details', thrown]], budget, depth) : {}
   if ('details' in fields || Symbol.iterator in thrown) return fields
@@ -173,8 +187,11 @@ function fieldsOfError(thrown: Error, name: string, budget: Budget, depth: numbe
   const [className] = classesOf(thrown)
   const isNamed = className === undefined || className === name || isBuiltInError(className)
   const instance = definedInstance(thrown, budget)
-  // The definition of a class says which fields it has.
+  // `instance` is the error as its `defineClass` restores it. If that has the class of `thrown`, and not a base class,
+  // the definition decides which fields are kept, and none are stored beside it.
   const isWhole = instance !== undefined && Object.getPrototypeOf(instance) === Object.getPrototypeOf(thrown)
+  // If `thrown` was itself restored from storage as an instance of its class, `original` is the stored error that it
+  // was made from. That error's fields, with any `className`, are stored again. For a new error it is undefined.
   const original = withoutDefinedClass(thrown)
   const fields = isWhole && original === undefined ? [] : otherFields(original ?? thrown)
   return {
@@ -189,6 +206,10 @@ function isBuiltInError(className: string): boolean {
   return /^(DOMException|(Aggregate|Eval|Range|Reference|Syntax|Type|URI)Error)$/.test(className)
 }
 
+/**
+ * Returns an error's fields that are neither standard nor withheld. A name such as `toString` or `constructor` is left
+ * out too, as it would hide what the restored error inherits.
+ */
 function otherFields(error: object): [string, unknown][] {
   // What `using` throws if a disposal fails after an error. It has both errors, but does not list them.
   const both = read(error, 'name') === 'SuppressedError' && {
@@ -244,8 +265,11 @@ function storedFields(
   return Object.fromEntries(stored)
 }
 
+/** Returns the search with which `keptPart` copies one field. Its `special` gets each value that is not plain data. */
 function fieldSearch(budget: Budget, depth: number, isInClient: boolean): FieldSearch {
   const special = (value: unknown): unknown => {
+    // An error whose class `defineClass` has not registered is converted as a cause is. The result is plain data, which
+    // is filtered like the rest of the field. Any other value is copied, and `take` throws if it cannot be stored.
     const isUndefinedError = isError(Object(value)) && opaqueFormOf(value as object) === undefined
     if (!isUndefinedError) return budget.take(value).value
     const error = part(value, budget, depth)
@@ -309,7 +333,9 @@ function storedWhole(value: unknown, budget: Budget, depth: number): unknown {
   return whole === undefined ? storedParts(value, budget, depth) : whole
 }
 
+/** Returns the parts of a value that can be stored and are not withheld, or undefined if there are none. */
 function storedParts(value: unknown, budget: Budget, depth: number): unknown {
+  // `storedFields` takes only fields, so any other value is passed as a field with an arbitrary name.
   if (!isPlainObject(value)) return read(storedFields({}, [['all', value]], budget, depth), 'all')
   const parts = storedFields(value, fieldsOf(value), budget, depth)
   return Object.keys(parts).length === 0 ? undefined : parts
@@ -329,9 +355,11 @@ function isList(errors: unknown): errors is unknown[] {
   return Array.isArray(errors) && errors.length > 0
 }
 
+/** Converts the list of errors that an error has collected, as an `AggregateError` does. */
 function partsOf(thrown: object, budget: Budget, depth: number): ErrorValue[] | undefined {
   const errors = read(thrown, 'errors')
-  // Zod's errors inherit `errors` as another name of their issues.
+  // Zod's errors inherit `errors` as another name for their `issues`, which are stored as `details` already. The legacy
+  // rules take any `errors` beside `issues` for that alias, even an own field.
   const isAlias =
     Array.isArray(read(thrown, 'issues')) && (hasLegacyValues() || !Object.hasOwn(thrown, 'errors'))
   if (!isList(errors) || isAlias) return undefined
@@ -425,6 +453,7 @@ function textOf(value: unknown): string | undefined {
   return value === null || hasLegacyValues() ? undefined : jsonOf(value)
 }
 
+/** Returns the JSON of a value without its credentials, which are recognized as strictly as in a client's error. */
 function jsonOf(value: unknown): string | undefined {
   const shown = (name: string, part: unknown) =>
     isWithheld(name, part, true) && !hasLegacyValues() ? undefined : part

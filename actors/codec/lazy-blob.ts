@@ -4,6 +4,7 @@
 const REGISTRY = Symbol.for('perdure.lazyBlobs')
 export const lazyBlobs: WeakSet<Blob> =
   Reflect.get(globalThis, REGISTRY) ??
+  // A copy of an earlier release keeps the set in the registry of blob.ts.
   Reflect.get(globalThis, Symbol.for('perdure.blobs'))?.lazy ??
   new WeakSet()
 Reflect.defineProperty(globalThis, REGISTRY, { value: lazyBlobs })
@@ -54,6 +55,7 @@ function lazyClassOf(Native: typeof Blob | typeof File) {
           // A copy, because the stream takes over the buffer.
           if (done !== true) return controller.enqueue(new Uint8Array(value))
           controller.close()
+          // A reader that has brought its own buffer would otherwise wait forever.
           controller.byobRequest?.respond(0)
         },
         cancel: async () => void (await chunks.return?.()),
@@ -65,6 +67,7 @@ function lazyClassOf(Native: typeof Blob | typeof File) {
     }
 
     slice(start = 0, end = this.size, type = ''): Blob {
+      // As in a native blob, a negative position counts from the end, and NaN counts as 0.
       const within = (at: number) =>
         Math.max(0, Math.min(this.size, Math.trunc(at < 0 ? this.size + at : at) || 0))
       const [from, size] = [within(start), Math.max(0, within(end) - within(start))]

@@ -22,16 +22,21 @@ export function decodeLazily<Snapshot extends { readonly context: unknown }>(
   decode: (bytes: Uint8Array) => Snapshot,
 ): Snapshot {
   if (root === undefined) return decode(bytes)
+  // A part has `SLOTS` slots for each item. `place` is the first slot of the context, and `start` is the position in
+  // `bytes` at which the context's value begins.
   const place =
     root.kind === 'list' ? SLOTS : root.slots.findIndex((key, at) => at % SLOTS === 0 && key === 'context')
   const context = root.slots[place + VALUE]
   if (!isPart(context) || context.kind !== 'object') return decode(bytes)
   const start = bytes.length - root.length + root.offsetOf(place + SLOTS) - context.length
+  // `pieces` collects the bytes, with null in place of each large field's value. `omitted` has the slots of those
+  // fields.
   const pieces: Uint8Array[] = []
   const omitted: number[] = []
   let from = 0
   for (let at = 0; at < context.slots.length; at += SLOTS) {
-    // Only the logic can restore references to its children.
+    // `copyOf` builds no special values other than dates, so a field with any other is decoded. Such a value may be a
+    // reference to a child, which only the actor's logic can restore.
     if (!isLarge(context, at) || (flagsOf(context.slots[at + VALUE]) & HAS_OTHER_SPECIAL) !== 0) continue
     pieces.push(bytes.subarray(from, start + context.offsetOf(at) + encodedLength(context.slots[at])), NULL)
     omitted.push(at)
@@ -73,6 +78,7 @@ function lazyField(part: Part): PropertyDescriptor {
 function copyOf(kept: unknown): unknown {
   if (!isPart(kept)) return kept
   const { kind, slots } = kept
+  // The only slot of a date's part holds its time.
   if (kind === 'special') return new NativeDate(slots[0] as number)
   if (kind === 'list') {
     const items = new Array<unknown>(slots.length / SLOTS)

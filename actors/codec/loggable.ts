@@ -69,5 +69,6 @@ function converted(value: unknown, parents: readonly object[], search: Search): 
 /** `type`, `message` and `stack` are the fields that pino gives an error. */
 function errorFields(error: Error): object {
   const { error: fields, stack } = storedError(error)
+  // The stored form also holds the instance of a class from `defineClass`, which is left out of the log.
   return { ...fields, [CLASS_INSTANCE]: undefined, type: classesOf(error)[0] ?? 'Error', stack }
 }

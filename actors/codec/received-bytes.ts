@@ -41,7 +41,7 @@ const NO_BYTES: Uint8Array = new Uint8Array(0)
 interface RecordShape {
   readonly keys: number
   readonly bytes: number
-  /** The second byte of its id, if it has one. */
+  /** The second byte of its id, if it has one. The whole id is the first byte plus 32 times this byte. */
   readonly high: number | undefined
 }
 
@@ -51,8 +51,11 @@ export class ReceivedBytes {
   #at = 0
   #referencedBytes = 0
   #keyBytes = 0
+  /**
+   * The shapes that the message has defined so far, by id. A record is msgpackr's term for an object of such a shape.
+   */
   readonly #records = new Map<number, RecordShape>()
-  /** The size as a tree of each value that has an id. */
+  /** For each value that has an id: its size in bytes, with the references and records in it written out. */
   readonly #sizes = new Map<number, number>()
 
   constructor(levelsMax: number) {
@@ -76,6 +79,14 @@ export class ReceivedBytes {
     }
   }
 
+  /**
+   * Passes over one value. Its first byte gives its type:
+   * - below 0x80, or from 0xe0: a small integer, unless a record has that id
+   * - 0x80, 0x90 and 0xa0 begin the ranges of short maps, lists and strings, whose length is part of the byte
+   * - 0xdc to 0xdf: a longer list or map
+   * - 0xd4 to 0xd8: an extension of a fixed length, and 0xc7 to 0xc9: one whose length follows
+   * - any other: a longer string, bytes, a number, a boolean or nil
+   */
   #value(depth: number): void {
     if (depth > this.#levelsMax) throw new Error('a value that is nested too deeply')
     const type = this.#number(1)
@@ -113,6 +124,7 @@ export class ReceivedBytes {
    */
   #checkKey(): void {
     const key = PROTO_KEYS[this.#bytes[this.#at] ?? 0]
+    // Comparing the last byte first saves most keys the full comparison.
     if (key === undefined || this.#bytes[this.#at + key.length - 1] !== key.at(-1)) return
     if (key.equals(this.#bytes.subarray(this.#at, this.#at + key.length)))
       throw new Error("the key '__proto__', which can be sent only in JSON")
@@ -127,12 +139,13 @@ export class ReceivedBytes {
     if (type === FIXED_EXTENSION_4 && kind === EXTENSION.reference) return this.#reference(this.#number(4))
     if ((type === FIXED_EXTENSION_1 || type === FIXED_EXTENSION_2) && kind === EXTENSION.record)
       return this.#record(length, depth)
+    // For these three kinds the extension is only a marker, and the contents follow it as a list.
     const isList = kind === EXTENSION.set || kind === EXTENSION.error || kind === EXTENSION.regexp
     if (type !== FIXED_EXTENSION_1 || !isList)
       throw new Error(`an extension of type ${kind} with ${length} bytes, which is not supported`)
     this.#skip(length)
     const count = this.#listLength()
-    // Name and message, or source and flags.
+    // The list of an error begins with its name and message, and that of a regexp with its source and flags.
     const strings = kind === EXTENSION.set ? 0 : Math.min(count, 2)
     this.#strings(strings)
     this.#values(count - strings, depth)
@@ -141,12 +154,14 @@ export class ReceivedBytes {
   /** Checks a value that has an id, and notes its size for the references to it. */
   #identified(id: number, depth: number): void {
     const before = this.#treeBytes
+    // The id has no size while its value is checked, so `#reference` refuses a value that refers to itself.
     this.#sizes.delete(id)
     this.#value(depth + 1)
     if (this.#sizes.has(id)) throw new Error(`two values with the id ${id}`)
     this.#sizes.set(id, this.#treeBytes - before)
   }
 
+  /** The size of what has been read so far, with its references and the keys of its records written out. */
   get #treeBytes(): number {
     return this.#at + this.#referencedBytes + this.#keyBytes
   }
@@ -176,6 +191,7 @@ export class ReceivedBytes {
   #recordOrInteger(type: number, depth: number): void {
     const first = this.#records.get(type)
     if (first === undefined) return
+    // If the first shape with this byte was defined with an id of two bytes, each instance has a second byte too.
     const record = first.high === 0 ? this.#records.get(type + 32 * this.#number(1)) : first
     if (record === undefined) throw new Error('a record that is not defined')
     this.#fields(record, depth)

@@ -14,6 +14,7 @@ function revive(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value
   if (Array.isArray(value)) return value.map(revive)
   const fields = value as Readonly<Record<string, unknown>>
+  // A key with one `$` is a tag, as in `{"$date":…}`. An ordinary key that begins with `$` was written with two.
   const tag = Object.keys(fields).find(key => key.startsWith('$') && !key.startsWith('$$'))
   if (tag !== undefined) return reviveTagged(tag.slice(1), fields[tag], fields)
   const object = {}
@@ -39,6 +40,8 @@ function reviveTagged(kind: string, parts: unknown, fields: Readonly<Record<stri
     case 'bigint':
       return assemble(kind, parts)
     default:
+      // Bytes and typed arrays are written in base64. The parts of the other kinds, such as maps, are tagged JSON
+      // again.
       return assemble(kind, typeof parts === 'string' ? Buffer.from(parts, 'base64') : revive(parts))
   }
 }

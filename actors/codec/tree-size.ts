@@ -17,7 +17,10 @@ const BYTES_MAX = 256 * 1024 * 1024
 const REMEMBERED_VALUES_MIN = 8
 
 /**
- * @param levels parts below that depth are skipped: the caller refuses them, and cycles.
+ * Adds up the size of a value as a tree. Unless an object is small, it is walked once, and its size is remembered in
+ * `sizes`. Wherever the object occurs again, that size is added, and its values also count as `repeated`.
+ * @param levels once a part lies deeper than this, no further object is walked. The caller refuses such a value, and
+ * thereby also a cycle.
  * @throws UnserialisableError
  */
 export function assertTreeFits(root: unknown, levels: number): void {

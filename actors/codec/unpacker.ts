@@ -6,10 +6,14 @@ import type { Packr } from 'msgpackr'
 
 const MARK = Buffer.from('\uFEFF')
 
-/** For the type bytes 0xc0 to 0xdf: the size of the header, and of the length in it if data of that length follows. */
+/** The size of the header for each of the type bytes 0xc0 to 0xdf. A value of a fixed size counts as all header. */
 export const HEADER_BYTES = [
   1, 1, 1, 1, 2, 3, 5, 3, 4, 6, 5, 9, 2, 3, 5, 9, 2, 3, 5, 9, 3, 4, 6, 10, 18, 2, 3, 5, 3, 5, 3, 5,
 ]
+/**
+ * For the type bytes that a length follows: the size of that length. They are those of bytes (0xc4 to 0xc6), extensions
+ * (0xc7 to 0xc9) and strings (0xd9 to 0xdb).
+ */
 export const LENGTH_BYTES: Readonly<Record<number, number>> = {
   196: 1,
   197: 2,
@@ -26,11 +30,13 @@ const STRING_32 = 0xdb
 
 /** Returns a function that decodes with `packr`. It works around the lost U+FEFF only if `packr` really drops one. */
 export function unpackerOf(packr: Packr): (bytes: Uint8Array) => unknown {
+  // Returns whether `packr` loses a part of this encoded string.
   const drops = (string: Uint8Array): boolean => {
     const text = packr.unpack(string) as string
     const first = HEADER_BYTES[string[0]! - 0xc0]!
     return text !== Buffer.from(string.subarray(first)).toString()
   }
+  // The probe is long, because only long strings are read with a `TextDecoder`.
   if (!drops(packr.pack('\uFEFF'.padEnd(1_000)))) return bytes => packr.unpack(bytes)
   return given => {
     const bytes = Buffer.isBuffer(given) ? given : Buffer.from(given.buffer, given.byteOffset, given.length)
@@ -50,6 +56,7 @@ function withDoubledMarks(bytes: Buffer, drops: (string: Uint8Array) => boolean)
     const data = at + (HEADER_BYTES[type - 0xc0] ?? 1)
     if (data > bytes.length) break
     const lengthBytes = LENGTH_BYTES[type]
+    // A string of up to 31 bytes has its length in its type byte.
     const shortLength = type >= 0xa0 && type < 0xc0 ? type - 0xa0 : 0
     const end = data + (lengthBytes === undefined ? shortLength : bytes.readUIntBE(at + 1, lengthBytes))
     const isString = type >= STRING_8 && type <= STRING_32 && end <= bytes.length

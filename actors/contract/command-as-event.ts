@@ -15,6 +15,7 @@ export function commandAsEvent(command: Command): ActorEvent {
     case 'timer':
       return { type: '$timer', timer: command.timer }
     case 'operator':
+      // `order` is the operation. `requestOf` leaves out the state that a reset, a fork or an upgrade carries.
       return { ...requestOf(command.order), type: `$${command.order.type}` }
   }
 }

@@ -7,8 +7,9 @@ import type { Api, Input } from './contract.js'
 import type { ListedView } from './views.js'
 
 /**
- * Reads until it has `limit` rows or there are no more. A row that comes twice, because it has moved between two
- * requests, is kept once.
+ * Reads until it has `limit` rows or there are no more. A request without a `limit` is made only once. A row that comes
+ * twice, because it has moved between two requests, is kept once.
+ * @param positionAfter returns the `after` of the request that continues behind a row
  */
 export async function filledPage<Request extends Pick<Input<'list'>, 'after' | 'limit'>, Row>(
   read: (request: Request) => Promise<readonly Row[]>,
@@ -22,6 +23,7 @@ export async function filledPage<Request extends Pick<Input<'list'>, 'after' | '
     const known = rows.size
     for (const row of page) if (!rows.has(idOf(row))) rows.set(idOf(row), row)
     const last = page.at(-1)
+    // A page without a new row ends the loop too, so that a server that repeats itself is not asked forever.
     if (last === undefined || rows.size === known || rows.size >= limit)
       return [...rows.values()].slice(0, request.limit)
     page = await read({ ...request, after: positionAfter(last) })

@@ -47,13 +47,16 @@ export const ProblemView = object(
     /** Milliseconds since 1970. For a retrying activity the first time is when it was invoked. */
     firstAt: number,
     lastAt: number,
-    /** The member that failed last. */
+    /** The actor or dead letter that failed last. */
     example: ProblemMember,
   },
   {
     /**
-     * Name of the activity, or type of the dead letters' event. For failed actors the id of the invocation that failed, if one did,
-     * or `(task)` for workflows that still run after a background task has failed, `(undo)` after a compensation has, or `(ticks)` for schedules that keep skipping.
+     * The name of the activity, or the type of the dead letters' event. For failed actors, it is the id of the
+     * invocation that failed, if one did. Three values stand for actors that still run:
+     * - `(task)`: workflows in which a background task has failed
+     * - `(undo)`: workflows in which a compensation has failed
+     * - `(ticks)`: schedules that keep skipping their ticks
      */
     activity: string,
     /** The error's message with `*` for ids and numbers. Absent if the group has many different ones. */
@@ -67,7 +70,7 @@ export const ProblemView = object(
 )
 export type ProblemView = Described<typeof ProblemView>
 
-/** A consumer group whose handler fails, or whose places are full. */
+/** A consumer group whose handler fails, or that holds as many unhandled events as it may. */
 const StuckGroup = object(
   {
     name: string,
@@ -144,7 +147,10 @@ export const Suggestions = object(
     values: array(typed<string | number | boolean>()),
   },
   {
-    /** Whether the idle actors have been indexed by the present code. A stopped runtime and 1.2 do not say. */
+    /**
+     * Whether the attributes of idle actors have been indexed by the present code. It is absent without a running
+     * runtime, and in a response of release 1.2.
+     */
     isIndexed: boolean,
   },
 )

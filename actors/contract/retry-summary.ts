@@ -27,12 +27,17 @@ export interface RetrySummary {
 const PAGE_ACTORS = 100
 const REQUESTS_AT_ONCE = 4
 
+/**
+ * Previews the retry of each actor that `pageOf` lists, and adds up the results. It reads no further page once it has
+ * looked at `actorsMax` actors.
+ */
 export async function retrySummary(
   pageOf: (page: { after?: Address; limit: number }) => Promise<readonly { readonly address: Address }[]>,
   preview: (address: Address) => Promise<RetryPreview>,
   actorsMax = Number.POSITIVE_INFINITY,
 ): Promise<RetrySummary> {
   const reasons = new Map<string, LeftActors>()
+  // `counts` has the number of resumed actors for each published event type, and `names` the steps that block a retry.
   const counts = new Map<string, number>()
   const names = new Set<string>()
   let [resumed, left] = [0, 0]
@@ -42,6 +47,7 @@ export async function retrySummary(
       const members = page.slice(from, from + REQUESTS_AT_ONCE)
       const previews = await Promise.all(members.map(({ address }) => preview(address).catch(unlessDeleted)))
       for (const [index, { reason, published = [], steps = [] }] of previews.entries()) {
+        // A preview has a `reason` only if the retry would not resume the actor.
         if (reason === undefined) {
           resumed++
           for (const type of published) counts.set(type, (counts.get(type) ?? 0) + 1)
@@ -49,6 +55,7 @@ export async function retrySummary(
         }
         left++
         for (const name of steps) names.add(name)
+        // Reasons that differ only in addresses, such as `order/o-1`, or in numbers count as one.
         const pattern = reason.replace(/\S+\/\S+|\d+/g, '')
         const same = reasons.get(pattern) ?? { reason, example: members[index]!.address, count: 0 }
         same.count++

@@ -3,10 +3,11 @@
 import type { CallName } from '../model/settlement.js'
 import type { Api } from './contract.js'
 
-/** A member may have thousands of calls. */
+/** The actors in one page. The number is small, because each actor may come with thousands of calls. */
 const PAGE_MEMBERS = 32
 const REFUSALS_MAX = 10
 
+/** An actor, with those of its calls that have the problem. */
 export interface Called {
   readonly address: string
   readonly calls?: readonly CallName[]

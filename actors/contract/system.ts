@@ -128,6 +128,8 @@ export type SourceView = Described<typeof SourceView>
 
 const MemberView = object({
   id: string,
+  // A member gets no shards while it is leaving (`draining`), its clock is wrong (`skewed`), or it cannot read the
+  // storage format that the others write (`outdated`).
   state: oneOf('active', 'draining', 'skewed', 'outdated'),
   host: string,
   pid: integer,
@@ -168,7 +170,10 @@ export const SystemView = object(
     notices: described(array(string), 'What is missing from this response, and why.'),
   },
   {
-    /** These are absent unless all shards have responded, and all but `position` without a runtime. */
+    /**
+     * `position` and the four fields after it are absent unless all shards have responded. Without a running runtime,
+     * only `position` is present.
+     */
     position: integer,
     commandsWaiting: integer,
     activitiesRunning: integer,

@@ -18,7 +18,10 @@ import {
 /** Entries in a window for which no `limit` is given. */
 export const TIMELINE_ENTRIES = 100
 
-/** A beginning or end is absent if it is outside of the window, and a beginning also if it is known only from a replay. */
+/**
+ * When a row or an attempt began and ended. The fields of its beginning or its end are absent if that lies outside of
+ * the window. Those of its beginning are also absent if it is known only from a replay.
+ */
 const span = {
   seq: described(integer, 'The entry with which it began.'),
   startedAt: number,

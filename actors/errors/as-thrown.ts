@@ -1,5 +1,6 @@
 /**
- * Lets a machine's `onError` get what was really thrown, as in XState. This applies in edition 2.
+ * Lets a machine's `onError` get what was really thrown, as in XState. This applies to definitions of edition 2, such
+ * as those of `defineMachine`.
  *
  * The stored form of an error loses some of that: its code is always a string, it has no `response`, and it has a name
  * and a message even if a plain value was thrown. `withThrownForm` keeps the lost parts in the field `asThrown`, and
@@ -41,6 +42,7 @@ export function withThrownForm(
   if (value !== undefined) return { ...stored, [AS_THROWN]: { value } } as ErrorValue
   const error = Object(thrown)
   const code = read(error, 'code')
+  // A validator's error that has no `details` is stored with its `issues` as `details`.
   const hasIssues =
     Array.isArray(stored.details) && read(error, 'details') === undefined && !('issues' in stored)
   const lost = {
@@ -49,6 +51,7 @@ export function withThrownForm(
     ...responseOf(error),
   }
   const errors = Object(read(error, 'errors'))
+  // If some collected errors were left out, the stored ones cannot be matched with the thrown ones by index.
   const isComplete = stored.errors?.length === read(errors, 'length')
   return {
     ...stored,
@@ -78,10 +81,15 @@ function storableValue(thrown: unknown, budget: { bytes: number }): AsThrown['va
   }
 }
 
+/**
+ * Copies a thrown value without its credentials.
+ * @param isInClient whether the value lies within an object of an HTTP client, where more names count as credentials
+ */
 function withoutCredentials(value: unknown, isInClient: boolean): unknown {
   if (typeof value === 'string') return withoutUrlSecrets(value)
   if (Array.isArray(value)) return value.map(item => withoutCredentials(item, isInClient))
   if (!isPlainObject(value)) {
+    // An error within the value is stored and restored as if it had been thrown itself, which removes its credentials.
     const special = (part: unknown): unknown =>
       isError(Object(part)) ? thrownValueOf(withThrownForm(storedError(part).error, part)) : part
     return keptPart(value, { values: Number.POSITIVE_INFINITY, isInClient, special })
@@ -115,6 +123,7 @@ function completed(error: Error, stored: ErrorValue): unknown {
   if (stored.cause !== undefined) Reflect.set(error, 'cause', completed(error.cause as Error, stored.cause))
   const { errors } = error as AggregateError
   for (const [index, inner] of stored.errors?.entries() ?? []) errors[index] = completed(errors[index], inner)
+  // `errorOf` makes a plain `Error`. An error with a name such as `TypeError` gets that class back.
   if (Object.getPrototypeOf(error) === Error.prototype && Object.hasOwn(BUILT_IN_ERRORS, error.name))
     Object.setPrototypeOf(error, BUILT_IN_ERRORS[error.name as keyof typeof BUILT_IN_ERRORS].prototype)
   if (code !== undefined) Reflect.set(error, 'code', code)

@@ -21,6 +21,7 @@ export function withStorableErrors(value: unknown): unknown {
 function replaced(value: unknown, done: Map<object, unknown>, depth: number): unknown {
   if (typeof value !== 'object' || value === null || depth > limits.payloadDepthMax) return value
   if (done.has(value)) return done.get(value)
+  // An error of a class from `defineClass` has an opaque form, and is stored as its definition says.
   if (isError(value)) return opaqueFormOf(value) === undefined ? storable(value) : value
   if (!Array.isArray(value) && !isPlainObject(value)) return value
   // A cycle stays, and is refused later.
@@ -38,9 +39,11 @@ function replaced(value: unknown, done: Map<object, unknown>, depth: number): un
   return copy ?? value
 }
 
+/** Returns a whole copy of an error if that is possible and safe, and otherwise what a thrown error would keep. */
 function storable(error: Error): Error {
   try {
     const copy = hasAttachments(error, 0) ? undefined : normalize(error)
+    // `normalize` drops an `errors` field that cannot be stored whole. The conversion below keeps its storable parts.
     if (copy && Object.hasOwn(copy, 'errors') === Object.hasOwn(error, 'errors'))
       return withNames(copy, error)
   } catch {
@@ -59,6 +62,7 @@ function isAttached(name: string, field: unknown): boolean {
 
 function hasAttachments(error: unknown, depth: number): boolean {
   if (typeof error !== 'object' || error === null || !isError(error)) return false
+  // Errors that are nested too deeply to check, as in a cycle, are assumed to have attachments.
   if (depth > ERROR_DEPTH_MAX) return true
   const fields = Object.entries(error)
   const inner = [error.cause, Reflect.get(error, 'errors'), ...fields.map(([, field]) => field)].flat()
@@ -68,6 +72,9 @@ function hasAttachments(error: unknown, depth: number): boolean {
   )
 }
 
+/**
+ * Names a copy and its causes after the originals. A class that sets no `name` gives its own name in place of 'Error'.
+ */
 function withNames(copy: Error, original: Error): Error {
   if (copy.cause instanceof Error && original.cause instanceof Error) withNames(copy.cause, original.cause)
   return Object.defineProperty(copy, 'name', { value: nameOf(original), writable: true, configurable: true })
