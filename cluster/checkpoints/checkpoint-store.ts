@@ -62,6 +62,8 @@ export class CheckpointStore {
     const { checkpointsStream: stream } = layout.names
     const subject = layout.names.checkpointManifest(shard)
     const checkpoints: StoredCheckpoint[] = []
+    // Starts at the newest manifest, and goes back by `before`, the sequence of the previous one, which is 0 in the
+    // first.
     let query: { seq: number } | { last_by_subj: string } = { last_by_subj: subject }
     while (checkpoints.length < CHECKPOINTS_KEPT) {
       const found = await connection.jsm.streams.getMessage(stream, query)
@@ -141,6 +143,7 @@ export class CheckpointStore {
       head.set(HASH, createHash('sha256').update(body).digest('hex'))
       await connection.js.publish(subject, body, { headers: head })
       offset += body.length
+      // Keeps the upload to `checkpointBytesPerSecond`.
       const aheadMs = (offset / limits.checkpointBytesPerSecond) * 1000 - (clock.elapsed() - since)
       if (aheadMs > 0) await sleep(clock, aheadMs)
     }
@@ -205,6 +208,8 @@ export class CheckpointStore {
       await take(message.data)
       if (next === from + wanted) break
     }
+    // If no chunk has arrived, either the chunks were purged meanwhile, which `#assertComplete` reports, or the servers
+    // are slow.
     if (next > from) return next
     await this.#assertComplete(shard, checkpoint)
     throw new UnavailableError(

@@ -43,12 +43,16 @@ export class CommandReply implements FeedListener, StoreListener, OwnershipListe
   readonly #shard: number
   readonly #place: CommandPlace | undefined
   readonly #slot: Slot<OwnershipListener>
+  /**
+   * Receives the replies on the current copy's reply subject. It is undefined once a reply has come, or none can come.
+   */
   #feed: Feed | undefined
   /** The feed of the first copy, once `#feed` has become that of the later copies. */
   #firstFeed: Feed | undefined
   #copies = 0
   /** Whether the last reply was to the first copy. */
   isOfFirstCopy = false
+  /** A reply that has arrived, until `within` has returned it. */
   #received: Uint8Array | undefined
   /** The sequence of the current copy in the stream, once it is stored. */
   #sequence: number | undefined
@@ -57,6 +61,7 @@ export class CommandReply implements FeedListener, StoreListener, OwnershipListe
   #withinMs = 0
   #cancelTimer = noop
   #onFailed = noRetry
+  /** Resolves the current call of `within`. It is undefined between such calls. */
   #resolve: ((received: Received) => void) | undefined
 
   /** @param what whose reply this is, for error messages. */
@@ -83,11 +88,14 @@ export class CommandReply implements FeedListener, StoreListener, OwnershipListe
     return this.#feed.subject
   }
 
+  /** Returns the feed for a copy after the first. All those copies share one feed. */
   #laterFeed(): Feed {
     const { requests } = this.#deps
     const listener = { next: (reply: Uint8Array) => this.#take(reply, false), lost: () => this.lost() }
+    // The earlier feeds have ended, after a lost connection or a reply that asks for a retry.
     if (this.#feed === undefined) return requests.listen(this.#what, listener)
     if (this.#copies > 2) return this.#feed
+    // This is the second copy, and the first may still be answered. Both feeds count as one open request.
     this.#firstFeed = this.#feed
     return requests.listenAlso(this.#what, listener)
   }
@@ -106,6 +114,7 @@ export class CommandReply implements FeedListener, StoreListener, OwnershipListe
     })
   }
 
+  /** Called when the stream has stored the current copy. The timeout for the reply begins now. */
   stored(sequence: number): void {
     this.#sequence = sequence
     this.#place?.stored()
@@ -116,6 +125,7 @@ export class CommandReply implements FeedListener, StoreListener, OwnershipListe
     else this.#wait()
   }
 
+  /** Called when the current copy could not be stored. The `onFailed` of `within` then supplies that call's result. */
   failed(why: StoreFailure): void {
     this.#cancelTimer()
     const resolve = this.#resolve
@@ -123,11 +133,13 @@ export class CommandReply implements FeedListener, StoreListener, OwnershipListe
     resolve?.(this.#onFailed(why))
   }
 
+  /** Called when the shard has a new owner, which reads the stream after `readTo`. */
   begins(readTo: number): void {
     this.#readTo = readTo
     if (this.#isOver) this.#finish()
   }
 
+  /** Called with the reply to the first copy, on whose feed this object is itself the listener. */
   next(reply: Uint8Array): void {
     this.#take(reply, true)
   }
@@ -164,6 +176,8 @@ export class CommandReply implements FeedListener, StoreListener, OwnershipListe
 
   /** Whether there is nothing to wait for: a reply has come, or the copy is stored and its reply is lost. */
   get #isOver(): boolean {
+    // Until the copy is stored, only a reply ends the wait. After that, the reply is lost if its feed has ended, or if
+    // a previous owner has read the copy.
     if (this.#received !== undefined || this.#sequence === undefined) return this.#received !== undefined
     return this.#feed === undefined || this.#sequence <= this.#readTo
   }

@@ -45,6 +45,7 @@ export class PublishedEvents {
 /** Where in the log a message was copied from. */
 export function sourceOf(head: MsgHdrs): { incarnation: number; sequence: number } | undefined {
   const [, sequence, , , subject] = head.get(SOURCE).split(' ')
+  // The subject in the log begins with `<cluster>.j.<incarnation>`. The incarnation grows when the log is recreated.
   const position = { incarnation: Number(subject?.split('.')[2]), sequence: Number(sequence) }
   return Number.isInteger(position.incarnation) && Number.isInteger(position.sequence) ? position : undefined
 }

@@ -35,10 +35,13 @@ export interface MissingEvents {
   readonly hasGap: boolean
 }
 
-/** The place of an event in the journal, and its sequence in the commit log. */
+/** The place of an event in the journal, and in the commit log. Its offset is `<position>.<number>`. */
 interface Place {
+  /** The position of the entry that has published the event. */
   readonly position: number
+  /** The event's number among those of that entry, from 1. */
   readonly number: number
+  /** The event's sequence in the commit log. */
   readonly source: number
 }
 
@@ -90,7 +93,9 @@ export class ExportedEvents {
     if (state.first_seq > cursor.sequence + 1) cursor.isComplete = false
     const { events, isAtEnd } = this.#take(messages, isLast, cursor, request)
     const offset = isAtEnd ? end : (events.at(-1)?.offset ?? after)
+    // A page that moves the offset also reports any gap before it, so the next page starts out complete.
     this.#remember(keyOf(offset), { ...cursor, isComplete: cursor.isComplete || offset !== after })
+    // An omission notice in the stream says that some events of the type were never exported to it.
     if (isAtEnd && (hasGap || (await hasNotices(this.#deps, type))))
       return { events, offset, gap: true, lostUntil: until.at }
     // A reader that looks for a certain event gives up at a gap, so the gap comes with the events that follow it.
@@ -104,6 +109,8 @@ export class ExportedEvents {
   async #seek({ type, after }: MissingEvents, { state, created }: StreamInfo): Promise<Cursor> {
     const { connection, layout } = this.#deps
     await untilEventsCopied(this.#deps, await lastEventToCopy(connection, layout.names))
+    // Reading from the stream's beginning misses nothing only if the stream is as old as the cluster's first log, and
+    // has dropped no message yet.
     const isOriginal =
       layout.incarnation === 1 && Date.parse(created) - Date.parse(layout.journalCreated) < SETUP_MS_MAX
     let cursor: Cursor = {
@@ -111,6 +118,9 @@ export class ExportedEvents {
       isComplete: isOriginal && state.first_seq <= 1,
     }
     const [position] = parseOffset(after)
+    // The search narrows the range from `cursor.sequence` to `high`. Each round reads a page after the middle, and
+    // moves the cursor to the shard's last event there that lies before the reader's entry. If there is none, the
+    // search goes on in the lower half.
     for (let high = state.last_seq; high - cursor.sequence > PAGE_MESSAGES_MAX; ) {
       const middle = Math.floor((cursor.sequence + high) / 2)
       for (const message of (await fetchAfter(middle, type, this.#deps)).messages) {
@@ -139,11 +149,14 @@ export class ExportedEvents {
       const place = this.#placeOf(message, cursor.last)
       if (place !== undefined && place.position >= until.position) return { events, isAtEnd: true }
       cursor.sequence = message.seq
+      // An event that a restore has written has no place in this journal. It is skipped, so the reader may miss it.
       if (headers?.has(HEADER.originalId)) cursor.isComplete = false
       if (place === undefined || headers === undefined) continue
       cursor.last = place
       const offset = `${place.position}.${place.number}`
       const address = headers.get(HEADER.address)
+      // An event that the reader already has proves that no later one has expired. Of the later events, only those of
+      // root actors are returned.
       if (!isAfter(offset, after)) cursor.isComplete = true
       else if (parentOf(address) === undefined) {
         const [seq, at] = [Number(headers.get(HEADER.seq)), Number(headers.get(HEADER.at))]

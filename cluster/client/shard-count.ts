@@ -68,6 +68,7 @@ export class ShardCount {
     const { connection, layout, clock, limits } = this.#deps
     const info = await streamInfo(connection, layout.names.commandsStream).catch(() => undefined)
     if (info === 'gone') return this.distrust()
+    // The rest of the client reads the number from this shared `layout`.
     layout.shards = (info && shardsOf(info)) ?? layout.shards
     this.#trustedUntil = clock.elapsed() + limits.streamsCheckMs
   })

@@ -54,12 +54,16 @@ async function* pages(request: Input<'eventLog'>, deps: Deps): AsyncGenerator<Ev
   try {
     let offset = request.after ?? (await endOffset(deps))
     yield { events: [], offset }
+    // Each round is one subscription. It ends when too many messages wait for a slow reader, and the next round
+    // continues from `offset`.
     while (request.signal?.aborted !== true) {
       const info = await infoOf(deps, stream)
       const created = createdOf(info)
       const { sequence, gap } = await continuation(offset, info, deps)
       if (gap !== undefined) yield { events: [], offset, ...gap }
       for await (const messages of messagesAfter(sequence, request, deps)) {
+        // An omission notice stands for events that were not exported to this stream. Unless the reader has asked to
+        // skip those, it gets the events before the notice, and then an error. Its offset stays before the notice.
         const notice =
           request.unexported === 'skip' ? undefined : messages.find(message => isNewNotice(message, offset))
         if (notice !== undefined) {
@@ -95,11 +99,18 @@ async function continuation(
   deps: Deps,
 ): Promise<{ sequence: number; gap?: Pick<EventPage, 'gap' | 'lostUntil'> }> {
   const created = createdOf(info)
+  // `stored` is the offset's sequence in `EVENTS`, and `of` is when that stream was created. There are three cases:
+  // - The stream is the same. Reading continues after `stored`.
+  // - The stream was restored from a snapshot of NATS, and reaches `stored`. It counts as continued too, but is read
+  //   from its beginning. `pageOf` drops the events that the reader already has.
+  // - The stream was recreated or truncated. It is read from its beginning, and events may be lost.
   const [incarnation, , stored = 0, of] = parseOffset(offset)
   const isContinued = (of === created || isRestored(info)) && stored <= info.state.last_seq
   const sequence = of === created && isContinued ? stored : 0
   if (!isContinued && (await mayBeLost(offset, info, deps)))
     return { sequence, gap: { gap: true, lostUntil: Date.parse(info.created) } }
+  // The stream may have dropped messages after `stored`. That is no gap for the offset before all events, which has the
+  // incarnation 0, and asks for whatever is there.
   return incarnation > 0 && isContinued && info.state.first_seq > stored + 1
     ? { sequence, gap: { gap: true } }
     : { sequence }
@@ -118,6 +129,8 @@ export async function streamPage(
   const end = { events: [], offset: after, isLast: true, ...gap }
   if (sequence === info.state.last_seq) return end
   const { messages, isLast } = await fetchAfter(sequence, type, deps)
+  // If the type has no further events, the offset moves to the stream's end, so that the next call need not search
+  // again.
   if (messages.length === 0)
     return isLast
       ? { ...end, offset: `${eventIdOf(after)}.${info.state.last_seq}.${created}` }
@@ -199,6 +212,7 @@ async function* messagesAfter(
 ): AsyncGenerator<readonly JsMsg[]> {
   const { clock } = deps
   const consumer = await consumerAfter(sequence, type, deps)
+  // `true` takes the information from the consumer's creation, without a request.
   const isAtEnd = (await consumer.info(true)).num_pending === 0
   const wakeup = new Wakeup()
   const waiting: JsMsg[] = []
@@ -210,6 +224,8 @@ async function* messagesAfter(
     abort_on_missing_resource: true,
     callback: message => {
       if (end !== undefined) return
+      // The first waiting message wakes the reader at the end of the turn, so that the messages of one turn form a
+      // batch.
       if (waiting.push(message) === 1) clock.soon(wakeup.notify)
       bytes += message.data.length
       if (waiting.length < WAITING_MESSAGES_MAX && bytes < WAITING_BYTES_MAX) return
@@ -240,6 +256,10 @@ async function* messagesAfter(
   }
 }
 
+/**
+ * Makes a page of the messages' events. It leaves out events that are not after the offset `after`, second copies,
+ * omission notices and the events of child actors. The page's offset moves past those too.
+ */
 function pageOf(messages: readonly JsMsg[], after: string, created: number, { layout }: Deps): EventPage {
   const newest = messages.at(-1)
   if (newest === undefined) return { events: [], offset: after, isLast: true }

@@ -39,6 +39,8 @@ export async function dial(
     // Servers behind a proxy advertise addresses that cannot be reached from here.
     ignoreClusterUpdates: true,
     wsFactory: async (url: string) => {
+      // The files are read again for each dial, since they may have been renewed. If that fails, the last contents are
+      // used.
       files = await readFiles().catch(() => files)
       const [ca, cert, key] = files
       const socket = new WebSocket(url, { ca, cert, key, perMessageDeflate: false })

@@ -33,6 +33,7 @@ export class Redials {
   #used: readonly string[] = []
   /** The server that was connected last, and the address that it advertises. */
   #connected: { readonly listen: string; readonly advertised: readonly string[] } | undefined
+  /** The servers that were dialed in the current round, all in vain so far. It is empty while there is a connection. */
   #dialedInRound: Server[] = []
   /** The addresses that servers have advertised, and whether each is known to be reachable from here. */
   readonly #advertised = new Map<string, 'unproven' | 'probing' | 'reachable'>()
@@ -55,6 +56,7 @@ export class Redials {
     const handshakeMs = Date.now() - dialedAt
     this.#probeMs = Math.min(PROBE_MS_MAX, Math.max(PROBE_MS_MIN, PROBE_HANDSHAKES * handshakeMs))
     this.#dialedInRound = []
+    // A server lists the addresses of its whole cluster in `connect_urls`, beginning with its own.
     this.#connected = { listen, advertised: this.#nc.info?.connect_urls?.slice(0, 1) ?? [] }
     this.#readAdvertised()
     void this.#resolveNames().then(() => this.#probeHiddenServers())
@@ -96,6 +98,7 @@ export class Redials {
       this.#isProbing = true
       const isAlive = await this.#probe(server, this.#probeMs)
       this.#isProbing = false
+      // The connection was lost or replaced during the probe, so there is no server to leave any more.
       if (this.#connected !== connected || this.#dialedInRound.length > 0 || this.#nc.isClosed()) return
       if (isAlive) {
         this.#probed = server
@@ -110,9 +113,12 @@ export class Redials {
   /** Returns the server to dial next. The NATS library calls it before each dial. */
   chooseFrom(listed: readonly Server[]): Server | null {
     const pool = this.#withoutHidden(listed)
+    // The library asks again only if the last dial has failed. If there was none, the connected server has just been
+    // lost. Either server moves to the end of the dial order.
     const failed = this.#dialedInRound.at(-1)
     this.#noteUsed(failed === undefined ? this.#connectedAddresses() : this.#addressesOf(failed))
     const left = pool.filter(({ listen }) => !this.#dialedInRound.some(dialed => dialed.listen === listen))
+    // Every server was dialed, so a new round begins.
     if (left.length === 0) {
       this.#dialedInRound = []
       // The balancer may have failed, and a server that was down at its last probe may be back.
@@ -126,6 +132,10 @@ export class Redials {
     return next
   }
 
+  /**
+   * Behind a balancer, leaves out the hidden servers, which are advertised addresses that have not answered a probe. An
+   * address that no server advertises, such as the balancer's, always stays.
+   */
   #withoutHidden(servers: readonly Server[]): readonly Server[] {
     if (!this.#isBehindBalancer()) return servers
     return servers.filter(({ listen }) => (this.#advertised.get(listen) ?? 'reachable') === 'reachable')
@@ -186,6 +196,9 @@ export class Redials {
     this.#used = [...earlier, ...addresses]
   }
 
+  /**
+   * Returns the server's rank in `#used`. That is -1 for a server that was never used, which is therefore dialed first.
+   */
   #lastUseOf(server: Server): number {
     return this.#used.findLastIndex(address => this.#addressesOf(server).includes(address))
   }

@@ -113,7 +113,10 @@ export function readHeaders(read: () => RawHeaders | undefined): {
   }
 }
 
-/** Sequence at which reading continues after a position. */
+/**
+ * Returns the sequence at which reading continues after a position. A position with an `index` lies within a message of
+ * several commands, so that message is read again.
+ */
 export function firstAfter({ sequence, index }: InboxPosition): number {
   return index === undefined ? sequence + 1 : sequence
 }
@@ -149,7 +152,7 @@ export async function assertPosition(
       `message ${sequence}`,
       `a stream that ends at ${last}`,
     )
-  // Everything up to it was purged after it had been read, and nothing came since: nothing is lost.
+  // The stream begins right after the message, and all commands of the message were read. So nothing unread was purged.
   if (first === sequence + 1 && index === undefined) return
   const there =
     first > sequence ? `a stream that starts at ${first}` : `a gap in a stream that starts at ${first}`
@@ -164,6 +167,7 @@ export async function positionsAfterNewLog(
   taken: readonly InboxPosition[],
   deps: PositionDeps,
 ): Promise<readonly InboxPosition[]> {
+  // A position with the sequence 0 means that nothing was read, so the inbox starts at the beginning of its stream.
   return [{ inbox: 'sends', sequence: 0, hash: '' }, ...(await commandsFromStart(taken, deps))]
 }
 

@@ -110,5 +110,6 @@ function outcomeOf(reply: PublishReply, count: number): PublishOutcome {
   }
   if (!seq || (reply.count ?? 1) !== count)
     return { kind: 'unknown', why: `unexpected reply ${JSON.stringify(reply)}` }
+  // The reply has the sequence of the last message.
   return { kind: 'stored', first: seq - count + 1 }
 }

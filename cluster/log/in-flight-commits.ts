@@ -74,6 +74,7 @@ export class InFlightCommit implements Append {
   isOver = false
   /** Whether it waits because the servers have no space. */
   waitsForSpace = false
+  /** Whether an attempt to write it has failed, and was reported to `stalls`. The append itself goes on. */
   hasFailed = false
   #resolve: (appendOutcome: AppendOutcome) => void = () => {}
   #reject: (error: Error) => void = () => {}
@@ -107,7 +108,9 @@ export class InFlightCommit implements Append {
 export class InFlightCommits {
   readonly #deps: InFlightCommitsDeps
   #waiting: InFlightCommit[] = []
+  /** How many gathered publishes are in flight. Appends that `#sendAlone` sends are not counted. */
   #sending = 0
+  /** Whether `#start` has scheduled a sending for the end of this turn. */
   #isDue = false
 
   constructor(deps: InFlightCommitsDeps) {
@@ -138,6 +141,10 @@ export class InFlightCommits {
     })
   }
 
+  /**
+   * Whether another atomic publish may begin. One is always allowed, and more only within this member's share of the
+   * stream's limit.
+   */
   #mayPublish(): boolean {
     if (this.#sending === 0) return true
     const share = Math.floor(OPEN_PUBLISHES_MAX / (this.#deps.members?.() ?? 1))
@@ -156,6 +163,7 @@ export class InFlightCommits {
     for (const append of singles) void this.#send([append])
   }
 
+  /** Takes as many of the oldest waiting appends as fit one atomic publish, and at least one. */
   #gather(): InFlightCommit[] {
     const { atomicPublishMessagesMax } = this.#deps.limits
     let messages = 0
@@ -178,6 +186,14 @@ export class InFlightCommits {
     }
   }
 
+  /**
+   * Publishes the appends until each has an outcome. `open` holds those that have none yet. After a failure:
+   * - `impossible`: each append is sent separately, to find the one that is at fault.
+   * - `busy`: the publish is repeated after 1, 2, 4… ms. Once that wait reaches `clusterRetryMs`, it is handled as
+   *   below.
+   * - Otherwise the log is asked which appends were written or lost. The rest are sent again, after a wait for space if
+   *   the outcome was `full`.
+   */
   async #sendUntilWritten(appends: readonly InFlightCommit[]): Promise<void> {
     const { connection, limits, clock } = this.#deps
     const mismatchSince = new Map<Append, number>()
@@ -203,6 +219,8 @@ export class InFlightCommits {
         continue
       }
       this.#noteFailure(left, outcome.kind !== 'refused' ? outcome.why : 'NATS refuses the expected sequence')
+      // If the log has settled some appends, they may have caused the refusal, so the rest are simply sent again. If it
+      // has settled none, the stream itself may have changed.
       const isStuck = left.length === open.length
       open = isStuck ? await this.#failMismatched(left, mismatchSince) : left
       if (isStuck || outcome.kind === 'unknown') await sleep(clock, limits.clusterRetryMs)
@@ -320,6 +338,10 @@ export class InFlightCommits {
     return appends.filter((_, index) => kept[index])
   }
 
+  /**
+   * Returns an error if the log no longer holds the message that the append must follow. A shard's first append follows
+   * no message, so for it only the stream must still be the same.
+   */
   async #mismatch({ prepared, follows }: Append): Promise<LogMismatchError | undefined> {
     const { names, journalCreated } = this.#deps.layout
     const there = follows === undefined ? undefined : await messageAt(this.#deps, follows.sequence)
@@ -338,6 +360,7 @@ export class InFlightCommits {
 function messagesOf(appends: readonly Append[]): ExpectingMessage[] {
   const messages: ExpectingMessage[] = []
   for (const { prepared, follows } of appends)
+    // Only the first message of an append has a condition. 0 demands that its subject has no message yet.
     for (const [index, message] of prepared.messages.entries())
       messages.push({ message, follows: index === 0 ? (follows?.sequence ?? 0) : undefined })
   return messages

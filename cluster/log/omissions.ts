@@ -51,12 +51,14 @@ export class Omissions {
   /** @param prepare makes the messages of the commit. If it throws, the notices remain due. */
   apply<Result>(events: readonly PublishedEvent[], prepare: (omitted: Omitted) => Result): Result {
     if (events.length === 0) return prepare(NOTHING_OMITTED)
+    // For each type that is not exported, the position of its first entry with an event in this commit.
     const firsts = new Map<string, number>()
     for (const { address, position } of events) {
       const type = typeOf(address)
       if (!firsts.has(type) && this.#deps.isExported?.(type) === false) firsts.set(type, position)
     }
     const now = this.#deps.clock.elapsed()
+    // A type that has had no notice yet is due at once.
     const due = [...firsts].filter(([type]) => now >= (this.#nextNoticeAt.get(type) ?? now))
     const result = prepare({ types: [...firsts.keys()], notices: due.map(first => this.#notice(...first)) })
     for (const [type] of due) this.#nextNoticeAt.set(type, now + REPEAT_MS)
@@ -66,6 +68,7 @@ export class Omissions {
   #notice(type: string, position: number): LogMessage {
     const { names, incarnation } = this.#deps.layout
     return {
+      // The shard's number takes the place of the event's type, so that `firstOmitted` can find one shard's notices.
       subject: names.published(incarnation, this.#shard, noticeAddress(type), `${this.#shard}`),
       body: BODY,
       headers: [
@@ -109,6 +112,7 @@ export function withoutTypes(
 }
 
 export async function hasNotices({ connection, layout: { names } }: LogDeps, type: string): Promise<boolean> {
+  // `names.event` would escape a `*`, so a placeholder for the shard is replaced by the wildcard afterwards.
   const subjects_filter = names.event(noticeAddress(type), '0').replace(/0$/, '*')
   const { state } = await connection.jsm.streams.info(names.eventsStream, { subjects_filter })
   return Object.keys(state.subjects ?? {}).length > 0
@@ -122,6 +126,7 @@ export async function firstOmitted(
   after: string,
 ): Promise<number | undefined> {
   const next = {
+    // The third part of an offset is its sequence in `EVENTS`.
     seq: (parseOffset(after)[2] ?? 0) + 1,
     next_by_subj: names.event(noticeAddress(type), `${shard}`),
   }
@@ -139,8 +144,10 @@ export async function waitingReaders(
   for await (const { name, config, num_waiting, push_bound } of connection.jsm.consumers.list(
     names.eventsStream,
   )) {
+    // Nobody reads from a consumer that has neither an open pull request nor a push subscriber.
     if (num_waiting === 0 && !push_bound) continue
     for (const filter of config.filter_subjects ?? [config.filter_subject ?? '']) {
+      // The subjects are `<cluster>.event.<type>.<key>.<event type>`. A wildcard as the key also matches the notices.
       const [, , type = '', key = '>'] = filter.split('.')
       if (tokens.has(type) && key !== '>' && key !== '*') found.push({ name, root: `${type}/${key}` })
     }

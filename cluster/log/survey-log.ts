@@ -72,7 +72,9 @@ class Comparison implements LogSurvey {
   last = 0
   agreed = 0
   readonly #own: Iterator<KeptCommit>
+  /** The journal's next commit with entries that has not been compared yet. It is undefined at the journal's end. */
   #next: KeptCommit | undefined
+  /** False from the first difference on. After that, only `last` is updated. */
   #agrees = true
 
   constructor(own: Iterator<KeptCommit>) {
@@ -93,6 +95,7 @@ class Comparison implements LogSurvey {
     if (entries.length === 0 || !this.#agrees || this.#next === undefined) return
     // A commit that the journal has pruned cannot be compared either.
     if (this.#next.first > this.last) return
+    // The journal may have pruned some entries of a commit, so it may have fewer than the log, but not more.
     this.#agrees =
       this.#next.first === first && this.#next.at === at && this.#next.entries.length <= entries.length
     if (!this.#agrees) return

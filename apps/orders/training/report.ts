@@ -13,16 +13,18 @@ export function describePart(examples: readonly Example[]): string {
   return `${count(known.length)} orders from ${day(known[0])} to ${day(known.at(-1))}, with ${count(known.filter(isFraud).length)} frauds`
 }
 
-/** A signal's inputs are named like `card.ordersDay`. */
+/** Says which signals and `riskInputs` a model uses, so that the shop knows what its purchases must have. */
 export function describeSignals({
   curves,
   categories = [],
 }: Pick<TrainedModel, 'curves' | 'categories'>): string {
+  // A signal's inputs are named like `card.ordersDay`, which gives the signal `card`. A name without a dot gives none.
   const names = new Set(curves.flatMap(({ input }) => input.split('.').slice(0, -1)))
   const kinds = new Map([
     ...categories.map(({ input }) => [input, 'category'] as const),
     ...curves.map(({ input }) => [input, 'number'] as const),
   ])
+  // The inputs that come from a purchase's `riskInputs` are those whose names begin with `shopPrefix`.
   const inputs = [...kinds]
     .filter(([input]) => input.startsWith(shopPrefix))
     .map(([input, kind]) => `${input.slice(shopPrefix.length)} (${kind})`)

@@ -19,14 +19,19 @@ export function conditionsOf({ options, examples }: Source): readonly Condition[
   return options.reviewIf ?? examples.recordedConditions
 }
 
-/** The precedence is that of the service's verdicts. Marks and REVIEW_AFTER_FRAUD are left out. */
+/**
+ * Applies the settings to a model's decision, with the same precedence as the service. Unlike the service, it ignores
+ * marks and REVIEW_AFTER_FRAUD.
+ */
 export function applySettings(source: Source, example: Example, modelDecision: Score['decision']): Ruling {
+  // An order whose payments were less than its price was rejected by a fixed rule, whatever the model and settings.
   if (example.recorded?.rule === 'underpaid') return { decision: 'reject', isLarge: false, matches: [] }
 
   const isLarge = example.amount >= (source.options.reviewFromAmount ?? Number.POSITIVE_INFINITY)
   const conditions = conditionsOf(source)
   const inputs = conditions.length > 0 ? source.examples.inputsOf(example) : {}
   const matches = conditions.filter(condition => conditionHolds(condition, inputs))
+  // A large order goes to a person even if the model rejects it. A matching condition does not overrule a rejection.
   const needsPerson = isLarge || (matches.length > 0 && modelDecision !== 'reject')
   return { decision: needsPerson ? 'review' : modelDecision, isLarge, matches }
 }

@@ -37,12 +37,14 @@ function findZone(name: string): Zone | undefined {
   if (hours !== undefined) return () => hours * 3_600_000
   const offset = /^(?:gmt|utc)?([+-]\d\d:?\d\d)$/.exec(name)?.[1]
   if (offset) return () => offsetMs(offset)
+  // A city is looked up as the last part of a zone's id: "new york" finds `America/New_York`.
   const ending = `/${name.replaceAll(' ', '_')}`
   const timeZone =
     regions.get(name) ??
     Intl.supportedValuesOf('timeZone').find(id => `/${id.toLowerCase()}`.endsWith(ending))
   if (timeZone === undefined) return undefined
   const { format } = new Intl.DateTimeFormat('en', { timeZone, timeZoneName: 'longOffset' })
+  // The formatted date ends in the offset, such as `GMT-05:00`.
   return at => offsetMs(format(at).split('GMT')[1] ?? '')
 }
 
@@ -52,13 +54,16 @@ const absoluteTime = /:\d\d[\d.,apm ]{0,20}(z|utc|gmt|[+-]\d\d:?(\d\d)?)$/i
 /** Returns a function that corrects a time which was read as UTC. It warns at the first row without a known zone. */
 export function createZoneReader(columns: Columns): (row: Row, at: number) => number {
   const column = columns.of('time') ?? columns.of('date')
+  // A column with a name such as `Created (UTC)` needs no correction.
   if (column === undefined || /utc|gmt/.test(column)) return (_, at) => at
   const zones = new Map<string, Zone | undefined>()
   let hasWarned = false
   return ({ fields, place }, at) => {
     const time = textIn(fields[column])
+    // A value that has no time of day, or states its own zone, stays as it was read.
     if (!time.includes(':') || absoluteTime.test(time)) return at
-    // Beside a whole timestamp, such a column may be the buyer's zone.
+    // The column with the zone is used only if the cell holds just a time of day. Beside a whole timestamp, such a
+    // column may be the buyer's zone.
     const name = /^\d\d?:/.test(time) ? textIn(fields.time_zone ?? fields.timezone) : ''
     if (!zones.has(name)) zones.set(name, findZone(name.toLowerCase()))
     const zone = zones.get(name)

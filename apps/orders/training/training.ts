@@ -6,8 +6,11 @@ import type { Options } from './options.js'
 export interface Training {
   readonly options: Options
   readonly examples: Examples
+  /** The orders to train on. */
   readonly earlier: readonly Example[]
+  /** The orders after those, to test on. */
   readonly later: readonly Example[]
+  /** The model to compare with, if --present or FRAUD_MODEL names its file. */
   readonly present: TrainedModel | undefined
   readonly model: TrainedModel
   /**

@@ -47,6 +47,10 @@ export function judgeOrders(source: Source, labeledUntil: number): Verdicts {
   return { conditions: conditionsOf(source), orders }
 }
 
+/**
+ * Returns the present model's decision. Without a model file, that is the decision that the service has recorded, or
+ * else the bundled model's. With a file, the bundled model also has a say unless FRAUD_BUNDLED is off.
+ */
 function decide({ options, examples, present }: Source, example: Example): Score['decision'] {
   if (!present) return (example.recorded ?? example.bundled).decision
   const own = scoreCurves(present, examples.inputsOf(example))
@@ -56,6 +60,7 @@ function decide({ options, examples, present }: Source, example: Example): Score
 function findOutcome({ isKnownFraud, isFraud, at }: Example, labeledUntil: number): Outcome {
   if (isKnownFraud) return 'frauds'
   if (at > labeledUntil) return 'too young for a label'
+  // An order that is old enough has no label if the shop has kept no money, since no chargeback could have come.
   return isFraud === false ? 'good orders' : 'no money kept'
 }
 
