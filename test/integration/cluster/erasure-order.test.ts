@@ -61,13 +61,13 @@ test("an erasure purges only after the event log, the shard's inbox and the stan
 
   const erased = ann.erase({ wait: true })
   await untilTrue("the erasure's marker to reach the inbox", () => hasWaitingMessage)
-  assert.ok(eventPolls >= POLLS, 'it has not waited for the event log')
+  assert.ok(eventPolls >= POLLS, 'the erasure has not waited for the event log')
   const positionPolls = t.mock.method(owner.journal!, 'taken').mock
   await untilTrue(
     'the erasure to wait or go on',
     () => positionPolls.callCount() >= POLLS || checkpoints.callCount() > 0,
   )
-  assert.equal(checkpoints.callCount(), 0, 'it has not waited for the inbox')
+  assert.equal(checkpoints.callCount(), 0, 'the erasure has not waited for the inbox')
 
   // The standby stops applying commits, and the inbox goes on.
   const append = standby.journal!.append.bind(standby.journal)
@@ -83,7 +83,7 @@ test("an erasure purges only after the event log, the shard's inbox and the stan
   const purgesMeanwhile = purges.callCount()
   appends.restore()
   disk.notify()
-  assert.equal(purgesMeanwhile, 0, 'it has not waited for the standby')
+  assert.equal(purgesMeanwhile, 0, 'the erasure has not waited for the standby')
   assert.deepEqual(await erased, { existed: true })
   assert.equal(purges.callCount(), 1)
 })

@@ -78,8 +78,16 @@ test("raising a floor purges only the shard's own commits before it", async t =>
 })
 
 const METADATA: CheckpointMetadata = {
-  ...{ position: 1, commits: 1, historyFrom: 1, actors: 1, schema: 1, chain: 'c' },
-  ...{ bytes: 1, journalBytes: 1, journalSha256: 's', log: { incarnation: 1, sequence: 1, hash: 'h' } },
+  position: 1,
+  commits: 1,
+  historyFrom: 1,
+  actors: 1,
+  schema: 1,
+  chain: 'c',
+  bytes: 1,
+  journalBytes: 1,
+  journalSha256: 's',
+  log: { incarnation: 1, sequence: 1, hash: 'h' },
 }
 
 async function withCheckpoints(t: TestContext) {

@@ -25,7 +25,8 @@ async function runningCluster(t: TestContext) {
 
 test('a command that is stored after the cut fails the retirement', async t => {
   const { url, to, connection } = await runningCluster(t)
-  // With replicas, a command can be on its way while its stream is closed. Here the closed stream's subject stands in.
+  // With replicas, a command that is on its way can be stored after its stream was closed. To get the same effect on
+  // one server, the test publishes to the subject that the closed stream has been given.
   const { stderr } = await retireUntil(AFTER_THE_CUT, url, to, async () => {
     const [closedSubject] = (await connection.jsm.streams.info(names.commandsStream)).config.subjects
     await connection.js.publish(closedSubject!.replace('*.*', 'list.a'), JSON.stringify(add(2)))

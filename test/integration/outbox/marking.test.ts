@@ -54,7 +54,7 @@ test('a row whose shard ends before its commit is delivered by the next owner', 
   }).mock
   await writeRow()
   await untilEqual(() => feeds.callCount(), 1)
-  // A stop waits until the relay has marked what it takes for delivered.
+  // A stop waits until the relay has marked the rows that it considers delivered.
   await first.stop().catch(() => {})
   assert.equal(await pendingRows(), 1)
 
@@ -76,6 +76,7 @@ test('a row is not marked while its commit waits for space', async t => {
   await untilEqual(() => appends.callCount(), 1)
   // A member does this while NATS is full. The sender of each waiting command then gets an error.
   host.delayed('the log is full')
+  // A relay that took this error as final would begin to mark the row before the database answers this request.
   await pendingRows()
   const marksWhileFull = marks.callCount()
   space.notify()

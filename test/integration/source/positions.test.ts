@@ -57,6 +57,7 @@ test('a stored message is not skipped although the server is slow to deliver it'
 test('a message that expires between its delivery and its routing is not skipped', async t => {
   const { start, publish, streams } = await setUp(t)
   const { next } = SourceCursor.prototype
+  // The first read finds nothing. Before it returns, a message reaches the cursor and is purged from the stream.
   t.mock.method(SourceCursor.prototype, 'next').mock.mockImplementationOnce(async function (
     this: SourceCursor,
   ) {
