@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { limits } from '#actors/limits/limits.js'
 import { namesOf, shardOf } from '#cluster/connection/names.js'
+import { Compaction } from '#journal/compaction/compaction.js'
 import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
 import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
 import { connect } from '#runtime/index.js'
@@ -15,7 +16,8 @@ import { connectionTo, managerOf } from '#test/support/nats/nats-fixture.js'
 import { noteTakerWith, person } from '#test/support/note-taker.js'
 import { RepairFixture } from '#test/support/repair-fixture.js'
 import { filesExceptIndexesWith, filesWith } from '#test/support/stored-text.js'
-import { until } from '#test/support/until.js'
+import { inspectionLimits } from '#test/support/timeouts.js'
+import { until, untilEqual } from '#test/support/until.js'
 
 const SHARDS = { shards: 2 }
 const LIMITS = {
@@ -78,6 +80,21 @@ test('after an erasure with wait no file of a member or of the server has a byte
     [],
   )
   assert.deepEqual(fixture.errors, [])
+})
+
+test("an erasure with wait does not rely on a standby's journal to compact itself in time", async t => {
+  t.mock.method(Compaction.prototype, 'runIfDue', () => {})
+  const fixture = await RepairFixture.open(t, [person])
+  const [a, b] = [
+    await fixture.start('a', SHARDS, inspectionLimits),
+    await fixture.start('b', SHARDS, inspectionLimits),
+  ]
+  await balanced([a, b])
+  await a.actor(person, 'ann').send({ type: 'NOTE', text: 'secret-note' })
+  const membersWithNote = () => ['a', 'b'].filter(id => filesWith(fixture.path(id), 'secret-note').length > 0)
+  await untilEqual(membersWithNote, ['a', 'b'])
+  await a.actor(person, 'ann').erase({ wait: true })
+  assert.deepEqual(membersWithNote(), [])
 })
 
 test('standbys remove expired actors and old entries as the owner does', async t => {

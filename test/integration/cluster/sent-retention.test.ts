@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { SentRetention } from '#cluster/checkpoints/sent-retention.js'
 import { connectionFor, memberFor } from '#test/support/cluster-log.js'
 import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { until } from '#test/support/until.js'
+import { untilEqual } from '#test/support/until.js'
 
 const place = (sequence: number) => ({ inbox: 'sends', sequence, hash: 'h' }) as const
 
@@ -37,7 +37,7 @@ test('sent commands are purged once read by their shard, and events once copied 
 
   for (let n = 0; n < 4; n++) await publish(names.published(1, 0, 'order/1', 'PAID'))
   const taken = async () => (await jsm.streams.info(names.eventsStream)).state.messages
-  await until(async () => (await taken()) === 4 || undefined)
+  await untilEqual(taken, 4)
   await retention.purgeEvents(1)
   assert.equal(await left(names.publishedOfAll), 4)
   await retention.purgeEvents(1)
@@ -45,4 +45,25 @@ test('sent commands are purged once read by their shard, and events once copied 
   assert.equal(await taken(), 4)
   // Commits are not purged by SentRetention.
   assert.ok((await jsm.streams.getMessage(names.journalStream, { seq: commit })) !== null)
+})
+
+test('events stay in the log until their stream has copied them', async t => {
+  const { url } = await serverFor(t)
+  const { connection, layout } = await memberFor(t, url, 'm1')
+  const { names } = layout
+  const { streams } = connection.jsm
+  const publishEvent = async () =>
+    (await connection.js.publish(names.published(1, 0, 'order/1', 'PAID'), 'x')).seq
+  const isInLog = async (seq: number) => (await streams.getMessage(names.journalStream, { seq })) !== null
+  const copied = [await publishEvent(), await publishEvent()]
+  await untilEqual(async () => (await streams.info(names.eventsStream)).state.messages, 2)
+  // Without its source, the stream of events copies nothing more.
+  await streams.update(names.eventsStream, { sources: [] })
+  const uncopied = [await publishEvent(), await publishEvent()]
+
+  const retention = new SentRetention(connection, layout)
+  await retention.purgeEvents(1)
+  await retention.purgeEvents(1)
+  assert.equal(await isInLog(copied[0]!), false)
+  assert.deepEqual(await Promise.all(uncopied.map(isInLog)), [true, true])
 })

@@ -25,7 +25,7 @@ import { startRuntime } from '#test/support/members.js'
 import { serverFor } from '#test/support/nats/nats-fixture.js'
 import { add, itemsOf, lettersOf, list, OWNER } from '#test/support/outbox-actors.js'
 import { inTransaction, type PostgresServer, startPostgres } from '#test/support/postgres.js'
-import { until } from '#test/support/until.js'
+import { until, untilEqual } from '#test/support/until.js'
 
 const COMMAND_LINE = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
 const START = { start: OWNER }
@@ -81,7 +81,7 @@ async function fixture(t: TestContext, options: PostgresOutboxOptions = {}, pool
     },
     write: (work: (tx: ReturnType<PostgresOutbox['in']>, client: pg.PoolClient) => Promise<unknown>) =>
       inTransaction(pool, client => work(outbox.in(client), client)),
-    delivered: (left = 0) => until(async () => (await outbox.status()).pending === left || undefined),
+    delivered: (left = 0) => untilEqual(async () => (await outbox.status()).pending, left),
     logged: (pattern: RegExp) => until(() => logs.find(line => pattern.test(line))),
     addresses: async () =>
       (await pool.query(`SELECT address FROM ${table} ORDER BY id`)).rows.map(row => row.address),
@@ -180,8 +180,10 @@ for (const mode of ['embedded', 'cluster'])
         await pool.query(`ALTER TABLE ${table} RENAME TO away`)
         await assert.rejects(runtime.actor(list, 'ann').erase(), /outbox could not be deleted/)
         await pool.query(`ALTER TABLE away RENAME TO ${table}`)
+        await write(tx => tx.actor(list, 'bystander').start(OWNER))
+        const others = (await addresses()).filter(address => address !== 'list/ann')
         await runtime.actor(list, 'ann').erase()
-        assert.ok(!(await addresses()).includes('list/ann'))
+        assert.deepEqual(await addresses(), others)
         await write(tx => tx.actor(list, 'ann').send(add('new'), START))
         await delivered()
         assert.deepEqual(await itemsOf(runtime, 'ann'), ['new'])

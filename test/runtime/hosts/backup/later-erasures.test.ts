@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { limits } from '#actors/limits/limits.js'
+import { auditKeyOf } from '#actors/model/audit.js'
 import { thisProcess } from '#runtime/compose.js'
 import { SystemClock } from '#runtime/core/util/system-clock.js'
 import type { SavedCommand } from '#runtime/hosts/backup/backup-format.js'
@@ -34,4 +35,24 @@ test('an unread command that starts a new actor under a key that was erased befo
     },
   }
   assert.deepEqual([...erasures.keptCommands([unread])], [unread])
+})
+
+test('an unread ask to an erased actor becomes a refusal, unless its sender was erased too', t => {
+  const erasureOf = (address: string) => {
+    const actor = auditKeyOf(address)
+    return [actor, { at: 1, operation: 'erase', via: 'cli', actor, type: 'list' }] as const
+  }
+  const askFrom = (sender: string): SavedCommand => {
+    const replyTo = { actor: sender, incarnation: 1, id: 'ask', epoch: 1, task: 0, attempt: 1 }
+    return {
+      command: { kind: 'message', commandId: sender, target: 'list/ann', event: add(1), ask: { replyTo } },
+    }
+  }
+  const deps = { holder: thisProcess(), clock: new SystemClock(), limits, signal: t.signal }
+  const erasures = new LaterErasures(new Map(['list/ann', 'list/bob'].map(erasureOf)), deps)
+  const kept = [...erasures.keptCommands([askFrom('list/bob'), askFrom('list/cy')])]
+  assert.deepEqual(
+    kept.map(({ command }) => [command.kind, command.target]),
+    [['result', 'list/cy']],
+  )
 })
