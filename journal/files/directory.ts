@@ -39,7 +39,7 @@ export function journalFiles(directory: string): JournalFiles {
   }
 }
 
-/** The names of the links in log-links.ts begin with it. */
+/** Begins the names of the hard links from which a deleted write-ahead log is restored (log-links.ts). */
 export const LINK_PREFIX = 'link-'
 
 export const IS_WINDOWS = process.platform === 'win32'
@@ -50,6 +50,8 @@ export const OWNER_ONLY = 0o700
 /** @throws SetupError `DirectoryUnwritable` if the directory cannot be created. */
 export function makeDirectory(directory: string): void {
   try {
+    // `mkdirSync` returns the topmost directory that it has created, or undefined if it has created none. The parents
+    // are created separately, so that they get the default mode.
     const topmost = mkdirSync(dirname(directory), { recursive: true })
     if (mkdirSync(directory, { recursive: true, mode: OWNER_ONLY }) === undefined) return
     if (topmost !== undefined) syncDirectory(topmost)
@@ -76,6 +78,9 @@ export function syncFile(file: string): void {
   }
 }
 
+/**
+ * Adds up the sizes of the files. The hard links are left out, since they are second names of files that count already.
+ */
 export function directoryBytes(directory: string): number {
   return readdirSync(directory)
     .filter(name => !name.startsWith(LINK_PREFIX))

@@ -35,6 +35,7 @@ export function spaceNeeded(
   { walBytesMax }: Pick<Limits, 'walBytesMax'>,
 ): SpaceNeeded {
   const space = fileSpace(db)
+  // The first term is what the file grows by at a checkpoint: the database's pages that so far are only in the WAL.
   const bytesToContinue = Math.max(0, space.bytes - fileBytes(file)) + 2 * added + walBytesMax
   const bytesToCompact = bytesToContinue + compactionBytes({ ...space, bytes: space.bytes + added })
   return { bytesToContinue, bytesToCompact }

@@ -20,6 +20,7 @@ export interface HighWaterMark {
   readonly hash: Buffer
 }
 
+// The layout of a mark: `MAGIC` (4 bytes), `number` (8), `position` (8), `hash` (32), and a CRC-32 of all these (4).
 const MAGIC = 0x50484d31
 const HASH_BYTES = 32
 const HASH_AT = 20
@@ -49,7 +50,10 @@ export class HighWaterFile {
   #unsynced = 0
   #slot = 0
 
-  /** Writes `mark` to both slots and syncs them. */
+  /**
+   * Writes `mark` to both slots. The first is synced before the second is written, so a crash cannot tear both.
+   * @param syncEvery the number of writes after which the file is synced
+   */
   constructor(file: string, mark: HighWaterMark, syncEvery: number) {
     const isNew = !existsSync(file)
     this.#fd = openSync(file, isNew ? 'w+' : 'r+')

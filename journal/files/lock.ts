@@ -1,10 +1,13 @@
 /**
  * The exclusive lock on a data directory, which keeps out a second writer. It is an operating system lock on `hold.db`,
- * taken through SQLite, so a killed process releases it immediately and leaves no stale lock. `holder.json` names
- * the holder, which stops writing once another one is named there (file-guard.ts). A lock of the same kind on `election.db` orders the runtimes that compete for the directory,
- * and one on `detached-<session>.db` shows that a former owner still runs activities.
+ * taken through SQLite, so a killed process releases it immediately and leaves no stale lock. `holder.json` names the
+ * holder, which stops writing once another one is named there (file-guard.ts).
  *
- * Locks do not cross every mount, such as that of Docker Desktop. So the holder also touches `holder.json`, which other hosts can watch.
+ * Two more locks are of the same kind. That on `election.db` orders the runtimes that compete for the directory. That
+ * on `detached-<session>.db` shows that a former owner still runs activities.
+ *
+ * Locks do not cross every mount, such as that of Docker Desktop. So the holder also touches `holder.json` each second,
+ * which other hosts can watch.
  */
 import {
   existsSync,
@@ -67,6 +70,7 @@ export function lockDirectory(files: JournalFiles, holder: Holder): DirectoryLoc
   makeDirectory(files.directory)
   const lock = tryHold(files)
   if (lock === undefined) throw holderError(files, STOP_IT)
+  // A holder removes `holder.json` when it releases the lock, so the file is left only after a kill.
   const wasKilled = existsSync(files.holder)
   const text = `${JSON.stringify(holder)}\n`
   try {
@@ -81,12 +85,15 @@ export function lockDirectory(files: JournalFiles, holder: Holder): DirectoryLoc
     holderText: text,
     release(isClean) {
       clearInterval(touching)
+      // If this holder found the file of a killed one and did not get to run cleanly, a file stays, so that the next
+      // holder learns of the kill. A file that names another holder by now stays too.
       if ((isClean || !wasKilled) && holderText(files) === text) rmSync(files.holder, { force: true })
       lock.close()
     },
   }
 }
 
+/** Updates the time of `holder.json`, unless the file is known to be deleted or to name another holder. */
 function touch(files: JournalFiles, text: string): void {
   const isReplaced = unlessFails(() => holderText(files) !== text)
   const seconds = Date.now() / 1000
@@ -104,6 +111,8 @@ let abandoned: string | undefined
  */
 export async function assertNotHeldElsewhere(directory: string): Promise<void> {
   const files = journalFiles(directory)
+  // A text that changes with each touch of `holder.json`. It is undefined unless the file names a holder on another
+  // host.
   const stamp = (): string | undefined => {
     const host = readHolder(files.holder)?.host
     if (host === undefined || host === hostname()) return undefined
@@ -111,11 +120,13 @@ export async function assertNotHeldElsewhere(directory: string): Promise<void> {
   }
   const isLocked = (): boolean => unlessFails(() => lockedError(directory)) !== undefined
   const before = stamp()
+  // A holder whose lock shows here needs no watching: whoever takes or checks the lock will find it.
   if (before === undefined || before === abandoned || isLocked()) return
   for (let ms = 0; ms < WATCH_MS; ms += WATCH_POLL_MS) {
     await delay(WATCH_POLL_MS)
     const now = stamp()
     if (now === before) continue
+    // The file has changed. That is harmless if the holder has stopped, or if a holder whose lock shows here has begun.
     if (now === undefined || isLocked()) return
     throw holderError(files, RUN_IT_THERE)
   }
@@ -147,7 +158,12 @@ export function tryLockElection(directory: string): (() => void) | undefined {
 
 const SESSION_FILE = /^detached-(.+)\.db$/
 
-/** Returns a function that releases the lock and removes its file. @throws SetupError */
+/**
+ * Takes the lock by which a former owner of the directory shows that it still runs activities. Returns a function that
+ * releases the lock and removes its file.
+ * @param session a unique name for that former owner
+ * @throws SetupError
+ */
 export function lockSession(directory: string, session: string): () => void {
   const file = join(directory, `detached-${session}.db`)
   const lock = tryLock(file)
@@ -211,6 +227,7 @@ function hasOpen(pid: number, file: string): boolean {
   return names.some(name => unlessFails(() => isFile(`${descriptors}/${name}`)))
 }
 
+/** Locks a file by a transaction that stays open until the connection is closed. Returns undefined if it is locked. */
 function tryLock(file: string): Database.Database | undefined {
   let lock: Database.Database | undefined
   try {

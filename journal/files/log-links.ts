@@ -56,15 +56,14 @@ export function restoreLog(journal: string): boolean {
   return true
 }
 
-/**
- * Before a journal is opened: restores a log that was deleted after the last commit of a killed process. If the database has changed
- * since, the log was copied into it, or does not belong to it any more.
- */
+/** Restores a log that was deleted after the last commit of a killed process. Call it before the journal is opened. */
 export function restoreLogAfterKill(journal: string): void {
   const link = linkOf(journal, '-wal')
   const log = statSync(link, { throwIfNoEntry: false })
   if (log === undefined || log.size === 0 || fileBytes(`${journal}-wal`) > 0) return
+  // If the database has changed since the log's last write, the log was copied into it, or no longer belongs to it.
   if (statSync(journal).ctimeMs >= log.mtimeMs) return
+  // SQLite builds a new index from the restored log.
   rmSync(`${journal}-shm`, { force: true })
   restore(link, `${journal}-wal`)
   syncDirectory(journal)

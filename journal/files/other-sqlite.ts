@@ -1,11 +1,14 @@
 /**
- * Keeps other copies of SQLite in this process from damaging a journal: that of Node.js or Bun, and other installations of better-sqlite3.
+ * Keeps other copies of SQLite in this process from damaging a journal: that of Node.js or Bun, and other installations
+ * of better-sqlite3 ("addons"). The host, which is the application that embeds Perdure, may open the journal with one.
  *
- * POSIX locks belong to the process, so such a copy takes itself for the only user of the files. Its first connection truncates the index of
- * the log, and its last one copies the log into the database, deletes it, and drops the locks (sqlite.org/howtocorrupt.html, 2.3).
+ * POSIX locks belong to the process, so such a copy takes itself for the only user of the files. Its first connection
+ * truncates the index of the write-ahead log. Its last connection copies the log into the database, deletes the log,
+ * and drops the locks (sqlite.org/howtocorrupt.html, 2.3).
  *
- * Each copy therefore gets an idle connection, so that none of the host's, in any thread, is its first or last. They also share the index
- * that the first has opened. The built-in copy can open it read-only, and they then build a private one, and cannot write at all.
+ * Each copy therefore gets an idle connection, so that no connection of the host, in any thread, is its first or last.
+ * All connections of a copy share the index as the first one has opened it. In the built-in copy the idle connection
+ * opens the index read-only, so the host's connections build a private index, and cannot write at all.
  */
 import { fstatSync, readdirSync, statSync } from 'node:fs'
 import { createRequire } from 'node:module'
@@ -23,7 +26,7 @@ interface IdleConnection {
 
 type Open = (journal: string) => IdleConnection
 
-/** By the copy of SQLite. */
+/** The idle connection of each copy of SQLite. The key is the path of an addon's main file, or 'built-in'. */
 type IdleConnections = Map<string, IdleConnection>
 
 /** `SQLITE_OPEN_READONLY | SQLITE_OPEN_URI` */
@@ -31,6 +34,7 @@ const BUN_FLAGS = 0x41
 const RETRY_MS = 1_000
 const ADDON_MAIN = '/better-sqlite3/lib/index.js'
 
+/** Opens a connection with the SQLite of Node.js or Bun. It is undefined until loaded, and null if there is none. */
 let builtIn: Open | null | undefined
 
 /** By journal: the idle connections that wait for other readers in this process. */
@@ -45,6 +49,8 @@ const waiting = new Map<string, { readonly idle: IdleConnections; readonly timer
  */
 export function restrictOtherSqlite(journal: string, isBeingRead: boolean): () => void {
   if (IS_WINDOWS) return () => {}
+  // The journal may have been closed just now, with its idle connections still waiting to be closed. They are taken
+  // over. The loop closes each one only after its successor is open, so that it is not its copy's last connection.
   const idle = stopWaiting(journal) ?? new Map()
   const copies = isBeingRead ? new Map<string, Open>() : otherAddons()
   if (builtIn === undefined) builtIn = loadBuiltIn()
@@ -114,6 +120,7 @@ function otherAddons(): Map<string, Open> {
  * whole process, and a backup or a query that outlasts the journal still needs them.
  */
 function closeWhenAlone(idle: IdleConnections, journal: string): void {
+  // Each copy in `idle` accounts for one descriptor of the index. Any further one belongs to another connection.
   if (idle.size === 0 || descriptorsOf(`${journal}-shm`) <= idle.size) {
     for (const db of idle.values()) db.close()
     return
@@ -145,7 +152,7 @@ function descriptorsOf(file: string): number {
 
 function isDescriptorOf(descriptor: number, dev: bigint, ino: bigint): boolean {
   try {
-    // It may be a socket or a pipe: see sockets.ts.
+    // The descriptor may be a socket or a pipe, whose stat without `bigint` triggers a bug of Node.js (sockets.ts).
     const open = fstatSync(descriptor, { bigint: true })
     return open.dev === dev && open.ino === ino
   } catch {

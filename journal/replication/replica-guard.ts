@@ -1,8 +1,13 @@
 /**
- * Keeps a journal from overwriting a replica that another directory has written: Litestream would take it for the newest moment.
+ * Keeps a journal from overwriting a replica that another directory has written. Litestream would take the journal for
+ * the replica's newest state. Two things tell whose the replica is:
+ * - The mark is a random value that a journal stores for each location that it was replicated to. The replica is a copy
+ *   of the journal, so it has the same mark.
+ * - The note is a file in the directory with the time of the last write to that location. A restored directory has
+ *   none.
  *
- * A journal has a random mark for each location that it was replicated to, and its directory notes when it last wrote there. Only if the
- * replica has later files of unknown origin, or a restore has left no note, is it downloaded and compared.
+ * The replica is downloaded and compared only if it has files of unknown origin that are later than the note, or if
+ * there is no note.
  */
 import { constants, existsSync, readFileSync, rmSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
@@ -33,6 +38,7 @@ export function refuseStart(error: Error): never {
 export async function assertNothingToRestore(directory: string, options: LitestreamOptions): Promise<void> {
   const { journal: file } = journalFiles(directory)
   if (existsSync(file)) return
+  // This instance only lists the replica, so `walPages` does not matter.
   const litestream = new Litestream({ ...options, journal: file, walPages: 1, onError() {} })
   const { state } = await litestream
     .replica()
@@ -57,6 +63,9 @@ export class ReplicaGuard {
   readonly #db: () => Connection
   readonly #note: string
   #hasNoteFailed = false
+  /**
+   * The comparison that all calls of `check` share. A refusal stays here. After another failure the next call retries.
+   */
   #checked: Promise<void> | undefined
 
   constructor(litestream: Litestream, replicaId: string, directory: string, db: () => Connection) {
@@ -112,9 +121,13 @@ export class ReplicaGuard {
     const { state, files } = await this.#litestream.replica()
     this.hasFoundGaps = state === 'incomplete'
     const isRestored = !existsSync(this.#note)
+    // An empty or incomplete replica cannot be restored, so there is nothing to download and compare.
     if (state !== 'complete' || (!isRestored && this.#hasWrittenAll(files))) return
+    // A restored directory may give up the replica's later commits, unless the restore has left the file `keepReplica`.
+    // It does so when it restores from a replica without `--replace-replica`.
     this.mayBeStale = !isRestored || existsSync(this.#files.keepReplica)
-    // Erasures and Litestream's start remove what a killed process has left there.
+    // The download goes into Litestream's local folder. If this process is killed meanwhile, an erasure or Litestream's
+    // next start removes the copy.
     const folder = join(this.#files.litestreamPages, 'download')
     const file = join(folder, 'replica.db')
     let replica: Connection | undefined
@@ -146,6 +159,7 @@ export class ReplicaGuard {
     const isLocal = ({ level, name, bytes }: ReplicaFile) =>
       level === 0 && bytes > 0 && fileBytes(join(this.#files.litestreamPages, '0', name)) === bytes
     const newestLocal = files.filter(isLocal).reduce((newest, { last }) => Math.max(newest, last), 0)
+    // A later file that merges others is this directory's own if it ends within the transactions that are local.
     return files.every(file => {
       const isMerged = file.level > 0 && file.level < SNAPSHOT_LEVEL
       return file.at <= notedAt || (isMerged ? file.last <= newestLocal : isLocal(file))
@@ -156,10 +170,11 @@ export class ReplicaGuard {
     return readFingerprint(db, MARK, this.#replicaId)
   }
 
+  /** Returns whether this journal has the replica's newest commit, and so all commits before it. */
   #hasCommitsOf(replica: Connection): boolean {
     const { number, hash } = endOf(new SegmentTable(replica).newest())
     const own = new SegmentTable(this.#db())
-    // Retention may have removed that commit.
+    // If retention has removed that commit here, it is enough that this journal has reached the commit's number.
     return own.header(number)?.hash.equals(hash) ?? number <= endOf(own.newest()).number
   }
 

@@ -79,7 +79,10 @@ export class Replication {
   readonly #schedule: SnapshotSchedule
   /** Set during a snapshot, until the daemon runs again or its restart is scheduled. */
   #snapshotting: Promise<void> | undefined
-  /** The snapshot on which this runtime's uploads build; 0 if unknown. Another directory begins with one of its own. */
+  /**
+   * The last transaction of the snapshot on which this runtime's uploads build; 0 if unknown. Another directory begins
+   * with a snapshot of its own, so a different newest snapshot reveals another writer.
+   */
   #baseSnapshot = 0
   /**
    * Whether another process has written to the replica. It may have gone on after the repair, so the stop repairs
@@ -87,20 +90,32 @@ export class Replication {
    */
   #hadOtherWriter = false
   readonly #walPages: number
+  /** A connection with an open read, which keeps SQLite from reusing the write-ahead log. */
   #pin: Connection | undefined
+  /** Set while the writer is asked to wait between two transactions. */
   #gate: WriterGate | undefined
+  /** Starts the next sync or, after a failure, the next restart. */
   #timer: NodeJS.Timeout | undefined
   /** Counts stops, so that a sync which was overtaken by one does nothing more. */
   #stops = 0
+  /** Failures since the last successful sync. Each doubles the wait for a restart. Above 0, `end` uploads once more. */
   #failures = 0
   readonly #begunAt = Date.now()
   #uploadedAt: number | undefined
   #lastError: { readonly at: number; readonly reason: string } | undefined
-  /** The result of the last periodic check. */
+  /**
+   * Whether the last periodic check found files of the replica missing. Before the first one, `#guard`'s finding
+   * applies.
+   */
   #hasFoundGaps: boolean | undefined
+  /**
+   * Whether the replica's newest transaction files were deleted, so that Litestream would use their numbers again. A
+   * restore then prefers the old data, until a new snapshot has a higher number than all of it.
+   */
   #isPartlyDeleted = false
   #checkTimer: NodeJS.Timeout | undefined
   #uploadTimer: NodeJS.Timeout | undefined
+  /** How often `#watchUpload` has restarted Litestream. */
   #abortedUploads = 0
   #isEnded = false
   /** Starts and stops follow each other. */
@@ -158,11 +173,14 @@ export class Replication {
     const guard = this.#guard
     try {
       await briefly(guard.check())
+      // The check may still be running. The start waits for its end only if the replica may have later commits.
       if (guard.isPassed || !guard.mayBeStale) return
       this.#deps.onSlowStart()
       await guard.check()
     } catch (error) {
       if (error instanceof SetupError || tries === DOWNLOADS_MAX) throw error
+      // `reset` needs no replica. So it throws for a wrong program or configuration, but not for an unreachable
+      // replica.
       await this.#litestream.reset()
       this.#report((error as Error).message)
       if (guard.mayBeStale)
@@ -170,7 +188,10 @@ export class Replication {
     }
   }
 
-  /** Stops Litestream, runs `work`, which must open new connections, and starts Litestream anew: later, if `work` fails. */
+  /**
+   * Stops Litestream, runs `work`, and starts Litestream again. `work` must open new connections to the journal. If it
+   * fails, the start is tried later.
+   */
   restartAround(work: () => Promise<void>): Promise<void> {
     if (this.#isEnded) return this.#inTurn(work)
     return this.#inTurn(async () => {
@@ -203,6 +224,7 @@ export class Replication {
     clearTimeout(this.#checkTimer)
     return this.#inTurn(async () => {
       await this.#stop()
+      // Litestream was not running, or its last sync has failed, so the replica may lack the last commits.
       if (this.#failures > 0 && this.#deps.hasFiles())
         await this.#runOnce().catch(({ message }: Error) =>
           this.#report(`the last commits were not uploaded: ${message}`),
@@ -215,6 +237,7 @@ export class Replication {
     })
   }
 
+  /** At the stop, makes a new snapshot if the replica lacks files or another process has written to it. */
   async #repair(): Promise<void> {
     const state = await briefly(this.#inspect())
     if (state === undefined) throw new Error(`no response within ${GUARD_MS_MAX} ms`)
@@ -224,10 +247,13 @@ export class Replication {
     await this.#runOnce({ maySnapshot: true })
   }
 
+  /** Lists the replica, and returns whether it lacks files, or was written by another process (`foreign`). */
   async #inspect(): Promise<'intact' | 'incomplete' | 'foreign'> {
     const base = this.#baseSnapshot
     if ((await this.#litestream.replica()).state !== 'complete') return 'incomplete'
+    // `reusedNumbers` is exact only while no daemon runs, which is certain after the end.
     if (this.#isEnded && this.#litestream.reusedNumbers > 0) return 'incomplete'
+    // If this runtime has begun a snapshot during the listing, a different newest snapshot proves nothing.
     const isKnown = base !== 0 && base === this.#baseSnapshot
     return isKnown && this.#litestream.newestSnapshot !== base ? 'foreign' : 'intact'
   }
@@ -255,6 +281,7 @@ export class Replication {
     return done
   }
 
+  /** Restarts Litestream, if the replica is reachable and may be written. After a failure it tries again later. */
   async #restart(): Promise<void> {
     if (this.#endIfLost()) return
     const stops = this.#stops
@@ -272,7 +299,7 @@ export class Replication {
     const lock = async () => {
       if (!this.#deps.lockAgain()) throw new Error(BUSY)
     }
-    // It has reported a failure, and tries again.
+    // If `restartAround` fails, it has reported the error and scheduled another try.
     await this.restartAround(() => this.#afterReaders(lock)).catch(() => {})
   }
 
@@ -300,12 +327,17 @@ export class Replication {
     return true
   }
 
+  /**
+   * Starts the daemon, after a snapshot if one is needed. If that is not possible now, it schedules a restart.
+   * @param maySnapshot false skips a snapshot that is merely due. A partly deleted replica always gets one.
+   */
   async #start(maySnapshot = !this.#isEnded): Promise<void> {
     if (!this.#guard.isPassed) return this.#restartLater()
     const { newestSnapshot, reusedNumbers } = this.#litestream
     this.#isPartlyDeleted = reusedNumbers > 0
     if (reusedNumbers > REUSED_NUMBERS_MAX) return this.#retryLater(new Error(PARTLY_DELETED))
-    // Otherwise Litestream may find its last position in the log, and continue there although it has missed commits.
+    // The log must be emptied, or Litestream may find its last position there and continue although it has missed
+    // commits. The result is 0 if a reader has prevented that.
     if (this.#deps.writing.run({ kind: 'empty-wal' }) === 0) return this.#retryLater(new Error(BUSY))
     this.#pin = this.#newPin()
     this.#baseSnapshot ||= newestSnapshot
@@ -318,7 +350,9 @@ export class Replication {
   /** Replaces the running daemon by a snapshot. Call it between two syncs. */
   async #interruptForSnapshot(): Promise<void> {
     let isLocked = false
-    // If the host has dropped the locks, an ending Litestream would take itself for the last connection. Its read lock stands in for the pin.
+    // The application may have dropped this process's file locks. An ending Litestream would then take itself for the
+    // last connection, so the locks are taken again first. That needs the pin closed. Meanwhile the daemon's own read
+    // lock keeps the log from being reused.
     await this.#afterReaders(async () => {
       this.#unpin()
       isLocked = this.#deps.lockAgain()
@@ -342,9 +376,11 @@ export class Replication {
     return this.#snapshotting
   }
 
+  /** Makes a snapshot, lists the replica to see whether that has succeeded, and starts the daemon. */
   async #snapshot(): Promise<void> {
     const [litestream, { limits, onError }] = [this.#litestream, this.#deps]
     const before = litestream.newestSnapshot
+    // In a partly deleted replica: the highest transaction number in the files that remain from before.
     const lastStale = this.#isPartlyDeleted ? litestream.newestTransaction : undefined
     this.#baseSnapshot = 0
     this.#watchUpload()
@@ -366,7 +402,8 @@ export class Replication {
     }
     this.#baseSnapshot = newest
     if (newest === 0 && !this.#isEnded) throw new Error(NO_SNAPSHOT)
-    // The snapshot of an unchanged journal replaces the last one under the same name.
+    // The snapshot of an unchanged journal replaces the last one under the same name, so the listing does not show it.
+    // Then only `ended`, the process's own report, tells of its success.
     if (newest !== before || (await ended))
       await this.#schedule.noteMade(newest).catch(({ message }: Error) => onError(message))
     else {
@@ -387,13 +424,13 @@ export class Replication {
   /** Runs `work` while the writer thread waits at a gate, so that nothing is committed meanwhile. */
   async #whileWriterWaits(work: () => void): Promise<void> {
     try {
-      // This thread opens the gate if it needs the writer meanwhile.
+      // If this thread needs the writer during the wait, `openGate` clears `#gate`. The loop then closes a new gate.
       while (this.#gate === undefined) {
         this.#gate = new WriterGate()
         await this.#gate.close(this.#deps.writing)
       }
       work()
-      // A new index does not know the old pin.
+      // Litestream may have rebuilt the log's index, which then does not know the old pin. `openGate` makes a new pin.
       this.#unpin()
     } finally {
       this.openGate()
@@ -402,6 +439,7 @@ export class Replication {
 
   async #stop(): Promise<void> {
     const onFailed = ({ message }: Error): void => {
+      // This makes `end` run Litestream once more, to upload the last commits.
       this.#failures ||= 1
       if (this.#isEnded) this.#report(`its last sync has failed: ${message}`)
     }
@@ -430,6 +468,7 @@ export class Replication {
   #checkLater(): void {
     if (this.#isEnded) return
     const { replicaSyncMs, replicaCheckMs } = this.#deps.limits
+    // If files were missing at the start, the first check comes early, since a new snapshot has probably repaired that.
     const isRecheck = this.#guard.hasFoundGaps && this.#hasFoundGaps === undefined
     const ms = isRecheck ? RECHECK_SYNCS * replicaSyncMs : replicaCheckMs
     this.#checkTimer = setTimeout(async () => {
@@ -458,15 +497,16 @@ export class Replication {
     const { problem } = this
     if (this.#isEnded || problem === undefined) return
     this.#deps.onError(problem)
-    // Only once, since the snapshot may take longer than the time between two checks.
+    // Gaps are repaired by a snapshot. It is requested only by the check that first finds them, since the snapshot may
+    // take longer than the time between two checks.
     if (!this.#hasFoundGaps || hadFoundGaps) return
     this.#schedule.request()
     await this.#restart()
   }
 
   /**
-   * Restarts Litestream unless an upload ends in time; with nothing to upload, it reports an end at each sync. The time doubles with each
-   * restart, so that an upload which is only long ends at last.
+   * Restarts Litestream unless an upload ends in time. An idle Litestream is not affected: with nothing to upload, it
+   * reports the end of an upload at each sync. The time doubles with each restart, so that a long upload can finish.
    */
   #watchUpload(): void {
     const ms = Math.min(UPLOAD_MS_MAX, this.#deps.limits.replicaUploadMsMax * 2 ** this.#abortedUploads)
@@ -536,12 +576,14 @@ export class Replication {
     if (!isCurrent() || !this.#isLogLong()) return
     const gate = new WriterGate()
     this.#gate = gate
+    // `openGate` may be called from elsewhere at any time. `#gate` is then no longer this gate, and the writer runs.
     const open = () => this.#gate === gate && this.openGate()
     let timeout: NodeJS.Timeout | undefined
     try {
       if (!(await gate.close(this.#deps.writing)) || this.#gate !== gate) return
       this.#unpin()
       const synced = litestream.sync()
+      // The writer waits until the sync has ended, but no longer than `GATE_MS_MAX`.
       await new Promise((resolve, reject) => {
         timeout = setTimeout(resolve, GATE_MS_MAX)
         synced.then(resolve, reject)
@@ -556,12 +598,14 @@ export class Replication {
 
   #isLogLong(): boolean {
     const pages = this.#deps.db().get<{ log: number }>('PRAGMA wal_checkpoint(NOOP)')?.log ?? 0
-    // Unknown while another connection makes a checkpoint, which it does only with a long log.
+    // `NOOP` only reports the log's length. That is negative while another connection makes a checkpoint, which it does
+    // only with a long log.
     return pages < 0 || pages >= this.#walPages
   }
 
   #newPin(): Connection {
     const pin = connect(this.#deps.journal, { readOnly: true, durability: 'normal' })
+    // `BEGIN` alone takes no lock. The pragma reads the database, which starts the read.
     return pin.exec('BEGIN; PRAGMA user_version')
   }
 

@@ -37,12 +37,19 @@ import {
 
 /** Actors of a shard whose states are written to the log as patches. */
 const PATCHED_ACTORS_MAX = 10_000
-/** Larger records get longer chains, so that writing them in full adds at most that much for each patch. */
+/**
+ * A chain is the run of patches after a record that was written in full. A large record may have one patch for each
+ * this many of its bytes, if that is more than `logPatchesMax`. Writing it in full then adds at most this much per
+ * patch.
+ */
 const FULL_BYTES_PER_PATCH = 2 * 1024
 
 const frames = new FrameWriter()
 
-/** The first part of a packed commit, which precedes the two buffers of its segment. */
+/**
+ * The first part of a packed commit, which precedes the two buffers of its segment. It has these fields of the
+ * `Commit`, with each item of `taken` and `losses` as a list of its values.
+ */
 type Head = [first: number, at: number, taken: unknown[][] | undefined, losses?: [number, Address][]]
 
 /** The head, the entries and the records. */
@@ -76,6 +83,7 @@ class CommitWriter {
 
   /** @throws UnserialisableError if a value in the commit cannot be serialized. */
   pack(commit: Commit, before: StatesBefore = () => undefined): Buffer {
+    // `packCommit` asks `baseOf` for the base of each record that could be a patch. `bases` remembers the answers.
     const bases = new Map<Address, StateAt>()
     const baseOf: StatesBefore = address => {
       const base = this.#chains.mayProceed(address) ? before(address) : undefined
@@ -83,6 +91,8 @@ class CommitWriter {
       return base
     }
     const head = encode([commit.first, commit.at, commit.taken?.map(inboxPositionRow), ...lossRows(commit)])
+    // A commit without patches needs no further copy: `packCommit` leaves room in front of its two buffers, and the
+    // frame header and `head` are written there. A commit with patches has a fourth part, and is framed anew.
     const headroom = frameHeadBytes(BASE_PARTS) + head.length
     const { buffer, ...packed } = packCommit(commit, baseOf, headroom)
     keepPacked(commit, packed)
@@ -103,7 +113,10 @@ class CommitWriter {
     return Buffer.concat([WITH_PATCHES, frames.finish()])
   }
 
-  /** Notes for each record whether it was written as a patch or in full. Returns the digests of the patches' bases. */
+  /**
+   * Notes for each record whether it was written as a patch or in full. A full record begins a chain only if its state,
+   * its lists or its command ids are large enough for patches. Returns the digests of the patches' bases.
+   */
   #count(commit: Commit, packed: Buffer, bases: ReadonlyMap<Address, StateAt>): Digests {
     const digests: Digests = []
     commit.records.forEach(({ record }, index) => {
@@ -180,6 +193,7 @@ function recordOn(
 }
 
 function digestOf({ state }: StateAt): string {
+  // Both ways give the same hash. The head of a split state only grows, so it hashes just the bytes that are new.
   const isGrowing = state instanceof SplitBytes && state.head.length > 0
   const hex = isGrowing ? state.head.sha256(state.tail) : hash('sha256', joined(state), 'hex')
   return hex.slice(0, DIGEST_CHARS)
@@ -190,6 +204,7 @@ function lossRows({ losses }: Commit): unknown[] {
 }
 
 function inboxPositionRow({ inbox, sequence, hash, index, reader }: InboxPosition): unknown[] {
+  // The 0 only fills the place of `index`, which is not read if there is a `reader`.
   if (reader !== undefined) return [inbox, sequence, hash, 0, reader]
   return index === undefined ? [inbox, sequence, hash] : [inbox, sequence, hash, index]
 }

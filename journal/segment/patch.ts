@@ -1,12 +1,14 @@
 /**
- * Binary diffs for large states that change little. A patch consists of runs copied from the base and literal bytes
- * between them. It does not depend on how the state is encoded.
+ * Binary diffs for large states that change little. A patch turns a base (`before`) into a target (`after`). It
+ * consists of runs copied from the base and literal bytes between them. It does not depend on how the state is encoded.
+ * It is stored as a header, then all runs, then all literal bytes.
  *
  * Invariant: applying a patch to its base gives the target exactly. The caller must ensure that the base is the right
  * one.
  *
- * A patch between split states (actors/codec/split-bytes.ts) begins with an empty run, and a run for the head of the base.
- * Neither its writer nor its reader then reads or copies that head.
+ * A split state (actors/codec/split-bytes.ts) has a head that is only appended to, such as a workflow's recorded steps,
+ * and a small tail. A patch between split states begins with an empty run, which marks it as such, and a run for the
+ * head of the base. Neither its writer nor its reader then reads or copies that head.
  */
 import type { PlainWriter } from '#actors/codec/plain-writer.js'
 import { type GrowingBytes, joined, NO_HEAD, SplitBytes, type StateBytes } from '#actors/codec/split-bytes.js'
@@ -17,7 +19,7 @@ const HEAD_BYTES = 8
 const RUN_BYTES = 12
 /** A patch with more runs is not worth applying. */
 const RUNS_MAX = 64
-/** Bytes that must match to resynchronize base and target. */
+/** After a mismatch, a piece of the base of this length, the anchor, is searched in the target to find the next run. */
 const ANCHOR_BYTES = 32
 /** Anchors tried after a mismatch, at doubling distances. */
 const ANCHORS_MAX = 12
@@ -33,6 +35,7 @@ const COMMON_END_BYTES_MIN = 1024
 /** A shorter head is copied faster than it is shared. */
 const SHARED_HEAD_BYTES_MIN = 4 * 1024
 
+/** Copies `length` bytes from the offset `from` of the base. Literal bytes follow. */
 interface Run {
   readonly from: number
   readonly length: number
@@ -57,6 +60,7 @@ function anyPatchOf(before: StateBytes, after: StateBytes): Buffer | undefined {
 
 /** Writes a patch that copies nothing from its base: one empty run, and then the state. */
 export function writeLiteralPatch(to: PlainWriter, state: StateBytes): void {
+  // The header (the target's length, one run), and the run (offset 0, length 0, the number of literal bytes).
   for (const field of [state.length, 1, 0, 0, state.length]) to.setUint32(to.reserve(4), field)
   to.writeBytes(joined(state))
 }
@@ -76,9 +80,12 @@ function splitPatchOf(before: SplitBytes, after: SplitBytes): Buffer {
   const shared = before.head.length
   const rest = Buffer.concat([after.head.bytes.subarray(shared), after.tail])
   const appended = after.head.length - shared
+  // If the tails have too little in common, the new tail is written as literal bytes.
   const ofTail = runsOf(viewOf(before.tail), rest.subarray(appended)) ?? [
     { from: 0, length: 0, end: after.tail.length },
   ]
+  // The empty run that marks a split patch; the old head, followed by what was appended to it; and the runs of the
+  // tail, whose offsets are shifted to count from the start of the state.
   const runs = [
     { from: 0, length: 0, end: 0 },
     { from: 0, length: shared, end: after.head.length },
@@ -125,6 +132,8 @@ export function patchedState(before: StateBytes, patch: Buffer): StateBytes {
   if (isLiteral(patch)) return patch.subarray(HEAD_BYTES + RUN_BYTES)
   const shared = sharedLength(patch)
   if (shared === 0) return patched(viewOf(joined(before)), patch)
+  // The first `shared` bytes of the base become the head of the result. The base's own head may be shorter than that,
+  // or the base may not be split. Then the missing `end` bytes move from the start of `rest` into the head.
   const isSplit = before instanceof SplitBytes && before.head.length <= shared
   const rest = viewOf(isSplit ? before.tail : joined(before))
   const head: GrowingBytes = isSplit ? before.head : NO_HEAD
@@ -136,6 +145,8 @@ export function patchedState(before: StateBytes, patch: Buffer): StateBytes {
 function sharedLength(patch: Buffer): number {
   const runs = patch.readUInt32LE(4)
   const field = (run: number, index: number) => patch.readUInt32LE(HEAD_BYTES + run * RUN_BYTES + 4 * index)
+  // The fields of a run are 0: offset, 1: length, 2: literal bytes. In a split patch the first run is empty, the second
+  // begins at offset 0, and no later run copies from the head.
   if (runs < 2 || field(0, 1) + field(0, 2) + field(1, 0) > 0) return 0
   const shared = field(1, 1)
   for (let run = 2; run < runs; run++) if (field(run, 0) < shared) return 0
@@ -148,6 +159,8 @@ function sharedLength(patch: Buffer): number {
  */
 function applyRuns(before: Buffer, patch: Buffer, skipped: number): Buffer {
   const [length, runs] = [patch.readUInt32LE(0) - skipped, patch.readUInt32LE(4)]
+  // A damaged patch must not cause a huge allocation. Each run copies at most the whole base. Besides `RUNS_MAX` runs,
+  // a patch may have two for a split state and one for the common end.
   if (length > Math.min(runs, RUNS_MAX + 3) * before.length + patch.length)
     throw new RangeError(`a patch with a result of ${length} bytes`)
   const after = Buffer.allocUnsafeSlow(length)
@@ -157,6 +170,7 @@ function applyRuns(before: Buffer, patch: Buffer, skipped: number): Buffer {
     const runAt = HEAD_BYTES + index * RUN_BYTES
     const from = patch.readUInt32LE(runAt) - skipped
     const literal = patch.readUInt32LE(runAt + 8)
+    // `from` is negative for the two runs of the shared head, which copy nothing here.
     if (from >= 0) at += before.copy(after, at, from, from + patch.readUInt32LE(runAt + 4))
     at += patch.copy(after, at, literalAt, literalAt + literal)
     literalAt += literal
@@ -167,7 +181,8 @@ function applyRuns(before: Buffer, patch: Buffer, skipped: number): Buffer {
 
 /** Finds the runs that `after` can copy from `before`. Returns undefined if they have too little in common. */
 function runsOf(before: Buffer, after: Buffer): Run[] | undefined {
-  // When one of many similar items is added or removed, anchors match at wrong places. The common end does not.
+  // When one of many similar items is added or removed, anchors match at wrong places. So if the lengths differ, a long
+  // common end becomes the last run, and anchors are used only for what precedes it.
   const end = before.length === after.length ? 0 : commonEndLength(before, after)
   if (end < COMMON_END_BYTES_MIN) return anchoredRuns(before, after)
   const from = before.length - TRAILER_BYTES - end

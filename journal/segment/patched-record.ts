@@ -1,8 +1,12 @@
 /**
- * A record that is stored as its difference from an earlier one, its base. Its fields are followed by the `seq` of the base, any changes of its
- * lists, any new command ids, and a patch of its state (patch.ts).
+ * A record that is stored as its difference from an earlier one, its base. The record's row is followed by:
+ * 1. the `seq` of the base;
+ * 2. with the flag `WITH_CHANGES`, the changes of its lists, which are `invocations` and `children`;
+ * 3. with the flag `WITH_NEW_IDS`, the changes of `recent`, which holds the ids of its latest commands;
+ * 4. a patch of its state (patch.ts).
  *
- * A list of changes has the id of each removed item, and each added or replaced item, in the order in which they are applied.
+ * A list of changes has the id of each removed item, and each added or replaced item, in the order in which they are
+ * applied.
  *
  * Invariant: applying the changes to the lists that they were made from gives the newer lists exactly.
  */
@@ -57,6 +61,8 @@ const seqBytes = Buffer.alloc(SEQ_BYTES)
 export function writePatchedRecord(to: PlainWriter, change: RecordChange, base: StateAt): void {
   const { record, before, idsBefore } = change
   const { state } = record
+  // `before` and `idsBefore` come from the previous record, if its lists or ids are long. They can be used only if that
+  // record is the base. Each of the three differences is undefined if that part is better written in full.
   const changes = before?.seq === base.seq ? changedLists(before, record) : undefined
   const ids = idsBefore?.seq === base.seq ? newIds(idsBefore.recent, record.recent) : undefined
   const patch = state.length < limits.patchedStateBytesMin ? undefined : patchOf(base.state, state)
@@ -85,6 +91,7 @@ export function hasNewIds(bytes: Buffer): boolean {
 
 /** Whether a record holds only the changes of its invocations and children. */
 export function hasChangedLists(bytes: Buffer): boolean {
+  // The two flags are the highest bits, so this tests that both are set.
   return bytes.readUInt32LE(0) >= PATCHED + WITH_CHANGES
 }
 
@@ -98,7 +105,7 @@ export function baseIn(bytes: Buffer, seq: number): StateAt {
   return new StoredBase(seq, bytes.subarray(stateAt(bytes)), bytes)
 }
 
-/** A base that decodes its lists and ids from a stored record, unless it was given them. */
+/** A base that decodes its lists and ids from the stored record, unless its constructor was given them. */
 class StoredBase implements StateAt {
   readonly seq: number
   readonly state: StateBytes
@@ -166,6 +173,7 @@ export function withoutPatch(bytes: Buffer, applied: StateAt): Buffer {
     } finally {
       wholeRecords.truncate(0)
     }
+  // Only the state was patched. So the stored row is kept, and its prefix is written again without the flags.
   const { state } = applied
   const pieces = state instanceof SplitBytes ? [state.head.bytes, state.tail] : [state]
   const whole = Buffer.concat([bytes.subarray(0, stateAt(bytes)), ...pieces])
@@ -228,10 +236,12 @@ function changedLists(older: RecordLists, newer: RecordLists): ChangedLists | un
   return [invocations.map(storedChange), children.map(({ key, after }) => after ?? key)]
 }
 
+/** Returns how many items a change stores: the replaced tasks, one id for a removal, or all tasks of the invocation. */
 function sizeOf({ after, indexes }: InvocationChange): number {
   return indexes?.length ?? (after === undefined ? 1 : after.tasks.length)
 }
 
+/** A removed invocation is stored as its id, one with replaced tasks as those tasks, and any other in full. */
 function storedChange({ key, after, indexes }: InvocationChange): string | Invocation | ReplacedTasks {
   if (after === undefined || indexes === undefined) return after ?? key
   return {

@@ -27,7 +27,10 @@ const IS_ATTEMPT = 'actor = ? AND incarnation = ? AND epoch = ? AND task = ? AND
 const INSERT = 'INSERT OR IGNORE INTO place VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)'
 const MOVE = `UPDATE place SET key = ?, priority = ? WHERE ${IS_ATTEMPT}`
 const DELETE = `DELETE FROM place WHERE ${IS_ATTEMPT}`
-/** SQLite compiles a statement again at each call if a plain parameter is its LIMIT, or is searched in an index that is not unique. */
+/**
+ * `|| ''` and `+ 0` change no value. They turn the parameters into expressions, because SQLite compiles a statement
+ * again at each call if a plain parameter is its LIMIT, or is searched in an index that is not unique.
+ */
 const FIRST = `SELECT ${RANK}, actor, incarnation, attempt FROM place WHERE key = ? || '' ORDER BY ${RANK} LIMIT ? + 0`
 
 export class OfferOverflow {

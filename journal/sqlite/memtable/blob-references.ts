@@ -19,7 +19,10 @@ export interface BlobReference {
   readonly hash: string
   /** Id of the dead letter that names the blob; empty for an entry or record. */
   readonly letter: string
-  /** The entry with which the actor names it, and its position. A dead letter has none, and refers to the blob until it is removed itself. */
+  /**
+   * The `seq` and the position of the entry with which the actor names the blob. A dead letter has no entry, and refers
+   * to the blob until it is removed itself. It gets 0 and Infinity, a position that no removal of an actor reaches.
+   */
   readonly seq: number
   readonly position: number
 }
@@ -49,7 +52,10 @@ function* inEntries({ entries, first, number }: PackedSegment): Generator<BlobRe
   }
 }
 
-/** A record is a fold of its entries, so it is searched only if it comes without them, as in a restore. */
+/**
+ * Finds the references in records. A record names only blobs that its entries have named, so it is searched only if it
+ * comes without entries: in a restore, or as the base record that replaces a pruned history.
+ */
 function* inRecords({ entries, records }: PackedSegment): Generator<BlobReference> {
   if (blobHashesIn(records).length === 0) return
   const heads = Array.from({ length: entryCount(entries) }, (_, index) =>

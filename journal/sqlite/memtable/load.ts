@@ -30,10 +30,12 @@ export function checkHighWater(
   const end = endOf(segments.newest())
   if (mark === 'missing' || mark === 'damaged') {
     if (end.number === 0) return
-    // A reader may have looked before a starting writer created or filled the file. The mark may now be ahead of this read.
+    // A reader may have read `mark` before a starting writer created or filled the file. If the file has a valid mark
+    // now, that has happened. The new mark may be ahead of `end`, so it is not compared.
     if (typeof readHighWater(files.highWater) === 'object') return
     throw truncated(files, `its high-water mark is ${mark}`, { mark, position: end.position })
   }
+  // The mark was written before the first commit, so every journal reaches it.
   if (mark.number === 0) return
   if (mark.number > end.number)
     throw truncated(
@@ -46,7 +48,8 @@ export function checkHighWater(
     )
   const marked = segments.header(mark.number)
   if (marked?.hash.equals(mark.hash)) return
-  // The mark may lag so far that its commit was removed since. `next` checks that the gap is covered by a hash.
+  // The mark may lag so far that retention has removed its commit since. The next segment then has a `keptHash` that
+  // covers the gap, which `next` verifies.
   if (marked === undefined && segments.next(mark.number)?.keptHash) return
   throw truncated(files, `its commit at position ${mark.position} differs from the one that was written`, {
     from: marked?.first ?? end.position + 1,

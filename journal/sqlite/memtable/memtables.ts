@@ -43,6 +43,7 @@ export class MemTables {
     const added = current.add(segment, contents)
     if (contents.removals === undefined) return added
     const { roots } = contents.removals
+    // The removed actors may also have dead letters in older memtables and in the table.
     current.removeLettersOf(roots, this.deadLetters())
     for (const id of this.#rows.lettersOf(roots)) current.resolvedLetters.add(id)
     return added
@@ -92,6 +93,7 @@ export class MemTables {
     for (let at = this.#memTables.length - 1; at >= 0; at--) {
       const memTable = this.#memTables[at]!
       const actor = memTable.get(address)
+      // A removal ends the search, since older memtables can only have the removed actor.
       if (actor !== undefined || memTable.removes(address)) return actor
     }
     return undefined
@@ -128,11 +130,15 @@ export class MemTables {
     return this.#memTables.some(memTable => memTable.erasure > 0)
   }
 
-  /** @param materialized the value in the tables, which may already include some of the memtables. */
+  /**
+   * Returns the time of the first commit that removed actors after the last erasure; Infinity if none did.
+   * @param materialized that time as the tables have it, which may already include some of the memtables.
+   */
   removedSince(materialized: number): number {
     return this.#memTables.reduce((since, memTable) => memTable.removedSinceAfter(since), materialized)
   }
 
+  /** Returns whether an actor in the memtables has ended at or before that time. */
   hasEnded(until: number): boolean {
     return this.#memTables.some(memTable => memTable.endedSince <= until)
   }
@@ -298,6 +304,7 @@ class DueHeap {
     while (found.size < limit) {
       const next = this.peek()
       if (next === undefined || next.dueAt > until) break
+      // The heap may have several items for one actor. `found` keeps one of them, which is pushed back below.
       found.set(next.address, next)
       this.#items.pop()
     }

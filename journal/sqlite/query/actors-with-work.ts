@@ -30,6 +30,9 @@ export class ActorsWithWork {
     this.#addresses = addresses.sort()
   }
 
+  /**
+   * Returns the next records, and an empty list only at the end. So a page with nothing but damaged records is skipped.
+   */
   next(limit: number): StoredRecord[] {
     for (;;) {
       const found = this.#page(limit)
@@ -41,6 +44,10 @@ export class ActorsWithWork {
     }
   }
 
+  /**
+   * Merges the next rows that no memtable shadows with the memtables' actors in the same range of addresses. If that
+   * gives nothing, it goes on with the following rows.
+   */
   #page(limit: number): PendingWorkRow[] {
     const memTables = this.#memTables()
     for (;;) {
@@ -54,7 +61,9 @@ export class ActorsWithWork {
     }
   }
 
-  /** Up to `limit` actors that are still in memtables, from the cursor up to `last`. */
+  /**
+   * Up to `limit` actors that are still in memtables, from the cursor up to `last`, or to the end if that is undefined.
+   */
   #inMemTablesUpTo(last: Address | undefined, limit: number): PendingWorkRow[] {
     const found: PendingWorkRow[] = []
     const memTables = this.#memTables()

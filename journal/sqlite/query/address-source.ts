@@ -16,7 +16,7 @@ export type AddressSource = (after: Address, length: number) => TimeSliced<Addre
 
 /** Rows of an index that are read in one time slice. */
 const SLICE_ROWS = 512
-/** The same when each row is returned. */
+/** Rows that `byValue` returns in one time slice. */
 const SORTED_ROWS = 256
 
 /** Makes a source of an index that is in address order, so that each page takes one query. */
@@ -36,6 +36,10 @@ export interface IndexRange {
   readonly to: unknown
 }
 
+/**
+ * A place in the index. `no` is an actor's row number: -1 precedes all rows with the value, and the maximum follows
+ * them.
+ */
 interface Cursor {
   readonly value: unknown
   readonly no: number
@@ -96,6 +100,8 @@ export class SecondaryIndex {
     let first: Address[] = []
     for (const range of ranges)
       for (let cursor: Cursor | undefined = { value: range.from, no: -1 }; cursor !== undefined; ) {
+        // `after` finds the row at which this slice ends, and `between` reads the slice's lowest addresses. The last
+        // slice has no such row, and ends with the range.
         const next: Cursor | undefined = this.#db.get(this.#sql.after, { ...range, ...cursor })
         const last: Cursor = next ?? { value: range.to, no: Number.MAX_SAFE_INTEGER }
         // Addresses are ASCII. Once there are enough, only smaller ones matter.

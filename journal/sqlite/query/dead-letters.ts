@@ -26,6 +26,11 @@ export class Letters {
     this.#memTables = memTables
   }
 
+  /**
+   * Returns up to `limit` letters after the id `after`, oldest first.
+   * @param only with an `address`, selects that actor's letters, newest first, and `after` is ignored. The other
+   * filters only save reading rows: the memtables' letters are returned whether they match or not.
+   */
   page(after: string | undefined, limit: number, only?: LetterFilter): StoredDeadLetter[] {
     const page: StoredDeadLetter[] = []
     const letters =
@@ -65,12 +70,14 @@ export class Letters {
   count(): number {
     const memTables = this.#memTables()
     const before = memTables.firstNumber
+    // `gone` are the rows that a memtable has removed, and `kept` the letters that exist only in the memtables.
     const gone = [...memTables.resolvedLetters()].filter(id => {
       const location = deadLetterLocation(id)
       return location !== undefined && location.commit < before && this.#row(location) !== undefined
     })
     const kept = memTables.deadLetters().filter(letter => !memTables.isLetterRemoved(letter.id))
-    // SQLite counts a whole table by its pages, and a range by its rows.
+    // Counts the rows with `segment < before`. The subtraction is faster, since SQLite counts a whole table by its
+    // pages, and a range by its rows.
     const sql =
       'SELECT (SELECT count(*) FROM dead_letter) - (SELECT count(*) FROM dead_letter WHERE segment >= ?)'
     return (this.#db.value<number>(sql, before) ?? 0) - gone.length + kept.length
@@ -91,6 +98,9 @@ interface LetterRow extends DeadLetterLocation {
 /** Sorts before every letter. */
 const START: DeadLetterLocation = { commit: -1, ordinal: 0 }
 const SELECT = 'SELECT segment AS "commit", ordinal, bytes FROM dead_letter'
+/**
+ * Matches the events that a consumer group has given up on. `@actors` are the hashes of the actors that published them.
+ */
 const OF_GROUP = `address = @group AND command ->> '$.event.actor' IN (SELECT value FROM json_each(@actors))`
 
 /** Iterates over the rows after an id whose commit number is below `before`, oldest first. */

@@ -16,11 +16,16 @@ import type { EntryLocation, MemTableActor } from '../memtable/memtable.js'
 import { type CauseRow, causeIn } from '../tables/problem-rows.js'
 import type { SegmentTable } from '../tables/segment-table.js'
 
-/** Entries that are searched from the end of a stored history: for times in its pages, for an error in its segments. */
+/**
+ * How many of the newest stored entries are searched for an actor's times, which the history pages have, and for its
+ * error, for which each entry must be decoded from its segment.
+ */
 const TIME_ENTRIES_MAX = 2_048
 const ERROR_ENTRIES_MAX = 64
 
-/** As history-json.ts writes it. */
+/**
+ * An entry in a history page, as history-json.ts writes it. `value` is set only if the entry changed the state value.
+ */
 type PageEntry = readonly [
   seq: number,
   position: number,
@@ -39,6 +44,7 @@ export function timesIn(actor: MemTableActor, entries: readonly EntryLocation[])
   let enteredAt: number | undefined
   for (let at = entries.length - 1; at >= 0; at--) {
     const { segment, index, seq } = entries[at]!
+    // `incarnation` is the position of the entry that created the actor.
     if (seq === 1 || segment.first + index === incarnation) {
       const startedAt = entryTime(entryBytesAt(segment.entries, index))
       return { startedAt, enteredAt: enteredAt ?? startedAt }
@@ -60,7 +66,10 @@ export class Derived {
     this.#segments = segments
   }
 
-  /** Whether the tables cover all rows. Once they do, they stay so. */
+  /**
+   * Whether the tables of times and problems cover all actors and dead letters. Those of earlier releases are added by
+   * a backfill, which has a row in `summary_backfill` until it is done. From then on, that table is not read again.
+   */
   get isComplete(): boolean {
     this.#isPartial &&= this.#db.has('SELECT 1 FROM summary_backfill')
     return !this.#isPartial
@@ -74,12 +83,14 @@ export class Derived {
   storedTimes(address: Address, at: number): ActorTimes & { readonly entriesRead: number } {
     let [oldestAt, entriesRead] = [at, 0]
     let enteredAt: number | undefined
+    // Go back from the newest entry, until the start or fork that created the actor.
     for (const [, , entryAt, kind, outcome, event, value] of this.#pageEntries(address)) {
       oldestAt = entryAt
       if (value !== null && value !== undefined) enteredAt ??= entryAt
       const isStart = kind === 'start' || (kind === 'operator' && event?.type === '$fork')
       if (isStart && outcome !== 'failed' && outcome !== 'held') break
       if (++entriesRead < TIME_ENTRIES_MAX) continue
+      // The history is too long to search. Take the time (`[2]`) of the first entry (`[0]`) of its oldest page.
       const first =
         "SELECT entries ->> '$[0][2]' FROM page WHERE actor = (SELECT no FROM actor WHERE address = ?)"
       oldestAt = this.#db.value(`${first} ORDER BY seq LIMIT 1`, address) as number
@@ -109,7 +120,10 @@ export class Derived {
     return problemsOf({ address, status, at }, actor.bytesWithLists, past)
   }
 
-  /** The problems of an actor that the tables have, each with its narrowest group. */
+  /**
+   * Returns the problems that the tables have for an actor. Each is stored as a member of its own group and of the
+   * wider groups that contain it, and only the narrowest is returned.
+   */
   known(address: Address): CausedOccurrence[] {
     const rows = this.#db.all(
       `SELECT id, cause, ${OCCURRENCE_COLUMNS} FROM problem_member JOIN problem ON id = problem
@@ -154,6 +168,11 @@ export class Derived {
 
 export type Head = Pick<MemTableActor, 'address' | 'status' | 'at'>
 
+/**
+ * Returns an actor's problems. A failed actor has none if an operator has dismissed it by terminating it. Any other
+ * actor has problems only if its record holds an error.
+ * @param bytes its encoded record, or undefined if that is damaged
+ */
 export function problemsOf(
   { address, status, at }: Head,
   bytes: Buffer | undefined,

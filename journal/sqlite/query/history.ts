@@ -54,6 +54,7 @@ export class HistoryTable {
   /** As `entries`, but of each entry only the events that it has published. */
   events(address: Address, afterSeq: number, limit: number, bytesMax: number): readonly EntryEvents[] {
     const page = new EntryPage<EntryEvents>(limit, bytesMax)
+    // Consecutive entries often share a segment. `own` caches the actor's events in the segment that was decoded last.
     let [segment, own]: [Buffer | undefined, readonly PublishedEvent[]] = [undefined, []]
     this.#fill(page, address, afterSeq, ({ seq, bytes }) => {
       if (bytes !== segment) own = tailOf(bytes).published.filter(event => event.address === address)
@@ -67,7 +68,9 @@ export class HistoryTable {
   /** Passes the entries after a seq to `add`, until the page is full. */
   #fill(page: EntryPage<unknown>, address: Address, afterSeq: number, add: (entry: Located) => void): void {
     const inMemory = this.#memTables().entriesOf(address)
+    // A commit in a memtable may have pruned the history up to a base record, while the pages still list those entries.
     const after = Math.max(afterSeq, this.#memTables().baseOf(address)?.seq ?? 0)
+    // The writer may already have put the memtables' entries into pages. They are taken from the memtables only.
     const before = inMemory[0]?.seq ?? Number.POSITIVE_INFINITY
     for (const [seq, position] of this.#listed(address, after)) {
       if (page.isFull || seq >= before) break
@@ -83,6 +86,7 @@ export class HistoryTable {
   *#listed(address: Address, after: number): Generator<PageEntry> {
     const no = this.#memTables().isRemoved(address) ? undefined : rowNumberOf(this.#db, address)
     if (no === undefined) return
+    // The query begins with the page that holds the entry `after + 1`, or with the first page if that entry is pruned.
     const sql = `SELECT seq, last, entries FROM page WHERE actor = @no AND seq >=
         coalesce((SELECT max(seq) FROM page WHERE actor = @no AND seq <= @after + 1), 0)
       ORDER BY seq`

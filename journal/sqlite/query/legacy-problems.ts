@@ -19,7 +19,10 @@ import { type Derived, type Head, problemsOf } from './derived.js'
 const SLICE_ROWS = 1_024
 const SLICE_PROBLEMS = 32
 
-/** No column shows a failed task, but a row with one was written together with its problems. */
+/**
+ * Matches the actors that may have a problem: those that have failed or have work, and those with a failed background
+ * task. No column shows such a task, but each release that has them writes the actor's row together with its problems.
+ */
 const MAY_FAIL = `(status = 'error' OR ${STORED_NAME.hasWork} = 1
   OR EXISTS (SELECT 1 FROM problem_member WHERE problem_member.address = actor.address AND letter = ''))`
 
@@ -42,6 +45,10 @@ export function storedProblems(db: Connection, derived: Derived, address: Addres
   return row === undefined ? [] : problemsOf(row, recordIn(withChunks(db, row, address) ?? row), past)
 }
 
+/**
+ * Finds all problems in three passes: it collects the addresses that may have one, derives the problems of each from
+ * its memtable or its row, and then reads all dead letters.
+ */
 export function* scanProblems(
   { db, derived, letters, memTables }: Sources,
   ofRecentActor: (actor: MemTableActor) => CausedOccurrence[],

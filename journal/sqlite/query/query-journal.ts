@@ -8,7 +8,7 @@ import { queryByThread } from '../../threads/reading-threads.js'
 import { inWorker } from '../../threads/start-thread.js'
 import type { SqlJob, SqlResult } from './sql-job.js'
 
-/** Each takes about 60 MB, and a service may query once for each request. */
+/** The most queries that run at once. Each takes about 60 MB, and a service may query once for each request. */
 const RUNNING_MAX = 4
 let running = 0
 const waiting = new Set<() => void>()
@@ -43,6 +43,9 @@ export async function queryJournal<Row = Record<string, unknown>>(
   return result.rows as Row[]
 }
 
+/**
+ * Runs the query in a child process. If no process can be started, or the query fails there, a thread runs it instead.
+ */
 async function run(job: SqlJob, signal: AbortSignal | undefined): Promise<SqlResult> {
   const result = await inChildProcess<SqlResult>(
     { role: 'copy', job: { ...job, hasOwnProcess: true } },
@@ -74,8 +77,10 @@ async function runInTurn(job: SqlJob, signal: AbortSignal | undefined): Promise<
   if (running < RUNNING_MAX) running++
   else await turn(signal)
   try {
+    // This registers the query as a reader of the directory, and delays it while a compaction needs the files.
     return await queryByThread(job.directory, () => run(job, signal))
   } finally {
+    // The next waiting query takes over this one's place, so `running` stays as it is.
     const [next] = waiting
     if (next === undefined) running--
     else {

@@ -47,6 +47,7 @@ export class Readers {
 
   constructor(db: Connection, onDamage: (damage: Damage) => void) {
     const memTables = () => this.memTables
+    // Lets SQL skip the rows that a memtable shadows, with `NOT hidden(address)`.
     db.function('hidden', { directOnly: true }, address => (this.memTables.has(address as string) ? 1 : 0))
     this.db = db
     this.segments = new SegmentTable(db)
@@ -99,6 +100,7 @@ class WalkedRecords {
     return recordsIn(records).flatMap(({ bytes }) => {
       const { address, seq } = recordHead(bytes)
       const before = this.#states.get(address)
+      // The state after this record, which is the base for the actor's next patch.
       const base = isPatched(bytes) ? before && applyPatch(bytes, seq, before) : baseIn(bytes, seq)
       if (base === undefined) return []
       this.#states.set(address, base)

@@ -14,12 +14,17 @@ export interface RetryingRoots {
   membersAfter(after: Address, limit: number): Address[]
 }
 
-/** Adds the roots that may be retrying to the pages of a source. */
+/**
+ * Adds the roots that may be retrying to the pages of a source. It merges two ordered sources, `source` and the members
+ * of the retrying problems, so each page ends where the first of the two ends. The result serves a single walk.
+ */
 export function withRetrying(source: AddressSource, retrying: RetryingRoots): AddressSource {
   let page: AddressPage | undefined
   return function* (after, limit) {
+    // If the last result ended before the end of `page`, the rest of `page` is used before a new one is read.
     if (page === undefined || page.end === after) page = yield* source(after, limit)
     const members = retrying.membersAfter(after, limit)
+    // The lower of the two ends. It is undefined if neither source has more.
     const [end] = [page.end ?? [], members[limit - 1] ?? []].flat().sort()
     const all = new Set([...page.addresses, ...members.map(rootOf), ...passedRoots(end ?? '')])
     yield
@@ -36,5 +41,6 @@ export function withRetrying(source: AddressSource, retrying: RetryingRoots): Ad
  * `order/a`.
  */
 function passedRoots(address: Address): Address[] {
+  // `[!-/]` is the range of characters that sort at or before '/'. Each prefix that one of them follows may be a root.
   return [...`${address}/`.matchAll(/[!-/]/g)].map(({ index }) => address.slice(0, index))
 }

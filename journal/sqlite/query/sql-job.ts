@@ -1,4 +1,4 @@
-/** The part of `queryJournal` that runs in a thread. */
+/** The part of `queryJournal` that runs in a child process or, failing that, in a thread of the caller's process. */
 import { closeSync, existsSync, openSync, readSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'
 import { type Connection, connect, inodeOf } from '../../files/database.js'
@@ -9,6 +9,7 @@ export interface SqlJob {
   readonly directory: string
   readonly sql: string
   readonly parameters: readonly unknown[]
+  /** Whether the job runs in a child process. */
   readonly hasOwnProcess?: boolean
 }
 
@@ -19,6 +20,7 @@ const LOG_HEADER_BYTES = 32
 
 export function runSql(job: SqlJob): SqlResult {
   const { journal } = journalFiles(job.directory)
+  // The `-shm` file, the index of the write-ahead log, shows that a runtime may have the journal open.
   if (job.hasOwnProcess && !IS_WINDOWS && existsSync(`${journal}-shm`)) return besideWriter(journal, job)
   const db = connect(journal, READING)
   try {
@@ -40,6 +42,7 @@ function besideWriter(journal: string, job: SqlJob): SqlResult {
   const before = generationOf(journal)
   const db = connect(`${pathToFileURL(journal)}?readonly_shm=1`, READING)
   try {
+    // The pragma starts the read, which then stays open until the connection is closed, also during a repetition.
     const result = select(db.exec('BEGIN; PRAGMA schema_version'), job)
     return generationOf(journal) === before ? result : besideWriter(journal, job)
   } finally {
@@ -74,6 +77,7 @@ function select(db: Connection, { sql, parameters }: SqlJob): SqlResult {
         if (typeof value === 'bigint' && Number.isSafeInteger(Number(value))) row[name] = Number(value)
     return { rows }
   } catch (error) {
+    // These errors are the caller's mistakes. So is an error without a code, such as that of `toBound`.
     const { code = 'SQLITE_ERROR', message } = error as NodeJS.ErrnoException
     if (!/^SQLITE_(ERROR|MISMATCH|TOOBIG)$/.test(code)) throw error
     return { refused: message }

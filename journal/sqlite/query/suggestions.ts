@@ -23,7 +23,10 @@ export class SuggestionIndex {
     this.#memTables = memTables
   }
 
-  /** Runs several queries: call it within a transaction. */
+  /**
+   * With `attribute`, completes the values of that attribute. Otherwise it completes keys and attribute names. It runs
+   * several queries: call it within a transaction.
+   */
   suggestions(query: SuggestionQuery): Suggested {
     const { attribute, prefix, limit } = query
     const type = `${encodeToken(query.type)}/`
@@ -56,12 +59,17 @@ export class SuggestionIndex {
       if (address === undefined) break
       const parent = parentOf(address)
       if (parent === undefined && !this.#memTables().has(address)) roots.push(address)
-      // '0' follows '/', so this skips all children.
+      // After a root, continue right behind it: a space sorts before all characters of addresses. After a child, skip
+      // all children of its parent: '0' follows '/'.
       from = parent === undefined ? `${address} ` : `${parent}0`
     }
     return roots
   }
 
+  /**
+   * Returns distinct attribute names, with one query for each. The first query includes `from`, and the later ones
+   * begin behind the name that was found last. `hidden(address)` is true for a row that a memtable shadows.
+   */
   #names(type: string, prefix: string, limit: number): string[] {
     const names: string[] = []
     for (let [from, beyond] = [type + prefix, '>=']; names.length < limit; beyond = '>') {
@@ -70,7 +78,7 @@ export class SuggestionIndex {
         from,
         type + prefix + LAST,
       )
-      // Half a surrogate pair does not come back as it is stored.
+      // Half a surrogate pair does not come back as it is stored, so the query could find the same name forever.
       if (name === undefined || (name === from && beyond === '>')) break
       names.push(name.slice(type.length))
       from = name
@@ -101,18 +109,22 @@ export class SuggestionIndex {
 function rangesOf(prefix: string): Range[] {
   if (prefix === '') return [[Number.NEGATIVE_INFINITY, LAST]]
   const text: Range = [prefix, prefix + LAST]
+  // The index has false as 0 and true as 1. The upper bound of a range is excluded.
   if ('true'.startsWith(prefix) || 'false'.startsWith(prefix)) return [[0, 2], text]
   const [, sign, digits, fraction] = /^(-?)(\d*)(?:\.(\d*))?$/.exec(prefix) ?? []
+  // `digits` is undefined if the prefix cannot begin a number, and empty for '-', which begins all negative numbers.
   if (digits === undefined) return [text]
   if (digits === '') return [[Number.NEGATIVE_INFINITY, 0], text]
   const [number, step] = [Math.abs(Number(prefix)), 10 ** -(fraction?.length ?? 0)]
-  // '12' begins 12.5, 120 and 1,200.
+  // '12' begins 12.5, 120 and 1,200, so it needs the ranges 12 to 13, 120 to 130 and so on, for 16 powers of ten. A
+  // prefix with a fraction needs only one range, as does '0': '1.2' begins the numbers from 1.2 to 1.3.
   const scales = Array.from(
     { length: fraction === undefined && number > 0 ? 16 : 1 },
     (_, power) => 10 ** power,
   )
   const numbers = scales.map((scale): Range => {
     const [low, high] = [number * scale, (number + step) * scale]
+    // For a negative prefix the range is mirrored. Its excluded upper bound is raised a little, to include `-low`.
     return sign === '' ? [low, high] : [-high, -low + Math.max(low * Number.EPSILON, Number.MIN_VALUE)]
   })
   return [...numbers, text]
