@@ -19,6 +19,7 @@ export async function checkEdit(given: Settings, call: ActivityCall): Promise<Ch
     const json: unknown = JSON.parse(JSON.stringify(edited, losslessOnly))
     const input = await parsedInput(settings, toolName, json)
     const stored = storedInput(input, json)
+    // The input will be stored in the answer's last step, so the size limit applies to both together.
     const step = piecesOf(history.data.messages.slice(-1)).at(-1)
     const problem =
       contentProblem('with this input the step', [step, stored], settings) ??
@@ -70,6 +71,7 @@ async function denialOf(
   const { toolApproval, tools, toolsContext = {}, runtimeContext = {} } = settings
   const { toolCallId, toolName, input } = call
   const toolCall = { type: 'tool-call', ...call }
+  // `toolApproval` is one function for all tools, or an object with a status or a function for each tool.
   let status: unknown =
     typeof toolApproval === 'function'
       ? await toolApproval({ toolCall, tools, toolsContext, messages, runtimeContext } as never)
@@ -78,6 +80,7 @@ async function denialOf(
     const toolContext = await checkedContext(tools?.[toolName], toolsContext[toolName])
     status = await status(input, { toolCallId, messages, toolContext, runtimeContext })
   }
+  // A status is a string such as 'denied', or an object with a `type` and a `reason`.
   const { type = status, reason } = Object(status)
   return type === 'denied' ? `toolApproval denies this input${reason ? `: ${reason}` : ''}` : undefined
 }

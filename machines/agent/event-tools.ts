@@ -45,6 +45,7 @@ interface Target<Event> {
   ): Promise<{ readonly handled: boolean; readonly snapshot: { readonly value: unknown } }>
 }
 
+/** The key of the method by which `offeredTools` asks an event tool whether its actor can take the event now. */
 const isOffered = Symbol('isOffered')
 const NO_FIELDS = jsonSchema<object>(
   { type: 'object', properties: {}, additionalProperties: false },

@@ -68,6 +68,7 @@ export async function generateStep(
   }
   if (error !== undefined) throw error
   const step = await result.finalStep
+  // If the stream ends before the provider has given a finish reason, the SDK reports 'other' without a raw reason.
   if (step.finishReason === 'other' && step.rawFinishReason === undefined) throw new Error(INTERRUPTED)
   return generated(settings, earlier, step, result)
 }
@@ -101,6 +102,8 @@ async function generated(
   if (finishReason === 'interrupted') throw new Error(INTERRUPTED)
   if (finishReason === 'error') throw new Error("the model's response ended with the finish reason 'error'")
   const content = [...earlier, step].flatMap(step => step.content)
+  // The ids of the calls that have a result or an error, or that were denied. An approved call still has to run. All
+  // other parts add `false`, which matches no id.
   const resolved = new Set(
     content.map(part => {
       if (part.type === 'tool-approval-response') return !part.approved && part.toolCall.toolCallId
@@ -119,12 +122,15 @@ async function generated(
   )
   const awaitsApproval = step.content.some(part => part.type === 'tool-approval-request' && !part.isAutomatic)
   if (ownCalls.length > 0 || awaitsProvider || awaitsApproval) return { step, isLast: false }
+  // The SDK parses the output only under this condition, and reading `result.output` throws otherwise. A response that
+  // was cut off is parsed too, if it has some text.
   const hasOutput =
     settings.output !== undefined &&
     (finishReason === 'stop' || (finishReason !== 'tool-calls' && text !== ''))
   return { step, isLast: true, ...(hasOutput && { output: await result.output }) }
 }
 
+/** Says why a response does not match the `output` schema. */
 export function mismatchOf({ message, cause }: NoObjectGeneratedError): string {
   return cause instanceof Error ? `${message} ${cause.message}` : message
 }

@@ -27,7 +27,10 @@ export function inputProblem(input: unknown, limits: Limits): string | undefined
   return contentProblem('the prompt', prompt, limits)
 }
 
-/** What is wrong with the event; undefined when it is valid. Format 4 ignores the fields that `newFieldsProblem` checks. */
+/**
+ * Says what is wrong with the event, or returns undefined. It checks only the fields that storage format 4 has, since
+ * an agent that runs by that format ignores the others. `newFieldsProblem` checks those.
+ */
 export function eventProblem(event: ActorEvent, limits: Limits): string | undefined {
   switch (event.type) {
     case 'MESSAGE':
@@ -100,6 +103,7 @@ export function isRecord(value: unknown): boolean {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
+/** Whether an optional field is absent, or is an object whose values all pass `isItem`. */
 function isRecordOf(value: unknown, isItem: (item: unknown) => boolean): boolean {
   return value === undefined || value === null || (isRecord(value) && Object.values(value).every(isItem))
 }
@@ -118,6 +122,8 @@ function partProblem(part: Part | undefined): string | undefined {
   if (part?.type === 'text') return typeProblem('text', part.text, 'string')
   if (part?.type !== 'file') return typeProblem('type', part?.type, 'string')
   const { url, providerReference } = part
+  // With a provider's reference, the `url` is not used. A `url` that is no string must be a Blob or a packed file, and
+  // must not be empty.
   const isValid =
     typeof url === 'string'
       ? URL.canParse(url) || Boolean(providerReference)
@@ -165,7 +171,7 @@ export function packInput(input: unknown): unknown {
   return { ...(input as object), prompt: prompt.map(packMessage) }
 }
 
-/** Leaves a message whose content is a string as it is. */
+/** Turns the files of a model message into large values. A `content` that is a string is text, and stays as it is. */
 export function packMessage<Message>(message: Message): Message {
   return typeof Object(message).content === 'string' ? message : packFiles(message)
 }
@@ -204,7 +210,10 @@ export function userParts(message: string | UIMessage): Part[] {
 const TEXT = { type: 'string' }
 const fields = (properties: object, ...required: string[]) => ({ type: 'object', properties, required })
 
-/** The simple forms of what an agent takes, for the verb `definition`. It also takes lists of messages, and files. */
+/**
+ * JSON Schemas of an agent's input and events, which the API's verb `definition` shows. They describe only the simple
+ * forms: an agent also takes lists of messages, and files.
+ */
 export const DESCRIBED_INPUTS = {
   input: fields({ prompt: TEXT }, 'prompt'),
   events: [

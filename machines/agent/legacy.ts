@@ -140,7 +140,7 @@ const BYTES_PER_TOKEN = 4
 class History {
   readonly #prompt: readonly ModelMessage[]
   readonly #steps: { readonly messages: readonly ModelMessage[]; readonly tokens: number }[] = []
-  /** For steps. */
+  /** The tokens that are left for steps, after those of the prompt. */
   readonly #tokensMax: number
   #tokens = 0
 
@@ -225,6 +225,7 @@ function* resolveWaiting(
   while (waiting.size > 0) {
     steps.context.waiting = [...waiting.values()].map(asWaitingCall)
     const event = yield* nextEvent(steps, [...waiting.values()], deadline)
+    // The deadline has passed. It applies only to approvals, so calls that wait for an output keep waiting.
     if (event === undefined) {
       for (const call of [...waiting.values()].filter(candidate => candidate.needsApproval)) {
         waiting.delete(call.toolCallId)
@@ -236,6 +237,8 @@ function* resolveWaiting(
     // The event is for an unknown call, for a call that is already answered, or of the wrong kind.
     if (call === undefined || call.needsApproval !== (event.type === 'TOOL_APPROVAL')) continue
     waiting.delete(call.toolCallId)
+    // An output or a denial ends the call. After an approval, a tool without `execute` goes on to wait for its output.
+    // Any other approved tool runs now, while a recursive call takes the events for the remaining calls.
     if (event.type === 'TOOL_OUTPUT') results.push(resultOf(call, modelOutput(event.output)))
     else if (!event.approved) results.push(resultOf(call, denied(event.reason)))
     else if (call.isAnsweredOutside) waiting.set(call.toolCallId, { ...call, needsApproval: false })
@@ -320,6 +323,7 @@ export async function callModel(settings: Settings, call: ActivityCall): Promise
         needsApproval: state === 'approval',
         isAnsweredOutside: runner !== 'execute',
       })),
+      // Only a response without tool calls is a final answer.
       ...(calls.length + results.length === 0 && { output }),
     }
   } catch (error) {

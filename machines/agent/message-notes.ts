@@ -31,6 +31,8 @@ export function readNotes(stored: readonly ModelMessage[]): {
   let messages: ModelMessage[] = []
   let forgottenBefore = 0
   const providerIds = new Map<string, string>()
+  // A note concerns the messages before its response. So it is applied to the messages collected so far, and then its
+  // own message is added without the note.
   for (const { providerOptions: { perdure = {}, ...providerOptions } = {}, ...message } of stored) {
     const note: Note = perdure
     for (const [own, id] of Object.entries(note.providerIds ?? {})) providerIds.set(own, id)

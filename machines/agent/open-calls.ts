@@ -1,6 +1,16 @@
 /**
  * Approves, starts and completes the tool calls of an answer's last step. This is a part of a `Transition`, so it only
  * changes the state and adds effects.
+ *
+ * A call is open until it has a result. Its `state` goes from `approval`, if it needs one, to `ready` and `running`.
+ * Its `runner` says where the result comes from:
+ * - `execute`: from an activity that calls the tool's `execute`.
+ * - `actor`: from a child actor. If agents work on the call, the calls that they wait for are listed in `nested`.
+ * - `event`: from the event TOOL_OUTPUT, which a browser or a program sends. Such a call stays `ready` meanwhile.
+ * - `provider`: from the model's provider. Such a call is open only while it waits for approval.
+ *
+ * Two more activities may run under a call's id before the tool does. `edit` validates an input that an approver has
+ * changed, and `check` validates an approved input again before an actor gets it.
  */
 
 import { toErrorValue } from '#actors/codec/codec.js'
@@ -67,9 +77,11 @@ export class OpenCalls {
     return this.#data.answer?.calls ?? []
   }
 
+  /** The calls that wait for an approval or an output, including those of sub-agents. */
   get waiting(): WaitingCall[] {
     return this.open.flatMap(
       ({ toolCallId, toolName, state, runner, edit, editError: error, nested = {} }): WaitingCall[] => {
+        // The call has got its approval, and the edited input is being validated.
         if (edit !== undefined) return []
         if (state !== 'approval' && runner !== 'event') return Object.values(nested).flat()
         const { input, approval } = this.#partOf(toolCallId)
@@ -88,6 +100,8 @@ export class OpenCalls {
     const free = toolCallConcurrency - this.open.filter(call => call.state === 'running').length
     const ready = this.open.filter(call => call.state === 'ready' && call.runner !== 'event')
     for (const { toolCallId, toolName, runner, unchecked } of ready.slice(0, Math.max(0, free))) {
+      // The tool's schema may have changed while the call waited for approval. The activity of an `execute` tool checks
+      // that itself, but an actor needs the activity `check` first. `mayUse` records its use, so keep it last.
       if (runner === 'actor' && unchecked !== undefined && mayUse(context, FORMAT_OF.checkedApprovals)) {
         this.#effects.push({ type: 'invoke', id: toolCallId, src: 'check', input: { toolCallId } })
         this.#change(toolCallId, { state: 'running', isChecking: true })
@@ -128,6 +142,9 @@ export class OpenCalls {
     return true
   }
 
+  /**
+   * Notes that a response is on its way to a sub-agent, which still lists the call as waiting until its next report.
+   */
   protected noteAnswered(subAgent: Address, wait: Wait): void {
     for (const { toolCallId, nested = {}, answered = [] } of this.open)
       if (subAgent in nested) this.#change(toolCallId, { answered: [...answered, wait] })
@@ -184,6 +201,7 @@ export class OpenCalls {
     return due.length > 0
   }
 
+  /** Stores a sub-agent's report of its waiting calls, and drops from `answered` the calls that no longer wait. */
   setNested(toolCallId: string, subAgent: Address, waiting: readonly WaitingCall[]): void {
     const call = this.#find(toolCallId)
     if (call === undefined) return
@@ -194,6 +212,7 @@ export class OpenCalls {
     this.#change(toolCallId, { nested, ...(answered && { answered }) })
   }
 
+  /** Takes the result of whatever ran under the call's id: the activity `edit` or `check`, or the tool itself. */
   complete(toolCallId: string, result: unknown): void {
     const call = this.#find(toolCallId)
     if (call === undefined) return
@@ -205,6 +224,7 @@ export class OpenCalls {
     try {
       if (!isActivity && this.#rules.subAgents.has(call.toolName))
         output = this.resultOf(result as AgentOutput<unknown>)
+      // An activity has already converted its output. Any other output is stored as JSON, unless it has files to keep.
       if (!isActivity && largestFileBytes(output) === 0) output = asJson(output)
     } catch (error) {
       return this.fail(toolCallId, toErrorValue(error).message)
@@ -220,6 +240,7 @@ export class OpenCalls {
    * @throws Error if the sub-agent has not finished
    */
   protected resultOf({ text, output, finishReason = 'stop', toolCalls }: AgentOutput<unknown>): unknown {
+    // A sub-agent has `toolCalls` if it gave its final answer as the input of a tool call.
     const invalid = toolCalls?.find(call => call.invalid)
     if (invalid !== undefined) throw new Error(`the answer of the sub-agent is invalid: ${invalid.error}`)
     if (toolCalls !== undefined)
@@ -233,6 +254,7 @@ export class OpenCalls {
   failWith(toolCallId: string, { name, message, details }: ErrorValue): void {
     const call = this.#find(toolCallId)
     if (call?.edit !== undefined) return this.#endEdit(call, { problem: message })
+    // The data parts that a tool wrote before it failed come in the error's `details`.
     const { parts } = Object(details)
     if (name === 'ToolFailed' && call?.runner === 'execute' && Array.isArray(parts)) this.#addData(parts)
     this.fail(toolCallId, message)
@@ -252,11 +274,14 @@ export class OpenCalls {
 
   /** Ends the calls that wait for a person, also in a sub-agent. Others continue. */
   dismissWaiting(reason: string): void {
+    // A call whose edited input is being validated has been approved. So it continues, unless it would go on to wait
+    // for an output.
     this.denyUnapproved(
       reason,
       this.open.filter(call => call.edit === undefined || call.runner === 'event'),
     )
     for (const { toolCallId, runner, nested = {}, answered } of this.open) {
+      // A sub-agent is stopped only if it waits for a response that is not already on its way.
       const isNested = Object.values(nested)
         .flat()
         .some(wait => !answered?.some(isSameWait(wait)))

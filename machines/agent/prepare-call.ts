@@ -60,7 +60,11 @@ export async function prepareCall(
   const windowStart = history.window.first
   const actor = actorOf(call)
   let cached = cache.get(actor)
+  // The cached messages were made from the history. If the window has moved before the first step, they are out of
+  // date.
   const isStale = steps.length === 0 && cached?.messages !== undefined && cached.windowStart !== windowStart
+  // An answer's first model call never uses the cache. A failed answer that is resumed keeps its id, and may have other
+  // call options.
   const isFirstCall = steps.length === 0 && call.attempt === 1 && repeat === undefined
   const isMiss = cached?.answerId !== answerId || isStale || isFirstCall
   if (cached === undefined || isMiss) {
@@ -69,10 +73,14 @@ export async function prepareCall(
     cached = { ...(await run(given, call, history, options)), answerId, windowStart }
   }
   const { settings } = cached
+  // The replaced messages have been stored with the first step, so they are dropped from the cache.
   if (steps.length > 0) cached = { settings, answerId, windowStart }
+  // Move the entry to the end of the map, so that the least recently used entry is the first.
   cache.delete(actor)
   cache.set(actor, cached)
   if (cache.size > CACHED_MAX) cache.delete(cache.keys().next().value!)
+  // After a miss the history is already converted with the agent's own tools, which is enough unless `prepareCall` has
+  // changed them.
   if (!isMiss || settings.tools !== given.tools) await history.convert({ ...given.tools, ...settings.tools })
   return cached
 }
@@ -92,7 +100,9 @@ function inheritedOptions(call: ActivityCall, actor = actorOf(call)): unknown {
     answer,
     lastAnswer,
   }: Partial<AgentData> = Object(readWorkflowState(state).data.context)
-  // The cleanup of a stopped workflow may outlast the answer, and the next one may be for another user.
+  // Find the answer that made this tool call. It need not be the present one: the cleanup of a stopped workflow may
+  // outlast its answer, and the next answer may be for another user. If that answer is no longer stored, and the agent
+  // uses call options, they are `LOST`.
   const id = messages.findLast(message => toolPart(message.parts, caller.toolCallId))?.id
   const known = [answer, lastAnswer].filter(candidate => candidate !== undefined)
   const calling = known.find(candidate => candidate.id === id)
@@ -113,6 +123,7 @@ async function parsedOptions(
 ): Promise<unknown> {
   const checked = options === LOST ? undefined : await checkedOptions(given, options)
   if (checked?.success) return checked.value
+  // The options are the agent's own. Below this line they are inherited from a calling agent.
   if (checked && answer.options !== undefined) throw invalidOptions(checked.error.message)
   // The calling model gets the reason, so it leaves out the schema's error, which may quote the options.
   const reason = checked ? 'its callOptionsSchema refuses them' : 'the answer that called it has ended'
@@ -138,6 +149,7 @@ async function run(
   const value = await parsedOptions(given, call, history, callOptions)
   const initial = history.initialMessages
   const [question] = history.entries.find(entry => entry.number === history.answer.question)?.parts ?? []
+  // An agent that was started with a text passes that text as `prompt`. Any other agent passes its messages.
   const prompt = !history.data.isConversation && question?.type === 'text' ? question.text : initial
   const count = initial.length
   const passed = { ...callSettings(given), stopWhen: given.stopWhen ?? DEFAULT_STOP }
@@ -149,6 +161,7 @@ async function run(
     : 'expected settings with a model, as in ({ options, ...settings }) => settings'
   if (refusal !== undefined)
     throw new InvalidArgumentError({ parameter: 'prepareCall', value: undefined, message: refusal })
+  // A setting that `prepareCall` was given and has not returned is removed. It does not fall back to the agent's.
   const unset = Object.fromEntries(Object.keys(passed).map(name => [name, undefined]))
   const settings = {
     ...given,
@@ -157,6 +170,7 @@ async function run(
     maxRetries: result.maxRetries ?? given.maxRetries,
   }
   const changed = result.messages ?? result.prompt ?? prompt
+  // `prepareCall` may have added messages to the array in place, which shows in its length.
   if (changed === prompt && initial.length === count) return { settings }
   return { settings, messages: typeof changed === 'string' ? [{ role: 'user', content: changed }] : changed }
 }

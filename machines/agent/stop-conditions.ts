@@ -42,6 +42,7 @@ export async function isStoppedBy(
       return false
     }
   }
+  // The same calls under a made-up tool name. A condition that only counts calls is met by these too.
   const otherCalls = parts
     .filter(isToolUIPart)
     .map(part => ({ ...part, type: 'tool-?', input: {}, output: {} }) as Part)
@@ -79,12 +80,14 @@ export async function withAnswers(
   let { parts, calls, record } = recorded
   for (const { toolCallId, toolName, invalid, providerExecuted } of step.toolCalls) {
     const isReady = calls.some(call => call.toolCallId === toolCallId && call.state === 'ready')
+    // A call with an invalid input may be an answer too. It already has its error as a result.
     if (providerExecuted || !(isReady || invalid) || !hasNoOutput(settings, toolName)) continue
     const isNamed = await isStoppedBy(settings, earlier, step, [toolPart(parts, toolCallId) ?? []].flat())
     if (isNamed && mustCall) {
       answerCalls.push(toolCallId)
       if (isReady) parts = withUpdate(parts, { toolCallId, state: 'output-available', output: null })
     } else if (isReady && (isNamed || mustCall || typeof toolChoice === 'object'))
+      // The settings look as if an answer tool was meant, but the call is going to wait.
       log.warn({ toolName }, NO_ANSWER_TOOL)
   }
   if (answerCalls.length === 0) return recorded

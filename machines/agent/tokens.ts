@@ -43,6 +43,7 @@ export function costOf(messages: readonly ModelMessage[]): Cost {
   const withoutBase64 = (key: string, value: unknown) => {
     if (key === 'text') return value
     if (typeof value !== 'string' || value.length <= INLINE_BYTES_MAX || /[^\w+/=]/.test(value)) return value
+    // 'JVBER' is how the base64 of '%PDF' begins. Any other file is counted as an image.
     addFile(value.startsWith('JVBER') ? 'application/pdf' : 'image', value)
     return ''
   }
@@ -77,8 +78,10 @@ function dataOf(value: unknown): Data | undefined {
   if (value instanceof URL) return dataOf(value.href)
   if (typeof value === 'string') {
     if (value.startsWith('data:')) return value.slice(value.indexOf(',') + 1)
+    // A string that begins with a scheme such as `https:` is a link. Any other string is base64.
     return /^[a-z][\w+.-]{0,30}:/i.test(value) ? undefined : value
   }
+  // The SDK may wrap the content in an object, such as `{ type: 'data', data }`.
   const { data, url, text } = Object(value)
   if (typeof text === 'string') return Buffer.from(text)
   return (data ?? url) === undefined ? undefined : dataOf(data ?? url)
@@ -103,12 +106,14 @@ function pagesOf(pdf: Buffer): number {
   const count = (bytes: Buffer) => bytes.toString('latin1').match(/\/Type\s*\/Page\b/g)?.length ?? 0
   let pages = count(pdf)
   let left = INFLATED_BYTES_MAX
+  // `/ObjStm` marks an object stream, whose compressed data begins on the line after the next keyword `stream`.
   for (let at = pdf.indexOf('/ObjStm'); at !== -1 && left > 0; at = pdf.indexOf('/ObjStm', at)) {
     const keyword = pdf.indexOf('stream', at)
     if (keyword === -1) break
     at = pdf.indexOf('\n', keyword) + 1 || pdf.length
     try {
       const objects = inflateSync(pdf.subarray(at), { maxOutputLength: left })
+      // The fixed charge also limits the number of streams, however small they are.
       left -= objects.length + 1_000
       pages += count(objects)
     } catch {

@@ -40,6 +40,7 @@ function replaceDate(): () => void {
   const replacement: DateConstructor = new Proxy(outer, {
     apply: () => new outer(now()).toString(),
     construct: (_, parts, target) =>
+      // `new Date()` makes an ordinary date with the task's time. A subclass of `Date` keeps its own prototype.
       Reflect.construct(outer, parts.length === 0 ? [now()] : parts, target === replacement ? outer : target),
     get: (_, key) => (key === 'now' ? now : Reflect.get(outer, key)),
   })

@@ -62,6 +62,7 @@ function wrap<Source>(
   }
 }
 
+/** The properties that a wrapper takes over from the real function, such as `name`, `length` and `hrtime.bigint`. */
 function ownProperties(real: AnyFunction): PropertyDescriptorMap {
   const { prototype: _, ...properties } = Object.getOwnPropertyDescriptors(real) as PropertyDescriptorMap
   return properties
@@ -80,11 +81,13 @@ function partOf(buffer: Fillable, offset = 0, size?: number): Uint8Array {
   return all.subarray(from, size === undefined ? undefined : from + size * unit)
 }
 
+/** A version 7 UUID: 12 hex digits of the time, the version digit, and then the rest of a version 4 UUID. */
 function uuidV7(next: RandomBits, at: number): string {
   const time = Math.floor(at).toString(16).padStart(12, '0')
   return `${time.slice(0, 8)}-${time.slice(8)}-7${randomUuid(next).slice(15)}`
 }
 
+/** The result of `process.hrtime` at the time `at`. Given an earlier result, it returns the difference. */
 function hrtime(at: number, [seconds, nanoseconds] = [0, 0]): [number, number] {
   const left = Math.floor(at % 1_000) * 1e6 - nanoseconds
   const wholeSeconds = Math.floor(at / 1_000) - seconds

@@ -94,6 +94,8 @@ export class FilledBuffers {
     if (bytes.length < POOL_BYTES_MIN) return list
     bytePools.firstStack ??= new Error('a large buffer was filled here').stack
     const filled = list ?? new FilledBuffers()
+    // A buffer that is filled again replaces its earlier entry. Only a short list is searched for that entry, so that
+    // filling many buffers does not take quadratic time.
     const isSame = (candidate: Uint8Array) =>
       candidate.buffer === bytes.buffer &&
       candidate.byteOffset === bytes.byteOffset &&
@@ -124,9 +126,11 @@ export class FilledBuffers {
    * @param body the body of the workflow that has run, if any
    */
   refill(result: unknown, body: object | undefined): void {
+    // The result may refer to a part of a buffer. Those parts are saved here, and written back after the refill.
     const held = viewsIn(result).map(view => [view, view.slice()] as const)
     const pools = body === undefined ? this.#all : likelyPools(this.#all)
     const changes = pools.flatMap(bytes => {
+      // A buffer that has been transferred since it was filled is empty.
       if (bytes.length === 0) return []
       const inStep = new Uint8Array(bytes)
       fillReally(bytes)
@@ -156,8 +160,9 @@ const NEAR_CHARACTERS = 1_000
 const poolFills = new BoundedMap<string, boolean>(1_000)
 
 /**
- * Whether the caller of `callee` makes a string of the bytes at once and hands that out piece by piece, as nanoid does from version 6
- * on. A string cannot be refilled, so it must never get the bytes of a step. Such a call counts for the warning.
+ * Whether the caller of `callee` makes a string of the bytes at once and hands that out piece by piece, as nanoid does
+ * from version 6 on. A string cannot be refilled, so it must never get the bytes of a step. A true result is also
+ * counted, so that `PoolWarning` reports it.
  */
 export function fillsStringPool(view: unknown, callee: (view: never) => unknown): boolean {
   if (!Buffer.isBuffer(view)) return false
@@ -177,22 +182,26 @@ function isPoolFill(sites: readonly NodeJS.CallSite[]): boolean {
   if (call === undefined) return false
   const file = call.getFileName() ?? ''
   const text = fileText(file)
-  // A bundler's development server evaluates each module under its name.
   const isNanoid = /[\\/]nanoid[\\/]/.test(file)
+  // A bundler's development server evaluates each module under a name that is no readable file, so only the name can
+  // tell.
   if (text === '' && isNanoid) return true
   const lineStarts = lineStartsIn(text)
   const around = (site: NodeJS.CallSite, characters: number): [string, string] => {
     const at = offsetInFile(site, lineStarts)
     return [text.slice(Math.max(0, at - characters), at), text.slice(at, at + characters)]
   }
-  // The positions are not those of the file if a loader has transformed it, as tsx does for CommonJS. `random` of nanoid has no pool.
+  // If the call is not at its position, a loader has transformed the file, as tsx does for CommonJS. The whole text is
+  // then searched, instead of the text around the call.
   if (
     !around(call, 2 * FILL.length)
       .join('')
       .includes(FILL)
   ) {
+    // TypeScript that calls `getRandomValues` itself is the program's own code, and needs no warning.
     const isOwnSource = /\.[cm]?tsx?$/.test(file) && text.includes(FILL)
     if (!isNanoid && !isOwnSource) note(unknownCallers)
+    // nanoid's function `random` fills a buffer too, but keeps no pool.
     return text.includes(BEFORE_POOL_FILL) && TO_STRING.test(text) && outer?.getFunctionName() !== 'random'
   }
   return sites.some(site => {
@@ -205,6 +214,7 @@ function isPoolFill(sites: readonly NodeJS.CallSite[]): boolean {
 function viewsIn(value: unknown): Uint8Array[] {
   const views: Uint8Array[] = []
   const found = new Set([value])
+  // The loop also visits the values that it adds to `found`, each of them once.
   for (const pool of found) {
     if (typeof pool !== 'object' || pool === null) continue
     if (ArrayBuffer.isView(pool)) {

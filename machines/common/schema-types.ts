@@ -23,7 +23,10 @@ export type SentInput<Schema, Otherwise> = [Schema] extends [StandardSchemaV1]
     SchemaType<Schema, 'input', never> | (undefined extends SchemaType<Schema, 'input', never> ? void : never)
   : Otherwise
 
-/** zod types an empty object as `Record<string, never>`, which would not admit the event's `type`. */
+/**
+ * The fields that a schema adds to an event. zod types an empty object as `Record<string, never>`, which would not
+ * admit the event's `type`, so that adds nothing.
+ */
 type FieldsIn<Value> = Value extends Record<string, never> ? unknown : Value
 
 type Flat<Value> = Value extends unknown ? { [Key in keyof Value]: Value[Key] } : never
@@ -64,7 +67,10 @@ type FieldsOf<Event, Type> = Event extends { type: infer Own }
     : never
   : never
 
-/** The event types that a descriptor such as `order.*` matches. A list of unknown strings says nothing. */
+/**
+ * The event types that a descriptor such as `order.*` matches. The plain type `string` matches none, since it does not
+ * say which descriptors were given.
+ */
 type TypesOf<Descriptor> = string extends Descriptor
   ? never
   : Descriptor extends `${infer Prefix}.*`
@@ -77,7 +83,10 @@ type ExternalEvents<Event, Internal> = [Internal] extends [never]
   ? Event
   : Exclude<Event, { type: TypesOf<Internal> }>
 
-/** The machine with the input and events that senders pass. */
+/**
+ * The machine with the input and events that senders pass. Without schemas and internal events, it is the machine
+ * itself.
+ */
 export type MachineForSenders<
   Machine extends AnyStateMachine,
   InputSchema,

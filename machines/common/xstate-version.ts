@@ -6,7 +6,7 @@ import { createRequire } from 'node:module'
 import { SetupError } from '#actors/errors/errors.js'
 import { here } from '#actors/util/here.js'
 
-/** The range of the peer dependency is `^` and this. */
+/** The oldest supported version. The peer dependency in package.json is the range `^` followed by this version. */
 const OLDEST = '5.28.0'
 /** The version of `xstate-newest` in package.json. */
 export const NEWEST_TESTED = '5.33.4'

@@ -52,6 +52,7 @@ export function calls(called: AnyDefinition | string, options: CallsOptions = {}
       `calls('${actorType}'): expected options, found ${typeof options}: pass { key, event } with each call`,
     )
   CALLS_OPTIONS.assertForSetup(options)
+  // Only the logic of a workflow has `findCall`.
   if (typeof called !== 'string' && called[behavior].logic.findCall === undefined)
     throw new SetupError(
       'InvalidDefinition',
@@ -60,10 +61,12 @@ export function calls(called: AnyDefinition | string, options: CallsOptions = {}
         type: actorType,
       },
     )
+  // A runtime acts on the `source` with which the logic is tagged below, and never runs this function.
   const logic = fromPromise<unknown, Call<EventObject>>(() => {
     const unreachable = `calls('${actorType}') needs a Perdure runtime: under plain createActor, provide() another logic in its place`
     return Promise.reject(new Error(unreachable))
   })
+  // The default is the longest possible time, and the minimum is 1 ms.
   const timeoutMs = number('timeoutMs', options.timeoutMs, TIMEOUT_MS_MAX, 1)
   const source = { kind: 'ask', actorType, timeoutMs } as const
   return tagged(logic, source, source)
