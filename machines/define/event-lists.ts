@@ -34,6 +34,7 @@ export function checkedEventLists(type: string, options: EventLists, handled: re
 
 function problemOf(name: string, handled: readonly string[]): string | undefined {
   if (isReservedType(name)) return `the event type '${name}' is reserved`
+  // Either the listed name or the machine's own type may be a wildcard, such as `order.*`.
   if (handled.some(own => matchesEvent(name, own) || matchesEvent(own, name))) return undefined
   const meant = nearMiss(name, handled)
   return `no transition has the event type '${name}'${meant === undefined ? '' : `; did you mean '${meant}'?`}`

@@ -12,7 +12,7 @@ import { machineOf, wrapLogic } from '../statechart/machine-of.js'
 /** Messages of V8 for changes to frozen values, and of `freezeDeep` for others. */
 const IN_PLACE =
   /read only property|is not extensible|Cannot (delete|redefine) property|^Cannot \w+ in place$/m
-/** The file position in a line of a stack trace, if it is in a user's file. */
+/** Captures `file:line:column` in a line of a stack trace. The line of a built-in such as `Array.push` has none. */
 const FILE_LOCATION = /(?:file:\/\/)?([^\s(]+:\d+:\d+)\)?$/
 
 /** Only for machines: stores, reducers and workflows store the values that they changed in place. */

@@ -1,4 +1,9 @@
-/** Reads from a stored outline what an upgrade must know about code that is no longer registered. */
+/**
+ * Reads from a stored outline what an upgrade must know about code that is no longer registered.
+ *
+ * An outline is the structure of a definition as a tree of strings. The user's strings are quoted in it, and `textOf`
+ * unquotes them. An array is an object with its indexes as keys.
+ */
 
 import type { Behavior, Outline } from '#actors/model/definition.js'
 import type { ActorLogic, Source } from '#actors/model/logic.js'
@@ -27,12 +32,16 @@ export function outlinedCode(
   srcs: readonly string[] = [],
 ): OutlinedCode | undefined {
   const outline = srcs.reduce(sourceOutline, root)
+  // An outline with a `kind` is that of a source that Perdure has made, such as an activity, an `each` or a store as a
+  // child. It does not show the source's own states or context.
   if (typeof outline !== 'object' || outline.kind !== undefined) return undefined
   if (!known.has(outline))
     known.set(outline, {
       kind: outline.config ? 'machine' : outline.workflow ? 'workflow' : 'store',
       machine: machineIn(outline),
       context: partOf(outline.config ?? outline, 'context'),
+      // The event types are the keys of a store's config, or the items of a list if the store was made by
+      // `createStore`.
       storeEvents: Object.entries(outline.on ?? {}).map(([key, value]) => textOf(value) ?? key),
       entryOf: path => entryIn(outline, path),
       source: src => sourceFrom(sourceOutline(outline, src)),
@@ -59,6 +68,8 @@ function machineIn(outline: Outline): AnyStateMachine | undefined {
 }
 
 function entryIn(outline: Outline, path: readonly string[]): ReturnType<OutlinedCode['entryOf']> {
+  // `itemsOf` takes `entry: []` for one empty action, which is dropped. A named action is replaced by its
+  // implementation.
   const actions = itemsOf(partOf(outline, 'config', ...path.flatMap(key => ['states', key]), 'entry'))
     .filter(action => Object.keys(action).length > 0)
     .map(action => partOf(outline, 'implementations', 'actions', nameOf(action) ?? '') ?? action)
@@ -68,10 +79,12 @@ function entryIn(outline: Outline, path: readonly string[]): ReturnType<Outlined
   return { hasActions: actions.length > 0, delayed }
 }
 
+/** Returns the outline of the logic that a machine, a workflow or an `each` invokes under the name `src`. */
 function sourceOutline(outline: Outline | undefined, src: string): Outline | undefined {
+  // XState names inline logic `xstate.invoke.<index>.<id of the state>`. Such logic is found in that state's `invoke`.
   const [, index, stateId] = /^xstate\.invoke\.(\d+)\.(.*)$/s.exec(src) ?? []
   const machine = stateId === undefined ? undefined : outlinedCode(outline)?.machine
-  // An `each` of children has one source.
+  // Any other name is found under `actors`, except in an `each` of children, whose only source is `child`.
   if (machine === undefined)
     return partOf(outline, 'child') ?? partOf(partOf(outline, 'implementations') ?? outline, 'actors', src)
   const path = statesById(machine).get(stateId!)?.path ?? []
@@ -83,6 +96,7 @@ function sourceFrom(outline: Outline | undefined): Source | undefined {
   if (typeof outline !== 'object') return undefined
   const { kind, child, of, once, queue, isLimited } = outline
   return {
+    // A machine or a workflow has no `kind`. An `each` that has a `child` runs as a child machine, whatever its `kind`.
     kind: (child === undefined && textOf(kind)) || 'child',
     of: sourceFrom(of),
     policy: { once: once === 'true', queue: textOf(queue), throttle: isLimited && {} },

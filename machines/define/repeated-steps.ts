@@ -28,9 +28,12 @@ export function repeatedSteps(
   const { recorded, data: before } = readWorkflowState(old.record.state)
   const outcomes = recorded.read().flatMap(row => row.outcomes)
   const succeeded = outcomes.filter(outcome => 'output' in outcome).map(({ id }) => nameOf(id))
+  // The names of the old run's successful calls that the new run has not made so far.
   const open = new Set(succeeded.filter(name => mayCallAgain(name, old.behavior.logic, logic)))
   const unused = new UnusedOutcomes(outcomes)
   const [repeats, mayRepeat]: [string[], string[]] = [[], []]
+  // Each round moves the calls for which the new run waits from `open` to `found`, and then gives the run the old
+  // outcomes. `found` is `repeats` until the new run has caught up with the old one, and `mayRepeat` from then on.
   let [state, found] = [restarted, repeats]
   while (state.data.status === 'active') {
     const { data } = state
@@ -41,11 +44,14 @@ export function repeatedSteps(
     if (hasCaughtUp) found = mayRepeat
     const next = afterRound(logic, state, unused, context)
     if (next === undefined) {
+      // The old outcomes lead no further. If the run has not caught up, any open call may still follow. If it has, only
+      // those calls count that the new code has moved behind the present wait.
       const later = hasCaughtUp ? movedAhead([...open], logic, state, old, outcomes, context) : open
       return { repeats, mayRepeat: [...mayRepeat, ...later] }
     }
     state = next
   }
+  // The run may have failed only because it got the old outcomes. Then the open calls cannot be ruled out.
   const hasFailed = state.data.status === 'error'
   return { repeats, mayRepeat: hasFailed ? [...mayRepeat, ...open] : mayRepeat }
 }
@@ -167,6 +173,8 @@ class UnusedOutcomes {
         return [{ type: 'event', event: outcome.output as ActorEvent }]
     }
     const timed = (name: string): boolean => name === 'receive' || name === 'sleep'
+    // The plain key `receive` holds the outcomes without an event, such as time-outs. `pop` uses up the one that is
+    // found.
     const id = waits.find(wait => timed(nameOf(wait)) && this.#byName.get(nameOf(wait))?.pop() !== undefined)
     return id === undefined ? [] : [{ type: 'timer', id, event: { type: id } }]
   }
@@ -178,6 +186,8 @@ export function mayCallAgain(
   old: Pick<ActorLogic, 'source'>,
   next: Pick<ActorLogic, 'source' | 'hasUndeclaredSteps'>,
 ): boolean {
+  // A name without a source is that of an inline step, of `sleep` or `receive`, or of one of the run's own records.
   if (old.source(name) === undefined) return isCallName(name)
+  // With `hasUndeclaredSteps`, the next version may make the same call as an inline step.
   return next.source(name) !== undefined || next.hasUndeclaredSteps === true
 }

@@ -44,6 +44,7 @@ function convertSteps(recorded: RecordedSteps, conversion: Conversion): Recorded
     if ('error' in outcome) return outcome
     const { id, output } = outcome
     if (id === BEGINNING) return { id, output: conversion.input(output) }
+    // A `receive` that has timed out has no event to convert.
     if (nameOf(id) !== 'receive' || output === undefined) return outcome
     return { ...outcome, output: conversion.event(output as ActorEvent, 'that it has received') }
   }
@@ -56,6 +57,8 @@ function assertReplays(logic: WorkflowActorLogic, old: OldActor, bytes: Uint8Arr
   try {
     const state = logic.decode(bytes)
     const problem = logic.replayProblem(state, address)
+    // A problem with `missed` only warns that the run would continue without a part of the change. It does not refuse
+    // the upgrade by itself, so the strict replay below decides.
     if (problem !== undefined && problem.missed === undefined) throw problem
     assertSameTimeOuts(
       strictlyReplayedBody(logic.definition, state, address, inferredInputs(old)),
@@ -69,6 +72,7 @@ function assertReplays(logic: WorkflowActorLogic, old: OldActor, bytes: Uint8Arr
       { cause },
     )
   }
+  // The work in progress continues under the new version, so its source must still be of the same kind.
   const isChanged = ({ src }: { readonly src: string }): boolean =>
     kindOf(logic.source(src)) !== kindOf(old.behavior.logic.source(src))
   assertNotRunning(address, [...invocations, ...children].filter(isChanged))
@@ -95,6 +99,7 @@ function inferredInputs({ behavior, record }: OldActor): InferredInputs | undefi
   } catch {
     // The upgrade may be the repair of old code that was edited. Its inputs count as far as it replays.
   }
+  // So far `inputs` has collected what the replay gave it. From now on it compares a replay with those inputs.
   inputs.isComplete = true
   return inputs
 }
@@ -103,6 +108,8 @@ function inferredInputs({ behavior, record }: OldActor): InferredInputs | undefi
 function assertSameTimeOuts({ waits }: Body, timers: readonly Timer[]): void {
   const set = new Set(timers.map(({ id }) => id))
   for (const { id, types, timer } of waits.pending.all) {
+    // Only a `receive` has `types`. `set` says whether the record has a timer for it, and `timer.effect` whether the
+    // new code has set one.
     if (types === undefined || set.has(id) === (timer?.effect !== undefined)) continue
     const [was, is] = set.has(id) ? ['with', 'without'] : ['without', 'with']
     throw new Error(`it waits for ${types.join(', ')} ${was} a time-out, but the code waits ${is} one`)

@@ -21,6 +21,8 @@ export function isMachine(logic: unknown): logic is AnyStateMachine {
 export function kindOf(logic: unknown): LogicKind {
   if (isMachine(logic)) return 'machine'
   if (!isLogic(logic) || typeof logic.config !== 'function') return 'unknown'
+  // Of XState's creators, only `fromTransition` makes logic without `start`. Promise and observable logic each end at
+  // an event of their own, and callback logic ends at neither.
   if (logic.start === undefined) return 'transition'
   if (statusAfter(logic, 'xstate.promise.resolve') === 'done') return 'promise'
   if (statusAfter(logic, 'xstate.observable.complete') === 'done') return 'observable'

@@ -1,6 +1,9 @@
 /**
  * Marks logic made by `activity`, `asks`, `each` and definitions with its source: a property on the XState logic, which
  * `provide`, `setup` and plain `createActor` keep and ignore.
+ *
+ * A **source** tells the engine what an invocation runs: an activity with its policy, a request to another actor, or
+ * the logic of a child.
  */
 import type { AnyActorLogic } from 'xstate'
 import type { Source } from '#actors/model/logic.js'

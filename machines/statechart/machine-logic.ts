@@ -96,6 +96,7 @@ function whyStateNotCompilable(node: AnyStateNode): string | undefined {
   return undefined
 }
 
+/** Whether a guard is an unsupported built-in, or a falsy value such as `null`, whose meaning is left to XState. */
 function isUnknown(guard: unknown): boolean {
   return guard !== undefined && (!guard || isUnsupportedGuard(guard))
 }

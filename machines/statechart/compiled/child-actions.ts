@@ -17,6 +17,8 @@ export interface SpawnChild {
 
 export function spawnChildOp(machine: AnyStateMachine, action: SpawnChild): Op {
   const { id, systemId, src, input, syncSnapshot } = action
+  // Named logic is looked up at the first run. If the name is unknown, the action is recorded without an `actorRef`,
+  // and the step fails when its effects are made.
   let logic = typeof src === 'string' ? undefined : (src as object)
   return step => {
     if (typeof src === 'string') logic ??= namedLogic(machine, src)
@@ -40,6 +42,7 @@ export function stopChildOp(child: StoppedChild): Op {
     const found = (typeof named === 'string' ? childIn(step.children, named) : named) as
       | { id: string }
       | undefined
+    // XState makes a new snapshot even if there is no such child, so the step counts as changed either way.
     if (found) step.removeChild(found.id)
     else step.changed = true
     step.record('xstate.stopChild', found)
@@ -117,6 +120,7 @@ function spawnFromAssign(
   return step.spawn(logic, src, { id, systemId, syncSnapshot, input })
 }
 
+/** Matches the name that XState gives to inline logic: `xstate.invoke.<index>.<id of the state>`. */
 const inline = /^xstate\.invoke\.(\d+)\.(.*)/s
 
 /**

@@ -1,5 +1,8 @@
 /**
  * A compiled machine: its states, its configurations, and the programs and plans computed so far for each configuration.
+ *
+ * A **configuration** is a set of active states. A program (`Selector`) finds the transitions that an event enables in
+ * a configuration, and a **plan** lists the actions and the next configuration that result from taking them.
  */
 
 import { limits } from '#actors/limits/limits.js'
@@ -79,6 +82,7 @@ export class CompiledMachine implements Planner {
     const { selectors } = configuration
     const type = this.#typeFor(scope.event.type)
     let selector = selectors.get(type)
+    // A cached undefined means that no active state handles the event.
     if (selector === undefined && !selectors.has(type)) {
       const of = (node: AnyStateNode) => candidates(this.states.get(node)!.on, scope.event.type)
       selector = selectorFor(this.root, configuration.value, of)
@@ -94,6 +98,7 @@ export class CompiledMachine implements Planner {
   #typeFor(type: string): string {
     if (this.#named.has(type)) return type
     const matching = this.#wildcards.filter(descriptor => matchesWildcard(type, descriptor))
+    // The NUL characters keep this key apart from the event types that states name.
     return `\0${matching.join('\0')}`
   }
 
@@ -104,6 +109,7 @@ export class CompiledMachine implements Planner {
   ): MicrostepPlan {
     const { plans } = configuration
     const [first] = enabled as readonly [Transition]
+    // In the usual case, the transition itself is the key, so that no string has to be built.
     const key = enabled.length === 1 && !first.usesHistory ? first : planKey(enabled, history)
     return plans.get(key) ?? plans.keep(key, microstep(this, configuration, enabled, history))
   }

@@ -39,10 +39,13 @@ interface Invocation extends SpawnChild {
 }
 
 export function compileStates(machine: AnyStateMachine, nodes: readonly AnyStateNode[]): CompiledStates {
-  // If a default entry anywhere uses a history state, every transition is taken to depend on history.
+  // If the `initial` of any state is a history state, a transition may reach history without having it as its target.
+  // Then `usesHistory` is always true. The variable `always` has nothing to do with XState's eventless transitions.
   const always = nodes.some(entersByHistory)
   let count = 0
   const transition = ({ source, target, reenter, actions, guard }: ResolvedTransition): Transition => {
+    // Selecting transitions returns a list, which usually has one item. So each transition keeps a list of only itself,
+    // and no step has to allocate that list.
     const alone: Transition[] = []
     const compiled: Transition = {
       number: count++,

@@ -31,11 +31,16 @@ export class Configuration implements ActiveStates {
   readonly nodes: readonly AnyStateNode[]
   readonly value: StateValue
   readonly tags: ReadonlySet<string>
-  /** Selection programs by event type. Their number is limited by the types that the machine names. */
+  /**
+   * The programs that select transitions, by event type. The value is undefined if no active state handles the type.
+   * Their number is limited by the types that the machine names.
+   */
   readonly selectors = new Map<string, Selector | undefined>()
   /** For each atomic state, the eventless transitions to check, innermost first. */
   readonly eventless: readonly (readonly Transition[])[]
+  /** The key is the one enabled transition, or a text if there are several or the plan depends on history. */
   readonly plans = new BoundedMap<Transition | string, MicrostepPlan>(CACHED_PLANS_MAX)
+  /** The configuration with the same states in document order. `CompiledMachine.normalized` sets it on first use. */
   normalized: Configuration | undefined
 
   constructor(

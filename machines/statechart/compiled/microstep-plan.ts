@@ -68,7 +68,10 @@ export function initialMicrostep(
   }
 }
 
-/** Completes a plan. A machine that is done exits all its states. */
+/**
+ * Returns the configuration after a microstep, or undefined if neither the states nor their history change. If the
+ * machine is done, this also adds the exit actions of all its states to `ops`.
+ */
 function nextOf(
   { states, configurationOf }: Planner,
   from: Configuration,
@@ -130,6 +133,7 @@ function enterStates(
   root?: AnyStateNode,
 ): boolean {
   const entry = computeEntrySet(edges, history)
+  // The parallel states whose done event this microstep has raised, so that none is raised twice.
   const finished = new Set<AnyStateNode>()
   let done = false
   for (const node of entry.states) {
@@ -159,6 +163,8 @@ function completeFinal(
 ): AnyStateNode | undefined {
   const { parent } = node
   if (parent?.type === 'compound') ops.push(raiseDoneState(parent.id, node.output))
+  // A final state completes its compound parent. That may in turn complete a parallel state above it, and so on upward.
+  // `above` is the next state to check, and becomes undefined once the root is done.
   let above = parent?.type === 'parallel' ? parent : parent?.parent
   let completed = above ?? node
   while (above?.type === 'parallel' && !finished.has(above) && isInFinalState(above, active)) {
@@ -202,6 +208,7 @@ class Entry {
   add(edge: TransitionEdge): void {
     const domain = getTransitionDomain(edge, this.#history)
     for (const target of edge.target ?? []) {
+      // A state that targets itself without `reenter` stays active. Only its descendants are entered again.
       const stays = edge.source === target && edge.source === domain && !edge.reenter
       if (!isHistory(target) && !stays) this.#enterByDefault(target)
       this.#addDescendantStatesToEnter(target)
@@ -210,6 +217,7 @@ class Entry {
     const within = edge.source.parent === undefined && edge.reenter ? undefined : domain
     for (const target of getEffectiveTargetStates(edge.target, this.#history)) {
       const ancestors = getProperAncestors(target, domain)
+      // All regions of a parallel domain have been exited, so those without a target must be entered again too.
       if (domain?.type === 'parallel') ancestors.push(domain)
       this.#addAncestorStatesToEnter(ancestors, within)
     }
@@ -329,6 +337,7 @@ function raiseDoneState(id: string, output: unknown): Op {
 
 /** Ends the machine. `completed` is the state that completed it; the machine's output may use that state's output. */
 function finishMachine(root: AnyStateNode, completed: AnyStateNode): Op {
+  // If the root itself has completed, as a parallel root does, its `output` is the machine's and is resolved only once.
   const below = completed.parent === undefined ? undefined : completed.output
   return step => {
     step.status = 'done'

@@ -43,6 +43,11 @@ export function machineFromOutline(config: Outline): AnyStateMachine | undefined
   }
 }
 
+/**
+ * Converts the outline of a state back to a config. In an outline every value is a string, so `true` is 'true' and a
+ * user's string is quoted. An empty array looks like an empty object, so `invoke: []` and `always: []` are dropped
+ * here.
+ */
 function stateConfig(state: Outline): object {
   const { id, type, history, target, initial, states, invoke, on, after, always, onDone } = state as Branch
   return defined({
@@ -65,7 +70,7 @@ function stateConfig(state: Outline): object {
 function invokeConfig(invoke: Outline): object {
   const { id, src, onDone, onError, onSnapshot } = invoke as Branch
   const handlers = mapped(defined({ onDone, onError, onSnapshot }) as Branch, transitionConfigs)
-  // Inline logic is shown by the id of its invocation.
+  // Inline logic has no name, so `{}` stands in for it. The chart then shows the id of its invocation.
   return { ...defined({ id: textOf(id) }), src: textOf(src) ?? {}, ...handlers }
 }
 

@@ -62,6 +62,7 @@ function initialOf(node: AnyStateNode, children: readonly AnyStateNode[]): strin
   return children.find(child => target === child || target?.id.startsWith(`${child.id}.`))?.id ?? target?.id
 }
 
+/** Returns the name of the invoked logic. Inline logic has only a generated name, so the invocation's id is used. */
 function sourceName(invoke: { readonly id: string; readonly src: unknown }): string {
   const { id, src } = invoke
   return typeof src === 'string' && !src.startsWith('xstate.invoke.') ? src : id
@@ -96,6 +97,7 @@ function triggerOf(type: string, node: AnyStateNode): string {
     if (invoke !== undefined) return `${word} ${sourceName(invoke)}`
   }
   if (type === `xstate.done.state.${node.id}`) return 'done'
+  // The type has the form `xstate.after.<delay>.<id of the state>`. Both parts may contain dots.
   const after = /^xstate\.after\.(.*)$/.exec(type)?.[1]
   if (after?.endsWith(`.${node.id}`) === true) {
     const delay = after.slice(0, -node.id.length - 1)

@@ -68,6 +68,7 @@ function builtinName(action: Fields): string | undefined {
     case 'assign':
       return typeof action.assignment === 'object' ? label(...Object.keys(action.assignment as object)) : kind
     case 'sendTo':
+      // XState's `sendParent` makes a `sendTo`, so the word at the start of the label is replaced.
       return action.to === '#_parent'
         ? `sendParent${label(eventName).slice(kind.length)}`
         : label(action.to, eventName)
@@ -88,6 +89,7 @@ function combinedName(guard: Fields): string | undefined {
   if (name === 'stateIn' && stateValue !== undefined)
     return `in ${typeof stateValue === 'string' ? stateValue : JSON.stringify(stateValue)}`
   if (!Array.isArray(guards)) return undefined
+  // An operand that itself contains `&&` or `||` gets parentheses. So does any operand of `not` with a space in it.
   const parts = guards.map(guard => {
     const text = guardLabel(guard)
     return guards.length > 1 && / (&&|\|\|) /.test(text) ? `(${text})` : text

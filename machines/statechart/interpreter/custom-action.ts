@@ -13,11 +13,15 @@ import type { Release } from './spawned-children.js'
 import type { SelfReference } from './system.js'
 import type { ListedAction, OpenSnapshot } from './types.js'
 
-/** @param before the state before the step */
+/**
+ * @param release replaces the children that the step has spawned by references
+ * @param before the state before the step
+ */
 export function runAction({ info, params, exec }: ListedAction, release: Release, before: unknown): unknown {
   const given = new ActionArguments(release, before as OpenSnapshot | undefined)
   try {
     const result = exec!(given.info(info), given.params(params, info))
+    // An async action may also change the context after an `await`, so it is checked again when it has finished.
     return types.isPromise(result) ? result.finally(() => given.reportWrites()) : result
   } finally {
     given.end()
@@ -26,6 +30,7 @@ export function runAction({ info, params, exec }: ListedAction, release: Release
 }
 
 class ActionArguments {
+  /** Carries out `ref.send()` for this action, and takes reports of its mistakes. */
   readonly #sender = senders.ofAction()
   readonly #release: Release
   #before: OpenSnapshot | undefined
@@ -64,6 +69,8 @@ class ActionArguments {
   /** Copies the parts that belong to the actor's state. Other values are passed on unchanged, since the action may be meant to change them. */
   params(params: unknown, { context, event }: ListedAction['info']): unknown {
     if (typeof params !== 'object' || params === null) return params
+    // Maps each object within the event or the context to the one of the two that contains it. The first
+    // `replaceReferences` only walks over those objects, and replaces nothing.
     const known = new Map<object, unknown>()
     for (const value of [event, context])
       replaceReferences(value, part => {
@@ -80,6 +87,7 @@ class ActionArguments {
   /** Reports an error if the action has changed one of its copies of the context. */
   reportWrites(): void {
     if (this.#watched.every(([copy, bytes]) => Buffer.compare(bytesOf(copy), bytes) === 0)) return
+    // The check runs twice for an async action, and one change is reported only once.
     this.#watched = []
     this.#sender?.report?.(new Error('it has changed the context, and that change is not stored: use assign'))
   }
@@ -166,6 +174,7 @@ class ActionReference extends Reference {
   }
 
   override send(event: unknown): void {
+    // While a machine computes a step, a send belongs to that step, even through a reference that an action has kept.
     if (senders.ofStep !== undefined || this.#sender === undefined) super.send(event)
     else this.#sender.send(this, event)
   }

@@ -6,6 +6,7 @@ import type { ActorEvent } from '#actors/model/command.js'
 import { matchesEvent } from './state-tree.js'
 import type { AnyStateNode } from './types.js'
 
+// XState does not export its function that evaluates a guard. The `check` of `and` does the same for a list of one.
 const { check } = and([]) as unknown as {
   check(snapshot: AnyMachineSnapshot, given: object, of: { readonly guards: readonly unknown[] }): unknown
 }
@@ -22,6 +23,7 @@ export function guardError(
       try {
         if (guard !== undefined) check(snapshot, { context: snapshot.context, event }, { guards: [guard] })
       } catch (thrown) {
+        // XState's message ends with that of the original error, which shows whether this is the guard that failed.
         if (error.message.endsWith(`\n${Object(thrown).message}`)) return inPlaceOf(thrown, error)
       }
   return error

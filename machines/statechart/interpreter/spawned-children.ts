@@ -1,6 +1,9 @@
 /**
  * The children and invocations that a step starts. Assigns their epochs, so that references can name a specific child before
  * the engine has applied the effects, and replaces their temporary objects by references at the end of the step.
+ *
+ * An actor numbers all that it starts, and such a number is an **epoch**. It tells a child from an earlier one with the
+ * same id.
  */
 
 import type { Address, InstanceId } from '#actors/model/address.js'
@@ -64,6 +67,8 @@ export function spawnEpochs(
  * them.
  */
 function isKnownByName(recorded: readonly Recorded[]): boolean {
+  // Each new child is recorded as a `spawn`. An `invoke` or a `spawnChild` also records an action for its child,
+  // whereas the `spawn` function of an `assign` does not, and returns the child to user code.
   let unnamed = 0
   for (const each of recorded)
     if (each.kind === 'spawn') unnamed++

@@ -7,7 +7,7 @@ import type { AnyStateNode, OpenSnapshot } from './types.js'
 export type StateWork = Pick<WorkMark, 'id' | 'state' | 'name'>
 
 export interface Invoke extends StateWork {
-  /** Otherwise its id is its position in the state. */
+  /** Whether the user gave the invoke an id. Otherwise XState makes the id from the invoke's index in its state. */
   readonly hasOwnId: boolean
 }
 
@@ -36,6 +36,7 @@ export function stateName(path: string): string {
   return path === '[]' ? 'the machine' : `the state '${JSON.parse(path).join('.')}'`
 }
 
+/** Makes the note in an actor's record that an `invoke` or `after` of an active state has never been started. */
 export function markOf(kind: WorkMark['kind'], { id, state, name }: StateWork): WorkMark {
   return { kind, id, state, name, status: 'unbegun' }
 }

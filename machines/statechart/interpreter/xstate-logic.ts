@@ -30,6 +30,7 @@ export class ReferenceLogic extends Executor<OpenSnapshot> {
 
   protected transition(state: OpenSnapshot, event: ActorEvent, context: StepContext): Step<OpenSnapshot> {
     const next = this.#compute(state, context, scope => this.machine.transition(state as never, event, scope))
+    // XState keeps the same array if the active states have not changed. That array is in document order already.
     if (next._nodes !== state._nodes) normalizeConfiguration(next)
     return this.stepTo(next, state, context)
   }
@@ -44,6 +45,8 @@ export class ReferenceLogic extends Executor<OpenSnapshot> {
     run: (scope: never) => unknown,
   ): OpenSnapshot {
     this.#scope.self = this.system.begin(context, before)
+    // Within the window, `Date` and random values come from the step's context. `closeWindow` gets all that the step
+    // has computed, so that buffers in it keep their random bytes.
     const window = openWindow(context, context.self)
     let next: OpenSnapshot | undefined
     try {
@@ -62,6 +65,7 @@ interface Scope {
   [other: string]: unknown
 }
 
+/** Makes the scope that XState expects from a running actor. It records each action, and runs none. */
 function scopeOver(system: StepSystem): Scope {
   const nothing = () => {}
   return {

@@ -9,7 +9,10 @@ export interface Pairs<Item> {
   readonly added: readonly Item[]
 }
 
-/** Pairs old items with new ones, by the first of the keys on which they agree. */
+/**
+ * Pairs old items with new ones. All items are tried with the first key, those that remain with the second, and so on.
+ * The new items that remain in the end are `added`.
+ */
 export function pair<Item>(
   olds: readonly Item[],
   news: readonly Item[],
@@ -34,6 +37,7 @@ export interface Delay extends StateWork {
   readonly key: unknown
   /** NaN if a function computes it. */
   readonly ms: number
+  /** The paths of its target states, joined for comparison. */
   readonly targets: string
   /** The names of its actions. */
   readonly actions: string
@@ -87,8 +91,11 @@ export function matchDelays(olds: readonly Delay[], news: readonly Delay[]): Del
       const was = olds.filter(old => !successors.has(old) && likeness(old) === group)
       const is = [...added].filter(delay => likeness(delay) === group)
       const byKey = pair(was, is, [({ key }) => key]).successors
+      // For example, `after: { 1000, 2000 }` has become `after: { 2000, 3000 }` with the same targets and actions.
       const isShifted = was.length === is.length && byKey.size < was.length
       const found = isShifted ? new Map(was.map((old, index) => [old, is[index]!])) : byKey
+      // The pairs are clear if one side is used up, and pairing by order has not separated two equal durations. In the
+      // example, the old 2000 is paired with 3000 although there is a new 2000, so the group is ambiguous.
       const isClear =
         found.size === Math.min(was.length, is.length) &&
         [...byKey].every(([old, next]) => found.get(old) === next)
@@ -101,13 +108,17 @@ export function matchDelays(olds: readonly Delay[], news: readonly Delay[]): Del
   return { successors, added: [...added], ambiguous }
 }
 
-/** When the actor entered the timer's state. NaN if that is not known. */
+/**
+ * Returns when the actor entered the timer's state, or NaN if that is not known. The time follows from the delay,
+ * unless `movedTimer` has stored it in the event.
+ */
 export function enteredAt({ event, dueAt }: Timer, delay: Delay): number {
   return (event.enteredAt as number | undefined) ?? dueAt - delay.ms
 }
 
 /** Hands a timer over to another delay. If their durations differ, its event keeps the time of entry for later upgrades. */
 export function movedTimer(timer: Timer, from: Delay, to: Delay): Timer {
+  // NaN stands for "nothing to store": with an equal duration, the time of entry can still be computed as before.
   const entry = from.ms === to.ms ? Number.NaN : enteredAt(timer, from)
   const event = { ...timer.event, type: to.id, ...(Number.isFinite(entry) && { enteredAt: entry }) }
   return { ...timer, id: to.id, event }
