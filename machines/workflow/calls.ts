@@ -83,7 +83,9 @@ export class Calls {
   trim(): void {
     this.#newBytes = 0
     if (this.#finished.length === 0) return
+    // With at most `FINISHED_MAX` finished calls, the count is not positive, and `splice` removes nothing.
     for (const id of this.#finished.splice(0, this.#finished.length - FINISHED_MAX)) this.list.delete(id)
+    // Going from the newest call to the oldest, a call keeps its reply if that still fits into `REPLY_BYTES_MAX`.
     let total = 0
     for (let index = this.#finished.length - 1; index >= 0; index--) {
       const {
@@ -98,6 +100,7 @@ export class Calls {
 
   #finish(id: string, end: Omit<StoredCall, 'id' | 'hash'>): void {
     const { hash } = required(this.list.get(id), 'a call that finishes is pending')
+    // Deleting the call first moves it to the end of the list.
     this.list.delete(id)
     this.add({ id, hash, ...end })
   }

@@ -23,9 +23,11 @@ export function askingConditions<Result>(recorder: Recorder, ask: () => Result):
       return refuse('random values')
     },
   }
+  // The tools call one of these two hooks before they send, emit, reply, log or decide a patch, and so they now throw.
   recorder.admitEffect = recorder.refuseTool = refuse
   try {
     return runDeterministically(window, () => {
+      // A condition may read buffers that the workflow has filled with random bytes earlier. This restores those bytes.
       resumeBody(recorder)
       return ask()
     })
@@ -42,10 +44,12 @@ export function accepts({ id, where }: Wait, event: ActorEvent): boolean {
     const result = where(frozenCopy(event))
     if (!result) return false
     if (types.isPromise(result)) {
+      // If the promise is rejected later, that must not end the process.
       result.catch(() => {})
       throw new Error('it returned a promise: expected a synchronous function')
     }
-    // A second call finds a condition that notes what it has seen.
+    // The condition is asked twice, to detect one that changes a variable, for example by adding the event's id to a
+    // set of seen ids. Such a condition accepts the event only the first time.
     if (where(frozenCopy(event))) return true
     throw new Error(
       "it has accepted the event and then refused it: change variables after the receive, not in 'where'",

@@ -12,7 +12,9 @@ import type { Body } from './body.js'
  */
 export function dropsTimer({ waits, recorder }: Body, id: string, context: StepContext): boolean {
   const wait = waits.pending.get(id)
+  // Only a `receive` has `types`, and its `timer` is set if the present code gives it a timeout.
   if (wait?.types === undefined || wait.timer !== undefined) return false
+  // In edition 1 and before format 8, the old timer still ends the `receive`.
   if (editionOf(context) === 1 || !mayUse(context, FORMAT_OF.removedTimeouts)) return false
   const message = `${removedTimeout(wait.types)}: that time has come, and it goes on waiting`
   recorder.log({ level: 'warn', fields: {}, message, isOnce: true })
@@ -27,7 +29,8 @@ export function editedTimeouts({ waits }: Body, timerIds: ReadonlySet<string>): 
   const notes = waits.pending.all.flatMap(({ id, types, timer }) => {
     if (types === undefined) return []
     if (timerIds.has(id)) return timer === undefined ? [removedTimeout(types)] : []
-    // A timer without an effect is queued.
+    // The run has no timer for this `receive`. That is right if the code gives no timeout, or if the timer has no
+    // effect yet because it is queued behind the actor's limit on timers.
     return timer?.effect === undefined
       ? []
       : [`${receiveOf(types)} has no timer for its new timeout, so it waits until its event comes`]

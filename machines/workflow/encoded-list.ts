@@ -68,6 +68,7 @@ function encodeEvents(items: readonly { readonly event: unknown }[]): Buffer | u
   return encodeValues(items.map(({ event }) => event))
 }
 
+/** Returns false if the value is not plain data. The `true` also refuses symbols as keys, which cannot be stored. */
 function writeValue(to: PlainWriter, value: unknown): boolean {
   return to.write(value, limits.payloadDepthMax, true)
 }

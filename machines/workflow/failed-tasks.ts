@@ -49,6 +49,8 @@ export class FailedTasks {
     const { name, message, code } = toErrorValue(error)
     this.#failures.set(task, { name, message, at, ...defined({ code }) })
     this.#open.set(this.#count++, { task, error })
+    // If the owner is part of another task, this error may fail that task too. So the outer task takes over the event
+    // types, and a waiting call of such a type then makes the outer task's owner fail in turn.
     for (const type of task.types) task.owner.task?.types.add(type)
   }
 
@@ -57,9 +59,14 @@ export class FailedTasks {
     return [...this.#open.values()].some(({ task }) => mayFailOwner(task) && task.types.has(type))
   }
 
-  /** The number of the first task that leaves a caller waiting. */
+  /**
+   * Returns the number of the first task that leaves a caller waiting. On the way, it forgets the tasks that can no
+   * longer do so.
+   */
   next(): number | undefined {
     for (const [number, { task }] of this.#open) {
+      // A caller waits if its call is in the mailbox and has a type that the task served, or if the task owes it a
+      // reply.
       const isCalled = mayFailOwner(task) && this.#waits.hasCallOf(task.types)
       if (isCalled || this.#callsOf(task).length > 0) return number
       const mayGetCaller = task.types.size > 0 || this.#waits.isUnanswered(task.begunFor)

@@ -17,8 +17,9 @@ import { contains, generatorAround, type TryStatement, tryStatementsIn } from '.
 export interface GeneratorSource {
   /** Inner statements come before those around them. */
   readonly statements: readonly TryStatement[]
+  /** Converts a position from a stack trace to an offset in the function's source, as `statements` use them. */
   offsetOf(site: NodeJS.CallSite): number
-  /** Whether a position is in this function, given one that is. */
+  /** Whether `site` is in this function. `own` is any position that is known to be in it. */
   has(site: NodeJS.CallSite, own: NodeJS.CallSite): boolean
 }
 
@@ -31,6 +32,7 @@ const sources = new BoundedMap<string, GeneratorSource>(FUNCTIONS_MAX)
  * @throws WorkflowMistake if, under Bun, the source file cannot be read
  */
 export function sourceOfGenerator(generator: object, site: NodeJS.CallSite): GeneratorSource | undefined {
+  // Only V8's call sites have `getScriptHash`, so a call site without it comes from Bun.
   if (!('getScriptHash' in (site as object))) return sourceInFile(site)
   const key = functionOf(site)
   const known = sources.get(key)
@@ -49,6 +51,7 @@ function parsed(text: string): GeneratorSource {
     statements: tryStatementsIn(text),
     has: (site, own) => functionOf(site) === functionOf(own),
     offsetOf(site) {
+      // The text begins where the function does, which may be in the middle of a line. Columns count from 1.
       const line = site.getLineNumber()! - site.getEnclosingLineNumber()!
       const firstColumn = line === 0 ? site.getEnclosingColumnNumber()! : 1
       return lineStarts[line]! + site.getColumnNumber()! - firstColumn
@@ -75,6 +78,7 @@ function sourceInFile(site: NodeJS.CallSite & { getScriptId?(): unknown }): Gene
   })
 }
 
+/** The inspector can only evaluate source text, so the generator is passed to it in a global under this symbol. */
 const HANDOVER = 'perdure.generator'
 
 function functionTextOf(generator: object): string | undefined {
@@ -103,7 +107,7 @@ function functionTextOf(generator: object): string | undefined {
   }
 }
 
-/** A session with its own thread replies before `post` returns. */
+/** Sends a request to the inspector. The session is connected to this same thread, so the reply comes synchronously. */
 function post<Reply>(session: Session, method: string, parameters: object): Reply {
   let reply: unknown
   session.post(method, parameters, (_, result) => {

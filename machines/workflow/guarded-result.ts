@@ -16,7 +16,7 @@ export class ResultGuards {
     this.#isWorkflow = isWorkflow
   }
 
-  /** The output of an invocation of `source`, with a guard for each marker. */
+  /** Returns the output of an invocation of `source`, with a guard wherever a marker stands for an unstored result. */
   guarded(output: unknown, source: Source | undefined): unknown {
     return mapResults(output, source, result => this.#guard(result, source))
   }
@@ -27,6 +27,8 @@ export class ResultGuards {
   }
 
   #guard(result: UnstoredResult, source: Source | undefined): object {
+    // Every trap throws. With `isKept`, the mistake is also remembered for `assertUnused`, but only if the code of a
+    // step has used the guard, as opposed to code outside the deterministic window, such as an activity.
     const refuse = (isKept: boolean) => (): never => {
       const mistake = mistakeOf(result, source)
       if (isKept && isInWindow()) this.#mistake ??= mistake
@@ -52,6 +54,7 @@ export function mapResults(
   source: Source | undefined,
   replace: (result: UnstoredResult) => unknown,
 ): unknown {
+  // An `each` runs its task for every item, and its output is a list in which each item may have a marker.
   const task = source?.kind === 'each' ? source.of : source
   return task?.kind === 'activity' ? mapUnstored(output, source !== task, replace) : output
 }
@@ -61,6 +64,7 @@ function mistakeOf(
   source: Source | undefined,
 ): WorkflowMistake {
   const task = source?.kind === 'each' ? source.of : source
+  // A plain promise is XState's `fromPromise`. It is recognized by its policy, under which no error is retried.
   const isPlainPromise = task?.kind === 'activity' && task.policy.edition2?.isErrorFinal === true
   // The warning precedes the reason, since a problem's title has only the beginning of a message.
   const details = isPlainPromise
@@ -69,6 +73,7 @@ function mistakeOf(
   const repeating = isPlainPromise
     ? 'If a repeat is safe, make it return plain data and retry the actor; otherwise change the code to do without its result'
     : 'Make it return plain data, and retry the actor: that repeats the call under its idempotency key'
+  // The marker keeps the input in `call`, so that a retry can repeat the call. `call` is absent if the input was large.
   const limit =
     call === undefined
       ? '. If the retry is refused, the input was too large to keep: change the code to do without the result'
@@ -77,5 +82,6 @@ function mistakeOf(
     ? 'It runs at most once, so change the code to do without its result'
     : repeating + limit
   const message = `the code uses the result of '${activity}', which succeeded but could not be stored${details}. ${advice}`
+  // An operator's retry finds the call to repeat by the key in `details.unstored`.
   return Object.assign(new WorkflowMistake(message), { details: { unstored: idempotencyKey } })
 }

@@ -64,7 +64,7 @@ export function step<Output, Input = undefined>(
   const maker = runningMaker('step')
   assertName(name)
   if (typeof run !== 'function' || types.isGeneratorFunction(run)) {
-    // Its rejection must not end the process.
+    // `step('name', work())` passes a promise by mistake. If that promise is rejected, the process must not end.
     if (types.isPromise(run)) run.catch(() => {})
     throw new WorkflowMistake(
       `step '${name}': expected a plain or async function, as in step('${name}', () => work()), found ${inspect(run, { depth: -1 })}`,

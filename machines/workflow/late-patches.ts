@@ -29,6 +29,9 @@ export type IsLate = (change: string) => boolean
  * @throws the error of the first replay, if all replays throw
  */
 export function withLatePatches(replay: (isLate: IsLate) => Body, isExact: (body: Body) => boolean): Body {
+  // A choice is a list of patches that count as true. The first choice is empty. Each replay notes in `refused` which
+  // other unrecorded patches the code has asked for, and each of those gives a further choice for this same loop. For
+  // example, [] leads to [b] and [a], and [b] leads to [b, a].
   const choices: (readonly string[])[] = [[]]
   let inexact: Body | undefined
   let mismatch: unknown
@@ -39,14 +42,16 @@ export function withLatePatches(replay: (isLate: IsLate) => Body, isExact: (body
         if (!late.includes(change)) refused.push(change)
         return late.includes(change)
       })
+      // If the code has asked for no unrecorded patch, there is nothing else to try.
       if (late.length + refused.length === 0 || isExact(body)) return body
       inexact ??= body
     } catch (error) {
-      // A bug in the old branch is no reason to take the new one.
+      // Without late patches, the code takes its old paths. If it throws there for a reason other than a mismatch, that
+      // is a bug, and no reason to try the new paths.
       if (late.length === 0 && !(error instanceof Mismatch)) throw error
       mismatch ??= error
     }
-    // The patch that is nearest to the difference comes first.
+    // The patch that the code has asked for last is nearest to the difference, so it is tried first.
     for (const change of refused.reverse()) {
       const more = [...late, change]
       const isSame = (other: readonly string[]): boolean =>
@@ -67,6 +72,7 @@ export function recordLatePatches(recorder: Recorder, context: StepContext): voi
   recorder.log({ level: 'warn', fields: { patches }, message: FITTED, isOnce: true })
   if (!mayUse(context, FORMAT_OF.latePatches)) return
   const due = patches.filter(change => context.formats?.adoptsChange(LATE + change) ?? true)
+  // Each patch is recorded twice: under its own name, which makes it true from now on, and with the prefix `LATE`.
   recorder.patches = [...recorder.patches, ...due.flatMap(change => [change, LATE + change])]
   recorder.latePatches = patches.filter(change => !due.includes(change))
 }

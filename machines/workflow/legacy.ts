@@ -29,7 +29,7 @@ import type { Step } from './types.js'
 import { type Completion, type Progress, type Resumption, resume, suspended, Unwinding } from './unwinding.js'
 import { Waits } from './waits.js'
 
-/** The newest rules that a step may use. */
+/** The newest rules that a step may use: the rules 6 (`RULES`), 5 (`workflowRules`) or 1 (`FIRST_FORMAT`). */
 export function rulesFor(context: StepContext): Rules {
   if (mayUse(context, RULES)) return RULES
   return mayUse(context, FORMAT_OF.workflowRules) ? FORMAT_OF.workflowRules : FIRST_FORMAT
@@ -86,17 +86,22 @@ class LegacyWaits extends Waits {
     else this.pass(early, wait)
   }
 
+  /** Returns the outcome of a `receive` that ends as soon as it begins. `isPoll` means that it has `timeoutMs: 0`. */
   #earlyOutcome(wait: Wait, isPoll: boolean): Outcome | undefined {
     if (this.recorder.isReplay) return this.replayed.find(({ id }) => id === wait.id)
     const claim = this.claimFor(wait)
     return claim !== undefined || isPoll ? { id: wait.id, output: claim?.event } : undefined
   }
 
-  /** The rules 1 record every result as it is. */
+  /**
+   * The rules 1 record every result as it is. Passing it as the error of a clean-up keeps the result of a stopped call
+   * from being dropped.
+   */
   override takeResult(outcome: Outcome, isOfCleanUp: boolean): void {
     super.takeResult(outcome, isOfCleanUp || isRules1(this.recorder))
   }
 
+  /** Under the rules 1, the timer ends a `receive` without a last look into the mailbox. */
   override timeOut(id: string): void {
     if (isRules1(this.recorder)) this.complete({ id, output: undefined }, 'timer')
     else super.timeOut(id)
@@ -120,10 +125,12 @@ class LegacyWaits extends Waits {
     if (!isRules1(this.recorder)) super.release(claims)
   }
 
+  /** Under the rules 1, a stop waits only for a single started actor, and not for a child or an attempt. */
   protected override endsLate(wait: Wait): boolean {
     return super.endsLate(wait) && (wait.kind === 'start' || !isRules1(this.recorder))
   }
 
+  /** Under the rules 1, a timer is canceled by an effect even if it was set in the same entry. */
   protected override cancelTimer(timer: WaitTimer): void {
     if (isRules1(this.recorder)) this.recorder.effect({ type: 'cancel', id: timer.id })
     else super.cancelTimer(timer)
@@ -137,6 +144,7 @@ class LegacyWaits extends Waits {
     if (isFromRules6(this.recorder) || this.recorder.isReplay) super.noteInput(name, use, input)
   }
 
+  /** Under the older rules, received events are compared only in the replays for an upgrade (`InferredInputs`). */
   protected override compareEvent(wait: Wait, event: ActorEvent): void {
     if (isFromRules6(this.recorder) || this.recorder.recordedInputs instanceof InferredInputs)
       super.compareEvent(wait, event)
@@ -153,7 +161,11 @@ class LegacyScheduler extends Scheduler {
   readonly #stopped = new Set<Branch>()
   #wasRules1 = true
 
-  /** Under the rules 1, the caller of a stopped generator may have continued. It is stopped again when the rules change. */
+  /**
+   * Begins an entry. Under the rules 1, a generator may have gone on with ordinary code after its stop. So when the
+   * rules change from or to the rules 1, each branch that is being unwound is checked. If it waits in a `finally`
+   * block, `adopt` carries its stop on. Otherwise the branch is stopped again.
+   */
   override open(): void {
     const isChange = isRules1(this.recorder) !== this.#wasRules1
     this.#wasRules1 = isRules1(this.recorder)
@@ -166,7 +178,9 @@ class LegacyScheduler extends Scheduler {
     super.open()
   }
 
-  /** Under the rules 1, a cancelled workflow may continue as new. */
+  /**
+   * Under the rules 1, a cancellation does not call off a restart that is ready (`next`), so the run continues as new.
+   */
   override cancel(): void {
     if (!isRules1(this.recorder) || this.next === undefined) super.cancel()
   }
@@ -188,6 +202,7 @@ class LegacyScheduler extends Scheduler {
     super.end(branch, result)
   }
 
+  /** Under the rules 1, the error of a stopped branch's clean-up (`failure`) is dropped. */
   protected override endJoin(
     branch: Branch,
     how: Resumption,
@@ -226,6 +241,7 @@ class LegacyUnwinding extends Unwinding {
   override start(): Progress {
     if (!isRules1(this.#recorder)) return super.start()
     const { first } = this
+    // The constructor has stopped the innermost generator. That is all for now if it has no caller or has yielded.
     if (this.frames.length === 0 || 'request' in first) return first
     return resume(this.#outermost, first.ok ? 'stop' : first)
   }
@@ -239,6 +255,7 @@ class LegacyUnwinding extends Unwinding {
    * the generator has escaped its stop.
    */
   adopt(): boolean {
+    // Finds the outermost generator that has moved on since the stop. The generators that it had called are gone.
     for (const [depth, { generator, delegate }] of this.frames.entries()) {
       const now = suspended(generator)
       if (now.delegate === delegate) continue
@@ -276,6 +293,7 @@ class LegacyStepMaker extends StepMaker {
 
 /** For rows without hashes: takes the inputs from a replay by the code that recorded them, and compares a second replay with those. */
 export class InferredInputs extends RecordedInputs {
+  /** False during the first replay, in which `differs` only collects hashes. The caller sets it before the second. */
   isComplete = false
   readonly #inferred = new Map<string, number>()
 

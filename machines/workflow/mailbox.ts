@@ -14,7 +14,7 @@ import { idBytes } from './pending-waits.js'
 export interface Claim {
   readonly id: string
   readonly event: ActorEvent
-  /** The id of the call, if the event is one. */
+  /** The id of the call, if the event is one. A call is an event whose sender waits for a reply. */
   readonly call?: string | undefined
   /** The copy of the event that the code gets. */
   readonly copy?: ActorEvent
@@ -149,6 +149,7 @@ export class Mailbox {
 
   /** Frees claimed events, so that another `receive` can take them. */
   release(claims: readonly Claim[]): void {
+    // `#free` frees each event that is in the mailbox. `left` gets the claims whose events it did not find.
     const left = claims.filter(({ id }) => !this.#free(id))
     if (left.length === 0) return
     // These events are no longer in the mailbox, because of older rules (legacy.ts) or an edit of the code. They are

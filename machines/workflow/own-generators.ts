@@ -25,7 +25,9 @@ const DEPTH_MAX = 64
 
 const prototype: Generator = Object.getPrototypeOf(function* () {}).prototype
 const { next, [Symbol.iterator]: original } = prototype
+// The prototype of generators only inherits `Symbol.iterator`. This gives it a property of its own to switch.
 Reflect.defineProperty(prototype, Symbol.iterator, { value: original, writable: true, configurable: true })
+/** The generators that have yielded data instead of a step. */
 const ofData = new WeakSet<Generator>()
 
 let watcher: GeneratorWatcher | undefined
@@ -50,6 +52,7 @@ export function watchGenerators(by: GeneratorWatcher | undefined): GeneratorWatc
   return before
 }
 
+/** Takes the place of `Symbol.iterator`, and begins to watch the generator, unless its `next` was replaced before. */
 function iterator(this: Generator): Generator {
   const isWatched = watcher !== undefined && running.length < DEPTH_MAX && this.next === next
   if (isWatched && Object.isExtensible(this) && !ofData.has(this)) this.next = watchedNext
@@ -64,6 +67,7 @@ function watchedNext(this: Generator, value: unknown): IteratorResult<unknown> {
   running.push(this)
   try {
     const result = next.call(this, value)
+    // If `stepsBegun` has not changed, the generator has yielded or returned without taking a step.
     if (result.done !== true && this.next === watchedNext && by?.stepsBegun === before) unwatch(this)
     if (result.done === true && result.value !== undefined && by?.stepsBegun === before)
       by?.markReturned(this)
@@ -79,8 +83,10 @@ function watchedNext(this: Generator, value: unknown): IteratorResult<unknown> {
  * @param sites the whole stack, outermost first
  */
 export function runningGenerators(sites: readonly NodeJS.CallSite[]) {
+  // Without the built-in frames, such as `next`, the frame after each `watchedNext` is that of a watched generator.
   const inCode = sites.filter(site => Boolean(site.getLineNumber()) && !site.isNative())
   const places = inCode.filter((_, index) => inCode[index - 1]?.getFunctionName() === watchedNext.name)
+  // The frames are matched with `running` by their order, which works only if the stack shows all of them.
   if (places.length !== running.length) return []
   return places.map((site, index) => ({ generator: running[index]!, site }))
 }

@@ -38,7 +38,12 @@ interface Queues<Call, Timer> {
 }
 
 export class StepQueue<Call, Timer extends QueuedTimer> {
+  /**
+   * The limits of the present entry, indexed by the four constants above: the running invocations, the running
+   * children, the timers, and the calls that may start in one entry. Undefined means that there are no limits.
+   */
   #capacity: Capacity | undefined
+  /** Whether anything has been queued at some time during this entry, so that a replay needs the entry's capacity. */
   #isBinding = false
   /** Calls started in this entry. */
   #starts = 0
@@ -75,6 +80,7 @@ export class StepQueue<Call, Timer extends QueuedTimer> {
 
   /** Returns whether the call starts now. */
   addCall(call: Call, kind: CallKind): boolean {
+    // A new call must not overtake queued calls of its kind.
     if (this.#firstCall(kind) === undefined && this.#start(kind)) return true
     this.#queue(call).calls[kind].push({ call, number: ++this.#queuedCalls })
     return false
@@ -87,6 +93,7 @@ export class StepQueue<Call, Timer extends QueuedTimer> {
     return true
   }
 
+  /** Frees the slot of a call that stays pending, or takes that slot again. */
   countRunning(kind: CallKind, change: 1 | -1): void {
     this.#running[kind] += change
   }
@@ -118,6 +125,7 @@ export class StepQueue<Call, Timer extends QueuedTimer> {
   nextTimer(): Timer | undefined {
     const timer = this.#firstTimer()
     if (timer === undefined) return undefined
+    // Beyond `TIMERS_SHARE`, a timer is set only if it is due before all set timers. It would otherwise fire late.
     if (!this.#hasFreeTimer())
       for (const set of this.#setTimers!) if (byTime(set, timer) < 0) return undefined
     this.#queues!.queued.delete(timer)
@@ -141,6 +149,7 @@ export class StepQueue<Call, Timer extends QueuedTimer> {
     return this.#firstCall(kind) !== undefined && this.#running[kind] < this.#max(kind)
   }
 
+  /** Counts a call as started if the limits allow that. Returns whether they do. */
   #start(kind: CallKind): boolean {
     if (this.#running[kind] >= this.#max(kind) || this.#starts >= this.#max(STARTS)) return false
     this.#running[kind]++

@@ -32,11 +32,16 @@ export function resume(generator: Step<unknown>, how: Resumption): Progress {
   return attempt(() => (how.ok ? generator.next(how.value) : generator.throw(how.error)))
 }
 
-/** Resumes a generator as if what it waits for had ended so, without running that again. */
+/**
+ * Resumes `generator` as if `delegate`, which it waits for with `yield*`, had ended with `how`. The delegate does not
+ * run again.
+ */
 export function leave(delegate: Step<unknown>, generator: Step<unknown>, how: Resumption): Progress {
   if (how !== 'stop' && !how.ok) return resume(generator, how)
   const ended = () => ({ done: true as const, value: how === 'stop' ? STOPPED : how.value })
-  // `yield*` looks these two up at each call, unlike `next`.
+  // `yield*` keeps the delegate's `next`, but looks up `return` and `throw` at each call, so only those can be
+  // replaced. To pass a value, a dummy error is thrown into the generator. `yield*` forwards it to `ended`, and takes
+  // the value.
   Object.assign(delegate, { return: ended, throw: ended })
   return resume(generator, how === 'stop' ? how : { ok: false, error: undefined })
 }
@@ -128,11 +133,15 @@ export class Unwinding {
   #continueFrom(progress: Progress): Progress {
     if ('request' in progress) return progress
     let result = progress
+    // `#running` has ended. If a `finally` block has called it, that block gets the result, but an error only if a
+    // `catch` block within the clean-up takes it. In all other cases, the last frame is stopped.
     let how: Resumption = this.#cleanUp === undefined ? 'stop' : result
     if (!result.ok && (this.#cleanUp === undefined || !this.#handles(this.#cleanUp))) {
       this.#fail(result)
       how = 'stop'
     } else if (!result.ok) this.#handled = result
+    // Each round resumes the last frame. That frame either yields a step in a `finally` block, or has escaped and is
+    // stopped again in the next round, or ends, so that the next round stops its caller.
     for (let frame = this.frames.at(-1); frame !== undefined; frame = this.frames.at(-1)) {
       const next = this.#escapes > ESCAPES_MAX ? ENDED : leave(this.#running, frame.generator, how)
       how = 'stop'
@@ -152,6 +161,7 @@ export class Unwinding {
     this.#cleanUp = frame
     this.#running = frame.delegate
     const source = this.source()
+    // Without the source, any step that the generator yields counts as a step of a `finally` block.
     if (source === undefined) return true
     const offset = source.offsetOf(frame.site!)
     const block = this.#pending(source).find(statement => contains(statement.finally, offset))?.finally
@@ -162,6 +172,9 @@ export class Unwinding {
 
   /** The last frame has left a `finally` block by an error that it caught, or by `break` or `continue`. */
   #escaped(): void {
+    // The generator may loop back into a `try` statement that it has left, whose `finally` block must not take its
+    // steps a second time. The pending blocks run in the order of their offsets, so one offset tells which are
+    // finished.
     const [innermost] = this.#pending(this.source()!)
     this.#finishedStart = Math.max(this.#blockStart, innermost?.finally?.start ?? 0)
     if (this.#escapes++ === 0) this.failByEscape()
@@ -230,6 +243,7 @@ export class Unwinding {
   }
 }
 
+/** What `frameOf` makes a generator yield, to tell that it was only inspected and is still suspended. */
 const PROBE: StepRequest = { kind: 'probe' }
 
 interface Stack {
@@ -283,7 +297,7 @@ export function suspended(generator: Step<unknown>): Frame {
  */
 function frameOf(generator: Step<unknown>): Frame | Progress {
   if (!isNative(generator)) return resume(generator, 'stop')
-  // Not a constant, because each realm has its own.
+  // Finds the prototype that has the built-in `return`. It cannot be a constant, because each realm has its own.
   let prototype: Step<unknown> = generator
   while (!Object.hasOwn(prototype, 'return')) prototype = Object.getPrototypeOf(prototype)
   if (Object.isFrozen(prototype))
@@ -295,6 +309,7 @@ function frameOf(generator: Step<unknown>): Frame | Progress {
   let callers: readonly NodeJS.CallSite[] = []
   // The generator itself gets the original method, and only what it calls gets this one.
   prototype.return = function intercept(this: Step<unknown>) {
+    // The first caller is the generator, at its `yield*`. Reporting "not done" leaves the generator suspended there.
     callers = callSites(intercept, 2)
     frame = { generator, delegate: this, site: callers[0] }
     return { done: false, value: PROBE }
@@ -311,5 +326,6 @@ function frameOf(generator: Step<unknown>): Frame | Progress {
 /** Whether a compiler's helper has passed the call on. In V8 a real generator is resumed by the built-in `return`, which has no line. */
 function isCompiledGenerator([caller, resumer]: readonly NodeJS.CallSite[]): boolean {
   if (resumer === undefined || !('getScriptHash' in resumer) || resumer.getLineNumber() === null) return false
+  // These are the names of the helpers with which TypeScript (`step`) and Babel's regenerator imitate `yield*`.
   return /^(step|maybeInvokeDelegate)$/.test(caller?.getFunctionName() ?? '')
 }

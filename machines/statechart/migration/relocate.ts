@@ -20,15 +20,18 @@ export interface Relocated {
 
 export function relocateMachine(state: Uint8Array, { from, to, instances }: Relocation): Relocated {
   const { value, context, rest } = readStored(state)
+  // The stored instance of each child, and its new instance if the child is restarted, by the child's old address.
   const restarted = new Map(
     rest.children?.map(([id, , before]) => [childAddress(from, id), { before, after: instances.get(id) }]),
   )
+  // References to the actor and to its descendants get the new address. Undefined leaves any other value as it is.
   const moved = (found: object): Reference | undefined => {
     if (!(found instanceof Reference)) return undefined
     const { address, instance } = found
     if (address === from) return new Reference(to)
     if (!address.startsWith(`${from}/`)) return undefined
     const child = restarted.get(address)
+    // A reference to the instance that is restarted follows it. A reference to an earlier child with this id does not.
     const renewed = instance !== undefined && child?.before === instance ? child.after : undefined
     return new Reference(to + address.slice(from.length), renewed ?? instance)
   }
@@ -36,6 +39,7 @@ export function relocateMachine(state: Uint8Array, { from, to, instances }: Relo
   const children = rest.children?.map(([id, src, instance]) =>
     instance === undefined ? [id, src] : [id, src, instances.get(id) ?? instance],
   )
+  // `home` is the actor's own address. The third part of a stored state is left out if it is empty.
   const others = { ...rest, ...(children && { children }), ...(rest.home !== undefined && { home: to }) }
   const parts = Object.keys(others).length === 0 ? [value, context] : [value, context, others]
   return { state: encode(relocate(parts)), relocate }

@@ -20,7 +20,11 @@ import { delaysOf, type Pairs } from './pairing.js'
 export const INIT = { type: 'xstate.init' }
 
 /**
- * Returns the marks of one kind of work after an edit.
+ * Returns the marks of one kind of work after an edit. A mark has one of three statuses:
+ * - `unbegun`: an edit has added the work, which has never started and so may be begun on request.
+ * - `removed`: the work had ended when an edit removed it. The mark stays, since a later edit may bring the work back.
+ * - `unclear`: an edit has added the work, but it may be work that has run before, so it is not begun on request.
+ * Work that has a successor passes its mark on, if it has a mark.
  * @param isAmbiguous whether the added work may be the true successor of the old work
  */
 export function editedMarks<Work extends StateWork>(
@@ -40,6 +44,7 @@ export function editedMarks<Work extends StateWork>(
       .filter(old => !successors.has(old) && !running.has(old.id))
       .map((old): WorkMark => ({ ...markOf(kind, old), status: 'removed' })),
   ]
+  // Added work may be removed work that has come back, if the two have the same name or their states are nested.
   const mayHaveRun = (work: Work): boolean =>
     removed.some(({ name, state }) => name === work.name || areNested(state, work.state)) ||
     begun.some(old => isAmbiguous(old, work))
@@ -57,6 +62,7 @@ export function editedMarks<Work extends StateWork>(
 
 /** Whether two paths are the same state, or one is within the other. */
 function areNested(one: string, other: string): boolean {
+  // Paths are JSON arrays. Without its closing bracket, `["a"]` is a prefix of `["a","b"]`, but not of `["ab"]`.
   return one.startsWith(other.slice(0, -1)) || other.startsWith(one.slice(0, -1))
 }
 
@@ -72,6 +78,7 @@ export function marksAfter(
   return marks.filter(({ id, state }) => !begun.has(id) && isIn(value, JSON.parse(state)))
 }
 
+/** Whether a state value, such as `{ a: 'b' }`, includes the state with this path, such as `['a', 'b']`. */
 function isIn(value: unknown, [key, ...deeper]: readonly string[]): boolean {
   if (key === undefined) return true
   if (typeof value === 'string') return value === key && deeper.length === 0
@@ -103,11 +110,12 @@ export function beginMarked(
   const machine = machineOf(logic)!
   const { value, context, rest } = readStored(state)
   const nodes = storedNodes(machine, value)
-  // A spawned child may have the id, and would be stopped.
+  // A spawned child may have the id of marked work. Beginning that work would stop the child, so the work is skipped.
   const running = new Set([...record.invocations, ...record.children].map(({ id }) => id))
   const isMarked = ({ id }: { readonly id: string }): boolean =>
     !running.has(id) && marks.some(mark => mark.id === id && mark.status === 'unbegun')
-  // An invoke that has ended stays under the id that it had before the edit.
+  // An invoke that has ended is still listed under the id that it had before the edit. If marked work has that id now,
+  // the old item is dropped, and `begin` adds a new one.
   const children = (rest.children ?? []).filter(([id]) => !isMarked({ id }))
   const resolve = (given: unknown): unknown =>
     typeof given === 'function'
@@ -116,6 +124,7 @@ export function beginMarked(
   const effects: Effect[] = []
   const begin = (): void => {
     for (const { id, src, input, onSnapshot } of nodes.flatMap(node => node.invoke).filter(isMarked)) {
+      // Each invoke needs a new epoch. So far, `effects` has one item for each invoke that this loop has begun.
       const start = { id, src: String(src), input: resolve(input), epoch: epoch + 1 + effects.length }
       children.push([id, start.src, childInstance(incarnation, start.epoch)])
       effects.push(

@@ -8,6 +8,7 @@ import { configView } from '#machines/statechart/diagram/config-view.js'
 import { drawnAs } from '#machines/statechart/machine-of.js'
 
 const INLINE = 'step'
+/** The state of a workflow or an agent that was canceled, which its own chart lacks. */
 const STOPPED = { stopped: { type: 'final' } }
 
 /** Returns the machine's chart, with the extra states that a workflow or an agent can be in. */
@@ -21,6 +22,7 @@ export function drawnConfig(machine: AnyStateMachine): object {
 /** Returns a state value in which a workflow's inline steps are replaced by the one state that stands for them. */
 export function drawnValue(machine: AnyStateMachine | undefined, value: unknown): unknown {
   if (machine === undefined || drawnAs(machine).kind !== 'workflow') return value
+  // A workflow's value is the name of its pending step, or an object with a key for each name if it waits for several.
   const names = typeof value === 'string' ? [value] : Object.keys(Object(value))
   const isDrawn = (name: string): boolean =>
     Object.hasOwn(machine.states, name) || Object.hasOwn(STOPPED, name)
