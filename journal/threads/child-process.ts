@@ -29,6 +29,7 @@ export async function inChildProcess<Done>(
   signal?: AbortSignal,
 ): Promise<JobResult<Done> | undefined> {
   signal?.throwIfAborted()
+  // Only an executable with the name of Node.js or Bun, such as `node-22` or `bun.exe`, is known to accept `-e`.
   if (!/^(node|nodejs|bun)[-\d]*(\.exe)?$/i.test(basename(process.execPath))) return undefined
   const source = threadSource()
   const child = startProcess()
@@ -46,7 +47,7 @@ export async function inChildProcess<Done>(
       child.once('exit', (code, name) => resolve(name ?? `code ${code}`)),
     )
     signal?.throwIfAborted()
-    // It was still starting, and did not ignore these yet.
+    // `PROGRAM` ignores these signals, so the child was hit while it was still starting. Start it again.
     if (how === 'SIGTERM' || how === 'SIGINT') return await inChildProcess(data, what, signal)
     if (result === undefined)
       throw new Error(`the process of ${what} ended with ${how}, perhaps for lack of memory`)

@@ -28,6 +28,7 @@ export function readingThreads(directory: string): Promise<unknown>[] {
   return [...reading].filter(([, read]) => read === key).map(([work]) => work)
 }
 
+/** The directories in which new queries must wait, each with a promise for the end of that pause. */
 const pauses = new Map<string, Promise<unknown>>()
 
 /** As `readByThread`, for work that is so frequent that it could keep a compaction waiting for good. */

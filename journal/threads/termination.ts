@@ -6,6 +6,7 @@
  */
 import type { Connection, Statement } from '../files/database.js'
 
+/** The bits of the lock. The thread sets `HELD` during uninterrupted work, and the parent adds `ENDING`. */
 const [FREE, HELD, ENDING] = [0, 1, 2]
 /** How long either thread waits for the other. */
 const WAIT_MS_MAX = 10_000
@@ -36,6 +37,7 @@ export function setTerminationProbe(db: Connection): void {
  * In between, better-sqlite3 13 skips each statement without an error, even a COMMIT.
  */
 export function haltIfTerminating(): void {
+  // Nobody can notify this new buffer, so the wait lasts until the thread is stopped.
   if (probe !== undefined && probe.get() === undefined)
     Atomics.wait(new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT)), 0, 0)
 }
@@ -45,13 +47,15 @@ export function uninterrupted<Result>(work: () => Result): Result {
   const lock = ownLock
   if (lock === undefined) return work()
   while (Atomics.compareExchange(lock, 0, FREE, HELD) !== FREE) {
-    // The thread goes on if it is not terminated: a later listener of the process's `exit` may be waiting for it.
+    // The parent has set `ENDING`, so wait to be terminated. If that does not happen in time, the thread goes on: a
+    // later listener of the process's `exit` may be waiting for it.
     Atomics.wait(lock, 0, ENDING, WAIT_MS_MAX)
     Atomics.store(lock, 0, FREE)
   }
   try {
     return work()
   } finally {
+    // Clear `HELD`. If the lock also had `ENDING`, the parent is waiting in `prepareTermination`.
     if (Atomics.and(lock, 0, ~HELD) !== HELD) Atomics.notify(lock, 0)
   }
 }

@@ -1,6 +1,7 @@
 /**
  * Turns one answer into the chunks of a UI message stream, by comparing what is known with what was already sent. In
- * this file, "the page" is the chat in the user's browser.
+ * this file, "the page" is the chat in the user's browser. A step is one model call with its tool calls. While it is in
+ * progress, it consists of blocks, such as a text or a tool's input. Once it is recorded, it consists of parts.
  *
  * A step's text first arrives live, and is sent as it comes. When the step is recorded, only the rest is sent. If a
  * repeated model call gives another response than the attempt before, `reset-step` takes back what was sent of that
@@ -12,7 +13,10 @@ import type { Block, LiveTextEvent, LiveToolEvent } from './live-text.js'
 import { asJson, type Part, piecesOf, recordOf, type StoredToolPart, type ToolPart } from './messages.js'
 import type { OpenCall } from './state.js'
 
-/** How much of a tool call was sent. */
+/**
+ * The stages of a tool call, which say how much of it was sent: nothing, the start of its input, the whole input, the
+ * request for an approval, the decision on that, and the result.
+ */
 const [NOTHING, STREAMED, INPUT, REQUESTED, DECIDED, RESULT] = [0, 1, 2, 3, 4, 5]
 
 /** The maximum number of progress events of tools that are kept for a slow reader. The oldest are dropped. */
@@ -73,11 +77,16 @@ export class AnswerChunks {
     for (const { toolCallId, isDelivered } of calls) if (isDelivered) this.#handedOver.add(toolCallId)
   }
 
+  /**
+   * Takes a live event of a model call. It has either all blocks so far, which come at intervals, or one delta. `count`
+   * numbers the deltas of an attempt. After a missed delta, the later ones are ignored until all blocks come again.
+   */
   receive(event: LiveTextEvent): void {
     const { step, attempt, count } = event
     const live = this.#live
     if (!step.startsWith(`${this.#id}/`)) return
     if ('blocks' in event || count === 1) {
+      // For the sake of older readers, a block that is not text arrives as empty text, with the real block in `other`.
       const blocks = ('blocks' in event ? event.blocks : [event.delta]).map(block => block.other ?? block)
       this.#live = { step, attempt, count, blocks, compared: new Set() }
     } else if (live?.attempt === attempt && live.count + 1 === count) {
@@ -90,6 +99,9 @@ export class AnswerChunks {
     }
   }
 
+  /**
+   * Takes a preliminary result or a data part of a running tool. Tools repeat these events, so duplicates are dropped.
+   */
   receiveProgress(event: LiveToolEvent): void {
     const { toolCallId, attempt, count } = event
     const received = this.#received.get(toolCallId) ?? new Set()
@@ -103,6 +115,8 @@ export class AnswerChunks {
     const progress = this.#takeProgress()
     if (this.#live?.step !== `${this.#id}/${this.steps}`) return progress
     const { blocks, compared } = this.#live
+    // A new attempt may repeat what the page has, and may not have got as far yet. Only a contradiction resets the
+    // step.
     const fits = (sent: Block, index: number) => {
       const block = blocks[index]
       return compared.has(index) || block === undefined || continues(block, sent) || continues(sent, block)
@@ -111,7 +125,8 @@ export class AnswerChunks {
     if (isReset) compared.clear()
     const chunks = [...progress, ...this.#open(isReset)]
     for (const [index, block] of blocks.entries()) {
-      // What follows a file is sent with it, once the step is recorded.
+      // A file is not sent live, so it and all later blocks wait until the step is recorded. A block that is still
+      // shorter than what the page has waits too.
       if (block.type === 'file' || block.text.length < (this.#sent![index]?.text.length ?? 0)) break
       chunks.push(...this.#extend(index, block, compared.has(index) ? this.#unsent[index] : undefined))
       compared.add(index)
@@ -126,6 +141,8 @@ export class AnswerChunks {
    */
   step(stored: readonly Part[], calls: readonly OpenCall[] = []): UIMessageChunk[] {
     const parts = stored.filter(part => part.type !== 'step-start' && !isDataUIPart(part))
+    // A part with an index continues a block that was sent live. If the blocks do not match the parts, the step is
+    // reset and sent whole.
     const indexes = matchBlocks(this.#sent ?? [], parts)
     const chunks = this.#open(indexes === undefined)
     for (const part of parts) {
@@ -143,6 +160,7 @@ export class AnswerChunks {
         chunks.push(...this.#tool(part, calls))
       } else if (index === undefined) chunks.push(part as UIMessageChunk)
     }
+    // `late` is the result of a provider's own tool that was called in an earlier step.
     for (const { late } of recordOf(stored)?.results ?? [])
       if (late !== undefined && this.#stages.has(late.toolCallId))
         chunks.push(...resultChunks(late as ToolPart))
@@ -172,7 +190,8 @@ export class AnswerChunks {
 
   #takeProgress(): UIMessageChunk[] {
     const stageOf = (event: LiveToolEvent) => this.#stages.get(event.toolCallId) ?? NOTHING
-    // An event may arrive before the state in which its call has started.
+    // An event may arrive before the state in which its call has started. It is then kept until the page has the call's
+    // input, and the decision on its approval. Events of a call whose result was sent are dropped.
     const isEarly = (event: LiveToolEvent) => stageOf(event) < INPUT || stageOf(event) === REQUESTED
     const due = this.#progress.filter(event => !isEarly(event) && stageOf(event) < RESULT)
     this.#progress = this.#progress.filter(isEarly)
@@ -198,9 +217,11 @@ export class AnswerChunks {
     if (stage === RESULT) return []
     const open = calls.find(call => call.toolCallId === toolCallId)
     const hasResult = state.startsWith('output-')
+    // The page runs the tools whose runner is `event`. Such a call is due once it is ready, and only one page gets it.
     const isForPage = open?.runner === 'event'
     const isDue = isForPage && open.state === 'ready' && !this.#handedOver.has(toolCallId)
     const chunks: UIMessageChunk[] = []
+    // If the call has failed before the page got its input, the input and the error are sent in one chunk.
     if (stage < INPUT && state === 'output-error' && approval === undefined && !part.providerExecuted) {
       this.#stages.set(toolCallId, RESULT)
       const { input, errorText, resultProviderMetadata: providerMetadata } = part
@@ -209,11 +230,18 @@ export class AnswerChunks {
         { ...headOf(part), type: 'tool-input-error', input, errorText, providerMetadata },
       ]
     }
+    // A quiet call gets no `tool-input-available` at this point: it has ended, or the page may run it only when it is
+    // due.
     const isQuiet = !part.providerExecuted && (hasResult || isForPage)
     const available: UIMessageChunk = { ...headOf(part), type: 'tool-input-available', input: part.input }
     const posted = stage === INPUT ? this.#postedInputs.get(toolCallId) : undefined
+    // The page shows another input than the one that counts, if an approver has edited it or the page's own edit has
+    // lost.
     const isOutdated =
       part.isEdited || (posted !== undefined && !isDeepStrictEqual(posted, asJson(part.input)))
+    // The input is sent as a delta in two cases:
+    // - The page lacks the input of a quiet call, unless `available` follows below with no approval in between.
+    // - The page has an outdated input, and has not been sent the decision yet.
     if (stage < INPUT && !isQuiet) chunks.push(available)
     else if (stage < INPUT ? !(isDue && approval === undefined) : stage < DECIDED && isOutdated)
       chunks.push(
@@ -237,6 +265,7 @@ export class AnswerChunks {
     if (isDue) {
       chunks.push(available)
       this.#handedOver.add(toolCallId)
+      // A call from format 4 has no `isDelivered`, and its delivery is not tracked.
       if (open.isDelivered === false) this.delivered.push(toolCallId)
     }
     const decision = approval?.approved === undefined ? REQUESTED : DECIDED
@@ -245,6 +274,7 @@ export class AnswerChunks {
     return [...chunks, ...resultChunks(part)]
   }
 
+  /** Returns the chunk that begins the next step, or that resets it. Returns none if the step has begun and stays. */
   #open(isReset: boolean): UIMessageChunk[] {
     if (this.#sent !== undefined && !isReset) return []
     this.#sent = []
@@ -285,7 +315,8 @@ function continues(block: Block, start: Block): boolean {
 /** The index of the block that each part continues; undefined if a block has no such part. */
 function matchBlocks(sent: readonly Block[], parts: readonly Part[]): Map<Part, number> | undefined {
   const indexes = new Map<Part, number>()
-  // A call is recorded where its input ends, and sent where it begins.
+  // A tool call is sent where its input begins, but recorded where its input ends, so its place may differ. Calls are
+  // therefore matched by id, and all other parts by their order.
   const others = parts.filter(part => !isToolUIPart(part))
   for (const [index, block] of sent.entries()) {
     const { type, text, chunk } = block

@@ -18,6 +18,7 @@ export function emitsAnswers({ emitAnswers }: Rules, context: StepContext): bool
   const { self, formats } = context
   if (!(emitAnswers === true || formats?.hasRecordedChange?.(CHANGE)) || callerOf(self) !== undefined)
     return false
+  // `adoptsChange` records the decision in the entry. In a replay, it returns what was recorded.
   return mayUse(context, FORMAT_OF.answerEvents) && (formats?.adoptsChange(CHANGE) ?? true)
 }
 

@@ -11,6 +11,11 @@ import { inputAsJson, parsedInput } from './tool-input.js'
 
 /**
  * Returns the stored input with the defaults that the schema has gained.
+ *
+ * The call has `unchecked` if it has waited for an approval. `unchecked.schemaInput` is what the model sent, if the
+ * schema changed that. The part has a `schemaInput` only if the parsed input could not be stored, and its `input` is
+ * then in JSON form.
+ * @param mayHaveRun whether an earlier attempt may have run the tool, which the error then says
  * @throws Error with a message for the model if the input no longer fits the schema
  */
 export async function approvedInput(
@@ -37,7 +42,10 @@ export async function approvedInput(
   }
 }
 
-/** Adds the new fields of `parsed` to the approved input. Throws if the schema would now drop or convert a value. */
+/**
+ * Adds the new fields of `parsed` to the approved input. Throws if the schema would now drop or convert a value.
+ * @param parsed what the present schema makes of `given`, which is the value that the model sent
+ */
 function completed(approved: unknown, parsed: unknown, given: unknown, path: string): unknown {
   if (approved === undefined) return parsed
   const below = (value: unknown, key: string | number): unknown =>
@@ -48,6 +56,7 @@ function completed(approved: unknown, parsed: unknown, given: unknown, path: str
       ...parsed,
       ...Object.fromEntries(Object.entries(approved).map(([key, value]) => [key, below(value, key)])),
     }
+  // If `approved` differs from `given`, the schema made that value, such as a random id, so only its type must match.
   if (typeof parsed !== typeof approved || (approved === given && parsed !== given))
     throw new Error(`it would ${parsed === undefined ? 'drop' : 'convert'} ${path}`)
   return approved

@@ -5,6 +5,7 @@
 
 import { type AnyStateMachine, createMachine } from 'xstate'
 
+/** Makes a transition. Its guard is only a label in the drawing, and has no implementation. */
 const when = (guard: string, target: string): { guard: string; target: string } => ({ guard, target })
 
 const COMPLETE = when('answer ended', 'idle')

@@ -23,8 +23,9 @@ export function readAttributes(text: string): Attributes {
 }
 
 /**
- * Where the index's order of strings may differ from that of `compareStrings`: at the first code unit from U+D800 on; -1
- * if there is none. SQLite sorts half a surrogate pair before U+E000, and cannot be given one or return one.
+ * Returns the index of the first code unit from U+D800 on, or -1 if there is none. From there on, SQLite's index may
+ * order the text differently than `compareStrings` does. SQLite sorts half a surrogate pair before U+E000, and can
+ * neither be given such a half nor return one.
  */
 export function unorderedFrom(text: string): number {
   return text.search(/[\ud800-\uffff]/)

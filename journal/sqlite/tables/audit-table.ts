@@ -1,4 +1,7 @@
-/** The audit log in the journal: rows in the order of time, with an index for each filter, behind the records that are still in memtables. */
+/**
+ * Stores and reads the audit log. An id begins with the record's time, so the rows are in the order of time, and each
+ * filter has an index. The newest records are still in memtables, and `page` merges them with the rows.
+ */
 
 import { decode, encode } from '#actors/codec/codec.js'
 import { type AuditQuery, afterErasure, auditIdAt, type StoredAuditRecord } from '#actors/model/audit.js'
@@ -6,6 +9,7 @@ import type { Connection } from '../../files/database.js'
 
 /** Expired rows that one materialization deletes, besides as many as it writes. */
 const EXPIRED_ROWS_MAX = 2_000
+/** The most selective filter comes first. */
 const FILTERS = ['actor', 'caller', 'type'] as const
 
 export class AuditTable {
@@ -40,6 +44,7 @@ export class AuditTable {
     )
   }
 
+  /** Redacts the records of an erased actor, and deletes those of which `afterErasure` keeps nothing. */
   #erase(actor: string): void {
     for (const record of this.#rows({ actor, since: 0 })) {
       const kept = afterErasure(record)
@@ -53,7 +58,11 @@ export class AuditTable {
     return this.#rows({ since: 0 })
   }
 
-  /** @param recent the records of the memtables, in the order of their commits. The table may have some of them already. */
+  /**
+   * Returns the newest records that match. An erasure in `recent` has not been applied to the table yet, so both loops
+   * go from new to old, and redact the records of the actors in `erased` as they pass.
+   * @param recent the records of the memtables, in the order of their commits. The table may have some of them already.
+   */
   page(query: AuditQuery, recent: readonly StoredAuditRecord[]): StoredAuditRecord[] {
     const erased = new Set<string>()
     const page: StoredAuditRecord[] = []
@@ -74,13 +83,17 @@ export class AuditTable {
     return page.sort((a, b) => (a.id < b.id ? 1 : -1)).slice(0, query.limit)
   }
 
-  /** Newest first. No statement is open between two rows, so the reader may write. */
+  /**
+   * Yields all matching rows, newest first. `limit` is only the number of rows that are fetched at a time. No statement
+   * is open between two rows, so the caller may write.
+   */
   *#rows(query: Omit<AuditQuery, 'limit'> & { readonly limit?: number }): Generator<StoredAuditRecord> {
     const { limit = 256 } = query
     const filters = FILTERS.filter(name => query[name] !== undefined)
     // `+` keeps SQLite to the index of the most selective filter.
     const conditions = filters.map((name, index) => `${index === 0 ? '' : '+'}${name} = ? AND `).join('')
     const select = `SELECT id, record FROM audit WHERE ${conditions} id >= ? AND id < ? ORDER BY id DESC LIMIT ?`
+    // '~' sorts after every id.
     for (let before = query.before ?? '~'; ; ) {
       const values = [...filters.map(name => query[name]), auditIdAt(query.since), before, limit]
       const rows = this.#db.all<{ readonly id: string; readonly record: Buffer }>(select, ...values)

@@ -19,7 +19,7 @@ export const FACT = {
   pendingCrc: 'pending_crc',
   /** The commit after which the hash chain starts, in a journal created from a checkpoint. */
   checkpointBase: STORED_NAME.checkpoint,
-  /** `Journal.rebuiltUpTo`. */
+  /** In a journal that a restore has rebuilt from others, the last position that the restore wrote. */
   rebuiltUpTo: 'rebuilt',
   /** The number of the last materialized commit with an erasure, until a compaction. */
   erasure: 'erasure',
@@ -50,6 +50,7 @@ export function writeMetadata(db: Connection, metadata: JournalMetadata): void {
   writeFact(db, FACT.metadata, JSON.stringify(metadata))
 }
 
+/** Returns the time in `FACT.removal`, or Infinity if no actor was removed since the last erasure. */
 export function readRemovalMark(db: Connection): number {
   return readFact(db, FACT.removal) ?? Number.POSITIVE_INFINITY
 }
@@ -59,7 +60,11 @@ export function clearErasureMark(db: Connection, upTo: number): void {
   db.run('DELETE FROM fact WHERE name = ? AND value <= ?', FACT.erasure, upTo)
 }
 
-/** Notes where a rebuilt journal has events of a root that are in no history, so that an erasure finds them. One fact for each segment. */
+/**
+ * Notes the position of published events of a root that belong to no entry of its history, as in a journal that a
+ * restore has rebuilt. An erasure finds entries through the history, and would otherwise miss these events. There is
+ * one fact for each segment.
+ */
 export function addDetachedEvents(db: Connection, root: Address, position: number): void {
   writeFact(db, `events ${root} ${position}`, position)
 }

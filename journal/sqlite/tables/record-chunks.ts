@@ -13,7 +13,7 @@ import { CHUNKED_MARK, chunksNamedIn, isChunkedIn } from './schema.js'
 export const CHUNKED_BYTES_MIN = 64 * 1024
 const CHUNK_BYTES_MIN = 4 * 1024
 const CHUNK_BYTES_MAX = 32 * 1024
-/** After its minimum, a chunk ends at one in 2 ** 12 bytes. */
+/** A hash whose top 12 bits are zero marks a boundary, which happens about once in 4,096 bytes. */
 const BOUNDARY_SHIFT = 32 - 12
 /** The rolling hash depends on that many bytes. */
 const WINDOW_BYTES = 32
@@ -45,6 +45,7 @@ function endOfChunk(record: Buffer, from: number): number {
   const last = Math.min(record.length, from + CHUNK_BYTES_MAX)
   let [rolling, lowest, lowestAt] = [0, Number.POSITIVE_INFINITY, last]
   for (let at = first - WINDOW_BYTES; at < last; at++) {
+    // The multiplier spreads a byte over all 32 bits, and the shift pushes it out again after `WINDOW_BYTES` bytes.
     rolling = ((rolling << 1) + Math.imul(record[at]! + 1, 0x9e3779b1)) | 0
     if (at < first || rolling >>> 0 >= lowest) continue
     if (rolling >>> BOUNDARY_SHIFT === 0) return at

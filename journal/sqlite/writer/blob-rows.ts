@@ -1,11 +1,15 @@
 /**
- * Writes the tables of blobs, within the caller's transaction: their bytes, and which actors refer to them. References are derived from the bytes of
- * commits, so every copy of a journal has the same ones.
+ * Writes the tables of blobs, within the caller's transaction: their bytes, and in `blob_hold` which actors and dead
+ * letters refer to them. References are derived from the bytes of commits, so every copy of a journal has the same
+ * ones.
  *
- * A blob that was written or touched also has a **timed hold**: a reference without an address. Its `letter` is the time at which it ends, so
- * the primary key orders these holds.
+ * A blob that was written or touched also has a **timed hold**: a row of `blob_hold` whose address is empty. Its column
+ * `letter`, otherwise the id of a dead letter, is the time at which the hold ends, so the primary key orders these
+ * holds.
  *
- * Invariant: `expires_at` of a blob is NULL only while a row refers to it, or a restored command has yet to name it. Other blobs are candidates for collection (blob-table.ts).
+ * Invariant: `expires_at` of a blob is NULL only while a row refers to it, or a restored command has yet to name it.
+ * From its `expires_at` on, a blob is a candidate, which blob-table.ts deletes if nothing refers to it. 0 makes it a
+ * candidate at once.
  */
 import { blobHashesIn } from '#actors/codec/blob.js'
 import type { Connection } from '../../files/database.js'
@@ -15,9 +19,9 @@ import { IN_FAMILY } from '../tables/actor-table.js'
 
 export type BlobJob =
   | { readonly op: 'chunk'; readonly hash: string; readonly number: number; readonly bytes: Uint8Array }
-  /** Before the first chunk without a size; after the last with it. */
+  /** Sent twice for a new blob: with a null `size` before the first chunk, and with the size after the last. */
   | { readonly op: 'put'; readonly hash: string; readonly size: number | null; readonly expiresAt: number }
-  /** No longer a candidate, if a row refers to it. */
+  /** Ends the blob's candidacy for deletion, provided that a row refers to it. */
   | { readonly op: 'keep'; readonly hash: string }
   | { readonly op: 'delete'; readonly hash: string }
   | { readonly op: 'hold'; readonly hash: string; readonly until: string }
@@ -55,11 +59,13 @@ export function writeBlobReferences(db: Connection, memTable: MemTable): void {
     for (const root of memTable.removed.keys()) db.run(`DELETE FROM blob_hold WHERE ${IN_FAMILY}`, { root })
   const insert = `INSERT INTO blob_hold (address, letter, hash, seq) VALUES (@address, @letter, @hash, @seq)
     ON CONFLICT DO UPDATE SET seq = excluded.seq WHERE excluded.seq > seq`
+  // If the same memtable removes the actor, its reference is not stored, and the blob becomes a candidate.
   for (const reference of memTable.segments.flatMap(blobReferencesIn))
     if (!memTable.removes(reference.address, reference.position)) db.run(insert, reference)
     else db.run('UPDATE blob SET expires_at = 0 WHERE hash = ?', reference.hash)
   if (memTable.bases.size === 0 || !hasReferences()) return
-  // The record is a fold of the base and the later entries, so it names no other blobs than they do.
+  // Where a history was pruned, release the blobs that only pruned entries name. The base is the record after the last
+  // pruned entry. The present record follows from the base and the later entries, so it names no other blobs.
   const releasePruned = `DELETE FROM blob_hold WHERE address = ? AND letter = '' AND seq <= ?
     AND hash NOT IN (SELECT value FROM json_each(?))`
   for (const address of memTable.bases.keys()) {
@@ -69,7 +75,10 @@ export function writeBlobReferences(db: Connection, memTable: MemTable): void {
   }
 }
 
-/** Copies the blobs that were written or touched since a copy was made. None was deleted meanwhile, and each write has a new `no`. */
+/**
+ * Brings a compaction's copy up to date with the blobs and timed holds that were written since it was made. No blob was
+ * deleted meanwhile, and each write gets a new `no`, so the rows after the copy's highest `no` are all that it lacks.
+ */
 export function copyNewBlobs(source: Connection, copy: Connection): void {
   for (const table of ['blob_chunk', 'blob']) {
     const after = copy.value(`SELECT coalesce(max(no), 0) FROM ${table}`)

@@ -22,6 +22,7 @@ interface CommitBuffer {
   metadata: JournalMetadata
   bytes: number
   timer: NodeJS.Timeout
+  /** Whether `materialize` has shortened the timer to `IDLE_FLUSH_MS`. */
   isHastened: boolean
 }
 
@@ -31,6 +32,7 @@ export class CopyWriter extends ThreadWriter {
   readonly #notify: (report: Report) => void
   /** Undefined while it is empty. */
   #buffer: CommitBuffer | undefined
+  /** When a buffer was last sent to the writer's thread; undefined before the first. */
   #sentAt: number | undefined
   /** Number of the last commit that was given to `add`. The process stays alive until it is written. */
   #last: number | undefined
@@ -60,6 +62,7 @@ export class CopyWriter extends ThreadWriter {
     if (before && (before.segments.length >= copyBufferCommitsMax || before.bytes >= copyBufferBytesMax))
       this.write()
     // The first interval is shortened by a different amount for each journal, which staggers the writes of one process.
+    // `turn` numbers the journals from 0, and `|| 1` gives the first of them a whole interval.
     const share = this.#sentAt === undefined ? (this.turn * GOLDEN_RATIO) % 1 || 1 : 1
     this.#buffer ??= {
       segments: [],
@@ -79,12 +82,17 @@ export class CopyWriter extends ThreadWriter {
     if (this.failure !== undefined) return
     if (!this.lag.isNone) this.expect(this.#last)
     if (this.#buffer === undefined) return this.send({ kind: 'retry' })
+    // The thread materializes these commits as it writes them, and does not report `begun` for that. It is reported
+    // here, so that the journal puts later commits into a new memtable.
     this.#notify({ kind: 'begun' })
     this.#sendBuffer('copy-as-rows')
     if (this.#isIdle) super.materialize()
   }
 
-  /** Shortens the buffer's wait, unless one was written recently: a shard with little load has many pauses. */
+  /**
+   * Called in a pause between commits. Buffered commits are then written sooner, unless a buffer was written recently:
+   * a shard with little load has many pauses, and would otherwise write after each commit.
+   */
   override materialize(): void {
     const buffer = this.#buffer
     this.#isIdle = true
@@ -104,12 +112,13 @@ export class CopyWriter extends ThreadWriter {
 
   protected override call(request: WriterRequest): number {
     if (this.#buffer === undefined) return super.call(request)
-    // The caller is blocked, so buffered commits are materialized only on close.
+    // The buffered commits must be written before the request. The caller is blocked meanwhile, so they are written
+    // only as segments (`copy`), unless the journal is being closed.
     this.#sendBuffer(request.kind === 'close' ? 'copy-as-rows' : 'copy')
     try {
       return super.call(request)
     } finally {
-      // An idle journal would have materialized them when the buffer was due.
+      // If the journal is idle, their materialization was waiting for the buffer's timer, so it is requested now.
       if (this.#isIdle && request.kind === 'run') super.materialize()
     }
   }
@@ -156,7 +165,9 @@ export class CopyLag {
     return this.#behind.length === 0
   }
 
-  /** The bound is twice the write buffer, so one buffer can fill while another is written. */
+  /**
+   * Whether `append` must wait. The bound is twice the buffer, so that one buffer can fill while another is written.
+   */
   get isLong(): boolean {
     const { copyBufferCommitsMax, copyBufferBytesMax } = this.#limits
     return (

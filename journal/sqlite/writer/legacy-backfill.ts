@@ -2,6 +2,9 @@
  * Enters rows that earlier releases have written into the tables that those lacked: first it gives actors their kinds
  * (schema 9), then it derives their times and problems (schemas up to 11). Until it ends, lists scan every actor.
  * Progress is stored with each slice, so it resumes after a crash or restore.
+ *
+ * A kind is the id of a combination of the columns that lists filter by. The times say when a root actor started and
+ * when it entered its state. Times and problems together are the "summaries".
  */
 
 import { type Address, parentOf } from '#actors/model/address.js'
@@ -22,6 +25,7 @@ import type { ActorRow } from './summary-rows.js'
 const SLICE_ROWS = 64
 const SLICE_ENTRIES = 1_024
 const SLICE_LETTERS = 32
+/** Visiting an actor's row counts as reading this many entries, and adding a problem as visiting ten rows. */
 const ENTRIES_PER_ROW = 12
 
 interface RowWithoutKind extends Omit<KindOf, 'retrying'> {
@@ -69,6 +73,7 @@ export class Backfill {
       const kind = kinds.idOf({ ...row, retrying })
       db.run('UPDATE actor SET kind = ?, retrying = ? WHERE no = ?', kind, retrying, row.no)
     }
+    // If the query returned fewer than `SLICE_ROWS` rows, it has reached the end, and `last` is undefined.
     const last = rows[SLICE_ROWS - 1]
     if (last === undefined) db.run('DELETE FROM fact WHERE name = ?', FACT.kindsAfter)
     else writeFact(db, FACT.kindsAfter, last.address)
@@ -81,6 +86,7 @@ export class Backfill {
       actor: number
       letter: string | null
     }
+    // All actors come first, then the dead letters. A cursor that has not moved is at its end.
     const actor = this.#addActors(from.actor)
     const letter = actor === from.actor ? this.#addLetters(from.letter) : from.letter
     if (actor === from.actor && letter === from.letter) db.run('DELETE FROM summary_backfill')
@@ -90,6 +96,7 @@ export class Backfill {
   /** Returns the number of the last row. */
   #addActors(after: number): number {
     const { summaries } = this.#rows
+    // Only an actor that has failed, or has pending work, can have a problem (`mayFail`).
     const sql = `SELECT no, kind, address, status, at, status = 'error' OR ${STORED_NAME.hasWork} = 1 AS mayFail,
         EXISTS (SELECT 1 FROM actor_time WHERE no = actor.no) AS hasTimes
       FROM actor WHERE no > ? ORDER BY no LIMIT 1`

@@ -43,6 +43,7 @@ export class RowRemoval {
   /** To be done before the memtable's actors are written, since a removed address may be in use again. */
   removals(memTable: MemTable): Step[] {
     const roots = [...memTable.removed.keys()]
+    // The entries that a removed actor has in this memtable are in no page, so they are queued from the memtable.
     const steps: Step[] = memTable.removedActors().map(actor => () => this.#queueFromMemTable(actor))
     for (let at = 0; at < roots.length; at += ROOTS_MAX)
       steps.push(() => this.#remove(roots.slice(at, at + ROOTS_MAX), memTable.segments[0]!.first))
@@ -52,12 +53,14 @@ export class RowRemoval {
 
   /** To be done after the memtable's actors are written. */
   prunings(memTable: MemTable): Step[] {
+    // A base is an actor's record after its last pruned entry. It is undefined if the actor was removed since.
     return [...memTable.bases.keys()].flatMap(address => {
       const base = memTable.baseOf(address)
       return base === undefined ? [] : () => this.#prune(address, base)
     })
   }
 
+  /** Queues the published events of erased roots that belong to no history, which a restore can leave in a journal. */
   #queueDetachedEvents(roots: readonly Address[]): StepResult {
     const positions = roots.flatMap(root => takeDetachedEvents(this.#db, root))
     this.#queue(positions)
@@ -77,6 +80,7 @@ export class RowRemoval {
     const db = this.#db
     const families = `SELECT no FROM ${inFamilies('actor')} LIMIT ${ACTORS_MAX}`
     const numbers = db.values<number>(families, JSON.stringify(roots))
+    // The actors' rows are deleted last, since a repeated call finds the remaining pages through them.
     const entries = this.#deleteEntries(numbers, Number.MAX_SAFE_INTEGER, before)
     if (!entries.isDone) return entries
     for (const rows of ['snapshot WHERE actor', 'history_base WHERE actor', 'actor WHERE no'])
@@ -91,7 +95,8 @@ export class RowRemoval {
     if (no === undefined) return { rows: 0, isDone: true }
     const entries = this.#deleteEntries([no], seq, Number.POSITIVE_INFINITY)
     if (!entries.isDone) return entries
-    // In a journal that began with a checkpoint the history may begin later than the owner's.
+    // The base is stored only if the history here continues right after it. In a journal that was created from a
+    // checkpoint, the history may begin later than that of the member that has pruned it.
     const writeBase = `INSERT OR REPLACE INTO history_base SELECT @no, @seq, @checksum, @record
       WHERE EXISTS (SELECT 1 FROM page WHERE actor = @no AND seq = @seq + 1)`
     this.#db.run(writeBase, { no, seq, checksum: crc32(record), record })
@@ -99,6 +104,11 @@ export class RowRemoval {
     return entries
   }
 
+  /**
+   * Deletes about `ENTRIES_MAX` of these actors' entries up to a seq from their pages. A page that also has later
+   * entries is written again with only those.
+   * @param before only positions below this are queued for removal from their segments.
+   */
   #deleteEntries(actors: readonly number[], upToSeq: number, before: number): StepResult {
     const pages: ActorPage[] = []
     let rows = 0

@@ -3,7 +3,9 @@
  * empty frames in their place. Of consecutive empty segments only the last row stays, so the file does not grow with
  * the number of commits.
  *
- * It processes the queue in order of position. The further it lags, the more entries one rewrite removes.
+ * There are two queues. `removed_entry` has the positions of removed entries, and is processed in their order. The
+ * further the cleaner lags, the more entries one rewrite removes. `segment_to_check` comes second, and has segments
+ * that hold a deleted dead letter, or entries that an earlier release has removed without queuing them.
  *
  * Invariant: a damaged segment gets no new hash; it is reported and left unchanged.
  */
@@ -28,7 +30,7 @@ interface Pass {
 }
 
 export class SegmentCleaner {
-  /** The removals of all commits up to this number are applied to segments. */
+  /** The removals of all commits up to this number are applied to segments. -1: the queues have not been read yet. */
   cleanedUpTo = -1
   readonly #db: Connection
   readonly #store: CommitStore
@@ -58,6 +60,7 @@ export class SegmentCleaner {
     try {
       if (!this.#store.unsynced(() => this.#clean(pass, materialized))) return true
     } catch (error) {
+      // The rollback has put the positions of this slice back into the queue, so the pass must look at them again.
       pass.after = 0
       throw error
     }
@@ -80,6 +83,7 @@ export class SegmentCleaner {
       if (handled === undefined) break
       entries += handled
     }
+    // One merge covers a whole run of empty segments, so the numbers up to its end are skipped.
     let mergedTo = 0
     for (const number of emptied.sort((a, b) => a - b))
       if (number > mergedTo)
@@ -111,6 +115,8 @@ export class SegmentCleaner {
     if (number === undefined) return undefined
     const header = this.#segments.header(number)
     if (header === undefined) return 0
+    // An entry is kept if its actor's history begins at or before it. `$[0][1]` is the position of a page's first
+    // entry.
     const firstPosition = `SELECT entries ->> '$[0][1]' FROM page
       WHERE actor = (SELECT no FROM actor WHERE address = ?) ORDER BY seq LIMIT 1`
     return this.#rewrite(header, emptied, (position, entries) => {
@@ -120,6 +126,10 @@ export class SegmentCleaner {
     })
   }
 
+  /**
+   * Removes the entries for which `isKept` is false, and adds the segment to `emptied` if none remain. Returns the
+   * segment's original number of entries, as a measure of the work.
+   */
   #rewrite(
     header: SegmentHeader,
     emptied: number[],

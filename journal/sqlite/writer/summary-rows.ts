@@ -50,7 +50,8 @@ export class SummaryRows {
   writeActors(written: readonly WrittenActor[], numbers: ReadonlyMap<Address, number>): void {
     const problems: CausedOccurrence[] = []
     const started: unknown[] = []
-    // Without the condition SQLite would rewrite the pages of both indexes.
+    // A null `enteredAt` means that the actor has stayed in its state. The last condition skips a row that would not
+    // change, for which SQLite would still rewrite the pages of both indexes.
     const move = `UPDATE actor_time SET kind = ?, is_active = ?, entered_at = coalesce(?, entered_at)
       WHERE no = ? AND (kind <> ? OR entered_at <> ?)`
     for (const { actor, kind, times } of written) {
@@ -60,11 +61,13 @@ export class SummaryRows {
       const no = required(numbers.get(address), 'a written actor has a row')
       const isActive = status === 'active' ? 1 : 0
       const { startedAt, enteredAt = null } = times
-      // A row of an earlier release is left to the backfill.
+      // Without `startedAt`, the actor started before this memtable, so its row is updated. If an earlier release
+      // started it, there may be no row yet, and the backfill adds that later.
       if (startedAt === undefined) this.#db.run(move, kind, isActive, enteredAt, no, kind, enteredAt)
       else started.push(no, kind, isActive, startedAt, enteredAt, address)
     }
     this.#start.run(started)
+    // The present problems of these actors replace their earlier ones. Those of their dead letters stay.
     const clear =
       "DELETE FROM problem_member WHERE address IN (SELECT value FROM json_each(?)) AND letter = ''"
     if (this.#db.has('SELECT 1 FROM problem LIMIT 1'))
@@ -86,6 +89,7 @@ export class SummaryRows {
       for (const cause of [own, messageGroupOf(own), familyOf(own)]) {
         const row = causeRow(cause)
         const sql = 'INSERT OR IGNORE INTO problem VALUES (?, ?, ?, 0)'
+        // A cause without a message is a family: all errors of one kind, type, activity and name.
         this.#db.run(sql, row.id, cause.message === undefined ? 1 : 0, row.cause)
         const member = [row.id, address, letter, firstAt, lastAt, seq]
         this.#db.run('INSERT OR IGNORE INTO problem_member VALUES (?, ?, ?, ?, ?, ?)', member)

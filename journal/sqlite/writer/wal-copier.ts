@@ -7,6 +7,11 @@
  */
 import { type Connection, isDiskFull, openDatabase } from '../../files/database.js'
 
+/**
+ * The writer moves the state from `ABSENT` (no thread) to `STARTING`, and the new thread moves it to `READY`. For each
+ * long log, the writer sets `COPYING`, and the thread answers with `COPIED` or `FAILED`. When it makes its own
+ * checkpoint, the writer goes from `COPIED` back to `READY`. Either side sets `ABSENT` to end the thread.
+ */
 const [ABSENT, STARTING, READY, COPYING, COPIED, FAILED] = [0, 1, 2, 3, 4, 5]
 
 /** The thread is started once WAL checkpoints follow each other within this time, and ends when it has had no work for `IDLE_MS`. */
@@ -44,6 +49,7 @@ export class WalCopier {
     const before = Atomics.compareExchange(state, 0, READY, COPYING)
     if (before === READY) Atomics.notify(state, 0)
     if (before === READY || before === COPYING) return true
+    // The writer makes its checkpoint now. If there is no thread and the last one was recent, start one for the next.
     const now = performance.now()
     if (before === ABSENT && now - this.#checkpointedAt < BUSY_MS) {
       Atomics.store(state, 0, STARTING)

@@ -21,6 +21,7 @@ const SHRINK_BYTES = 4 * 1024 * 1024
 const LOG_HEADER_BYTES = 32
 const FRAME_HEADER_BYTES = 24
 
+/** The result of `PRAGMA wal_checkpoint`. A frame is one page in the log, and `copied` of them are in the database. */
 type Frames = [busy: number, frames: number, copied: number]
 
 export class WriteAheadLog {
@@ -47,6 +48,10 @@ export class WriteAheadLog {
     this.#pageBytes = db.pragma('page_size', { simple: true }) as number
   }
 
+  /**
+   * Whether the log has grown by `walBytesMax` since the last checkpoint was tried. If not, this also resets the
+   * copier, so that it copies again when the log is next long.
+   */
   get isLong(): boolean {
     const used = this.#usedBytes()
     // SQLite restarts a checkpointed log by itself once the readers are gone.
@@ -56,7 +61,10 @@ export class WriteAheadLog {
     return false
   }
 
-  /** For a long log: asks another thread to copy it. Returns true while that runs, unless the log has outgrown it. */
+  /**
+   * Asks another thread to copy a long log. Returns true while that thread is copying, so that the checkpoint can wait,
+   * but false once the log has grown to four times its limit.
+   */
   isLeftToCopier(): boolean {
     return (
       this.copier?.copies() === true && this.#usedBytes() - this.#leftBytes < 4 * this.#limits.walBytesMax
@@ -94,10 +102,12 @@ export class WriteAheadLog {
   restart(): boolean {
     this.copier?.finish()
     if (!checkpointWal(this.#db, 'RESTART')) return this.#tried(false)
+    // At the next write, SQLite cuts the file to `journal_size_limit`. This shrinks a large file by one step.
     const keptBytes = Math.max(2 * this.#limits.walBytesMax, fileBytes(this.#file) - SHRINK_BYTES)
     this.#db.pragma(`journal_size_limit = ${keptBytes}`)
     try {
-      // The first write invalidates the old frames. Until then, a log that lost its end would bring old pages back.
+      // Setting `user_version` to its own value makes that write now. The first write also invalidates the old frames.
+      // Until then, a log that lost its end would bring old pages back.
       this.#db.pragma(`user_version = ${this.#db.pragma('user_version', { simple: true })}`)
     } catch (error) {
       if (!isDiskFull(error, this.#db.name) && !isLocked(error)) throw error

@@ -21,6 +21,7 @@ export interface WriteLockDeps {
 
 export class WriteLock {
   readonly #deps: WriteLockDeps
+  /** Whether the last try found the lock held, also in an earlier call of `run`. The next try is then a short one. */
   #wasHeld = false
 
   constructor(deps: WriteLockDeps) {
