@@ -60,6 +60,7 @@ export class Inspector {
   /**
    * Adds a viewer that sees only one root actor, which the options must select. The viewer gets an inspector of its
    * own, so the actor is shown even if this inspector already shows as many actors as it may.
+   * @param viewers the number of all viewers of the server, including this one
    */
   joinOne(socket: WebSocket, address: Address, viewers: number): void {
     const refusal = this.#refusalOf(address, viewers)
@@ -114,6 +115,7 @@ export class Inspector {
     })
   }
 
+  /** Begins to follow the runtime's steps, when the first viewer joins. `#end` undoes this after the last has left. */
   #begin(): VisibleActors {
     const { source, limits } = this.#deps
     const stops = [
@@ -135,6 +137,8 @@ export class Inspector {
   #onStep(step: FollowedStep): void {
     const change = this.#visibleActors?.note(step)
     if (change === undefined) return
+    // If the step has made an existing actor match a query, viewers do not know that actor yet. They then get the
+    // current states of its tree instead of the step.
     const messages =
       'arrived' in change
         ? change.arrived.flatMap(instance => currentStateMessages(instance, this.#redactor, false))
@@ -161,6 +165,8 @@ export class Inspector {
   /** First messages for a viewer: all actors as they were some entries ago, then the changes since. */
   #past(visibleActors: VisibleActors): Message[] {
     const { history } = this.#inspection
+    // The option `history` is the number of entries to show for each actor. An actor whose entries are not wanted, or
+    // cannot be replayed, begins at its current state.
     const histories = [...visibleActors.all()].map(
       instance => (history === 0 ? undefined : this.#recentSteps(instance)) ?? { from: instance, steps: [] },
     )
@@ -176,8 +182,9 @@ export class Inspector {
   }
 
   /**
-   * Replays the last entries of an actor, and returns them as steps with the state that they start from. Returns
-   * undefined if the entries are no longer kept, or if this process lacks the code to replay them.
+   * Replays the last entries of an actor, and returns them as steps with the state that they start from. `from` is
+   * undefined if the steps begin with the actor's first entry. The whole result is undefined if the entries are no
+   * longer kept, or if this process lacks the code to replay them.
    */
   #recentSteps({
     record,
@@ -186,6 +193,8 @@ export class Inspector {
     const journal = source.journalOf(record.address)
     if (journal === undefined) return undefined
     const base = Math.max(0, record.seq - this.#inspection.history)
+    // The code of this type was edited, and each entry's `generation` names the code that wrote the entry. That code is
+    // needed for all entries to be shown, and for the entry `base`, whose state they start from.
     if (bindings.hasEarlierCode(record.address))
       for (const { generation } of entriesOf(journal, record.address, Math.max(0, base - 1), limits))
         if (!bindings.hasCode({ ...record, generation })) return undefined

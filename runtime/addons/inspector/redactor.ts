@@ -64,6 +64,7 @@ export class Redactor {
     const { redact } = this.#inspection
     const hide = (value: unknown) => (redact.size === 0 ? value : redacted(value, redact))
     const { address, error: thrown } = message.perdure
+    // The error of a failed step is in no event, so it is wrapped in one for the application's sanitizer.
     const sanitized = thrown && this.event({ type: 'xstate.error', error: thrown }, address).error
     const perdure = { ...message.perdure, error: hide(sanitized) }
     const shown = { ...message, ...('event' in message && { event: hide(message.event) }), perdure }
@@ -76,6 +77,7 @@ export class Redactor {
   }
 }
 
+/** Copies a value without its undefined fields, which `toJson` would show to viewers as `{"$undefined":true}`. */
 function withoutUndefined(value: unknown): unknown {
   if (typeof value !== 'object' || value === null || value instanceof Reference) return value
   if (Array.isArray(value)) return value.map(withoutUndefined)

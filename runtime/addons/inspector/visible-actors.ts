@@ -46,6 +46,7 @@ export class VisibleActors {
     const family = this.#families.get(root)
     if (family !== undefined) {
       const before = family.get(address)
+      // A child is forgotten when it ends. A root that has ended stays until its slot is needed.
       if (instance.record.status === 'active' || address === root) family.set(address, instance)
       else family.delete(address)
       return { before }
@@ -53,6 +54,7 @@ export class VisibleActors {
     if (address !== root || !isSelected(instance, this.#inspection) || !this.#freeSlot(address))
       return undefined
     const arrived = this.#admit(instance)
+    // If the step has created the root, it is an ordinary step: its messages announce the actor.
     return entry.seq === 1 ? { before: undefined } : { arrived }
   }
 

@@ -75,6 +75,7 @@ export function decodeCommand(row: OutboxRow): Command {
 
 /** Returns whether an application could have written the command: a start, an event or a cancellation from no actor. */
 function isOfClient(command: Command): boolean {
+  // Only the engine sets `sentHash`. A command with that field would not be checked against its schema again.
   if (command.sender !== undefined || 'sentHash' in command) return false
   if (command.kind === 'message') return typeof command.event.type === 'string'
   return command.kind === 'start' || endRequestIn(command)?.type === 'cancel'

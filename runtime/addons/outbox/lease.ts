@@ -37,6 +37,7 @@ export class OutboxLease {
     return this.#other?.host
   }
 
+  /** Claims or renews the ownership, and updates `standing`. Calls that overlap share one request. */
   renew(storeId: string, host: string): Promise<void> {
     this.#renewing ??= this.#claim(storeId, host).finally(() => {
       this.#renewing = undefined
@@ -56,6 +57,8 @@ export class OutboxLease {
     try {
       // The first claim may replace an owner that has stopped cleanly. Later claims replace only an expired owner.
       const owner = await this.#store.claim(storeId, host, this.standing === undefined ? RELEASED : expired)
+      // The answer is a string unless another store keeps the outbox, in which case it is that store's record. `taken`
+      // means that this store has just replaced another one.
       if (owner === 'taken') {
         this.standing = 'own'
         this.#onTakeover?.()
@@ -63,6 +66,7 @@ export class OutboxLease {
       if (typeof owner === 'string') this.#other = undefined
       else if (owner.renewal !== other?.renewal) this.#other = { ...owner, seenAt: this.#clock.elapsed() }
     } catch (error) {
+      // The other owner may be unable to reach the database too, so the wait for its expiry begins anew.
       this.#other = undefined
       throw error
     }

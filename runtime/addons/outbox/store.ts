@@ -38,6 +38,7 @@ export interface OutboxRow extends EncodedCommand {
 export type DeliveredRow = Pick<OutboxRow, 'id' | 'hadNoEffect'>
 
 export interface RowQuery {
+  /** The id of the relay that asks, which is the poller of one process. */
   readonly relay: string
   readonly shards: readonly number[]
   readonly shardCount: number
@@ -58,7 +59,11 @@ export interface OutboxStore {
   readonly table: string
   readonly pollMs: number
   readonly takeoverMs: number
-  /** Records or renews this store as the owner. Another owner is replaced (`taken`) if its `renewal` equals `replaces`, and otherwise returned. */
+  /**
+   * Records or renews this store as the owner, and resolves with `own`. If another store is the owner, it is replaced
+   * only if its `renewal` equals `replaces`, and the result is then `taken`. Otherwise the result is that store's
+   * record. `unrecorded` means that the database has no usable table of owners.
+   */
   claim(
     storeId: string,
     host: string,
@@ -69,7 +74,10 @@ export interface OutboxStore {
    * store may start first after a redeploy, and would take over.
    */
   release(storeId: string): Promise<void>
-  /** The oldest undelivered rows of these shards, in order. Leaves out the actors that this relay has postponed. */
+  /**
+   * Returns the oldest undelivered rows of these shards, in order, without the actors that this relay has postponed.
+   * `isAll` is false if the result has reached its size limit, so that more rows may be waiting.
+   */
   fetch(query: RowQuery): Promise<{ readonly rows: readonly OutboxRow[]; readonly isAll: boolean }>
   markDelivered(rows: readonly DeliveredRow[]): Promise<void>
   /** Makes this relay skip the rows' actors for `ms`, which counts from a row's first postponement. */

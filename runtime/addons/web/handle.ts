@@ -165,6 +165,11 @@ export class FetchHandle {
     return JSON.stringify(this.#tagged({ ...this.#name, ...defined({ selector, argument }) }))
   }
 
+  /**
+   * Sends a command, and repeats it under the same id until it has an outcome. A `call` then waits for the reply, and a
+   * command with `until` waits for a matching state. In the responses, `held` means that the command is stored but not
+   * applied yet, and `granted` means that the server allows this caller only certain selectors and events.
+   */
   #command(
     verb: 'start' | 'send' | 'ask' | 'call',
     fields: Fields,
@@ -175,6 +180,8 @@ export class FetchHandle {
     const { id = randomId(), until, delayMs, start } = options
     if (typeof id !== 'string') throw new InvalidKeyError('command id', 'a string', typeof id, this.id)
     const test = until === undefined ? undefined : testOf(this.id, until, id)
+    // A new blob has no reference before it is uploaded. So `json` gets an empty object in its place, which is filled
+    // in after the upload and before `request` turns `json` into text.
     const blobs = new Map<Blob, object>()
     const json = this.#tagged(
       { ...fields, ...(start !== undefined && { start: { input: start } }) },
@@ -198,7 +205,9 @@ export class FetchHandle {
       })
       if (verb === 'call') {
         // A call sends its event a second time, to wait for the reply. If the actor was removed meanwhile, its ids are
-        // gone too, and the repeated event must neither start it again nor reach its successor.
+        // gone too. So once the event has been applied, `ifActive` keeps the repeat from starting the actor again, and
+        // `isRepeat` keeps it from reaching a successor. A caller with a grant may not pass `ifActive`; the server sets
+        // it for such callers.
         const ifActive = (applied.handled && !applied.held && !applied.granted) || undefined
         const call = request('call', {
           timeoutMs: POLL_MS,
@@ -225,7 +234,10 @@ export class FetchHandle {
     })
   }
 
-  /** Returns a function that makes the requests of one command. */
+  /**
+   * Returns a function that makes the requests of one command. If an attempt resolves with `{ unknown: reason }`, the
+   * repeats end and the function throws an `OutcomeUnknownError`.
+   */
   #submitter(id: string, deadline: Deadline): (request: WebRequest) => Promise<Fields> {
     const began = Date.now()
     let attempts = 0
@@ -235,6 +247,8 @@ export class FetchHandle {
       try {
         return await this.shared.connection.json(request, deadline.signal)
       } catch (error) {
+        // The server reports a command that is stored but must wait, for a deploy or for room in its actor, as an
+        // error. A `send` needs no state, so that error is turned into a receipt. The other verbs repeat their request.
         const held = request.path.endsWith('/send') && heldIn(error)
         if (held)
           return {
@@ -284,6 +298,8 @@ export class FetchHandle {
       return (await this.#read({ path: this.#path, query: { atSeq } }, deadline)).actor as ActorView
     } catch (error) {
       const { code, actorId, details } = Object(error) as PerdureError
+      // Only a missing actor gives undefined. An unknown type, or an entry that is pruned or not reached yet, is
+      // `NotFound` too, but has `details`.
       if (code === 'NotFound' && actorId !== undefined && details === undefined) return undefined
       throw error
     }
@@ -335,21 +351,28 @@ export class FetchHandle {
   ): AsyncGenerator<Item> {
     const { connection } = this.shared
     const page = mayPause ? connection.page : undefined
+    // If the read of the first state is aborted, the error is dropped, and the loop below does not run.
     const from = await Promise.resolve(start).catch(error => signal?.aborted || throwToCaller(error))
     const view = (atSeq?: number) => this.#within({ signal }, deadline => this.#view(deadline, atSeq))
+    // During an outage, the actor may be removed and another one may get its key. `seen` is a state of the followed
+    // actor, by which `assertSameActor` notices that. It is null until a state has been looked for, and undefined if
+    // none could be read.
     let seen: SeenState | undefined | null = typeof from === 'object' ? (from as SeenState) : null
     let after = seen?.seq ?? from ?? 0
     for (let failures = 0; !signal?.aborted; await pause(failures++, signal, { page })) {
       if (page?.hidden) continue
       try {
         if (seen && failures > 0) await assertSameActor(this.id, seen, view)
+        // A stream that begins after a given id has seen no state, so the current one is read. With 0, the stream
+        // begins before the first entry, and the actor need not exist yet.
         if (!seen && Number(after) !== 0) seen = await ifReadable(view())
         for await (const { id, json } of connection.events(
           { path: `${this.#path}/${route}`, query: { after }, page },
           signal,
         )) {
           if (id === undefined) continue
-          // An event has no time. A caller may have access to nothing but the events.
+          // An event lacks the time that `seen` needs, so a stream of events reads the state once. That may fail, since
+          // the caller may have access to nothing but the events.
           if (route === 'changes') seen = json as ActorView
           else if (seen === null) seen = await view().catch(() => undefined)
           after = id

@@ -48,6 +48,8 @@ export function useActor(
   const handle = (given ?? NO_ACTOR) as FetchHandle
   if (typeof handle.watchJson !== 'function')
     throw new TypeError("useActor expects a handle of perdure/client: client.actor('order', key)")
+  // `handle` and `options` may be new objects in each render. The watch stays the same as long as the client's `shared`
+  // object and the JSON that describes the watch do.
   const { subscribe, current } = useMemo(
     () => storeOf(handle, options),
     [handle.shared, handle.watchJson(options)],
@@ -57,6 +59,8 @@ export function useActor(
     [handle.shared, handle.id],
   )
   const live = useSyncExternalStore(subscribe, current, () => PENDING)
+  // A watch has a retryable error only if it has no value to keep, as when the server was never reached. `initialData`
+  // stays in place then too.
   const isInitial = initialData !== undefined && (live === PENDING || live.error?.retryable === true)
   return { ...(isInitial ? { ...PENDING, data: initialData } : live), ...commands }
 }

@@ -76,6 +76,11 @@ export function tagged(root: unknown, newBlob?: (blob: Blob) => object): unknown
   return write(root, '')
 }
 
+/**
+ * Returns the tag and the contents with which an object is written, such as `['set', [1, 2]]` for `{ $set: [1, 2] }`,
+ * or undefined for an unsupported kind. The tag `bare` stands for an object without a prototype. An instance of a class
+ * from `defineClass` is written as such an object too, with the class's name and the encoded value as its entries.
+ */
 function partsOf(value: object, prototype: object | null): [tag: string, parts: unknown] | undefined {
   if (prototype === null) return ['bare', Object.entries(value)]
   if (prototype === prototypeHere(new Date(0)))
@@ -126,6 +131,8 @@ export function revived(json: unknown, blobOf: (reference: BlobJson) => Blob): u
   if (typeof json !== 'object' || json === null) return json
   if (Array.isArray(json)) return json.map(item => revived(item, blobOf))
   const fields = json as Fields
+  // A key with a single `$` is a tag. The application's own keys that begin with `$` arrive with a second `$`, which is
+  // removed here.
   const tag = Object.keys(fields).find(key => /^\$(?!\$)/.test(key))
   if (tag === undefined)
     return Object.fromEntries(

@@ -27,6 +27,7 @@ export type Listener = (live: Live<unknown>) => void
 
 interface Watch {
   readonly listeners: Set<{ readonly notify: Listener }>
+  /** For a selector: the request that reads the same value once. A caller with a grant downloads blobs through it. */
   readonly source: WebRequest | undefined
   live: Live<unknown>
   /** The JSON of `live.data`, if there is a value. One that arrives again keeps its identity. */
@@ -37,6 +38,7 @@ export class Watches {
   readonly #connection: Connection
   /** The watches, keyed by the JSON that asks for them in the request. */
   readonly #watches = new Map<string, Watch>()
+  /** The body of the request for the current stream. The stream is kept as long as the watches give the same body. */
   #body: string | undefined
   #stream: AbortController | undefined
   #isGathering = false
@@ -112,6 +114,12 @@ export class Watches {
     if (watches.length > 0) void this.#follow(body, watches, refusals, this.#stream.signal)
   }
 
+  /**
+   * Reads the stream of these watches until the signal aborts. There are two kinds of retries:
+   * - If the connection fails or ends, the loop connects again. `failures` counts that since the last live item.
+   * - If the server refuses a watch, the stream goes on for the other watches, and `openLater` replaces it after a
+   *   pause, to ask again. `refusals` counts the streams that were replaced for that reason.
+   */
   async #follow(
     body: string,
     watches: readonly Watch[],
@@ -120,6 +128,7 @@ export class Watches {
   ): Promise<void> {
     const refused = new Set<Watch>()
     const openLater = async () => {
+      // Adding 2 makes the first pause four times as long as that after a lost connection.
       await pause(refusals + 2, signal, { msMax: REFUSED_PAUSE_MS_MAX })
       if (!signal.aborted) this.#open(body, watches, refusals + 1)
     }
@@ -127,10 +136,13 @@ export class Watches {
       let error: PerdureError = new UnavailableError('the server has closed the connection')
       try {
         for await (const { json } of this.#connection.events({ path: WATCH_PATH, body }, signal)) {
+          // The server ends each stream after a while, so that the caller is authorized again.
           if (json.renew) return this.#open(body, watches, refusals)
           const watch = watches[json.index as number]
           if (watch === undefined) continue
           this.#receive(watch, json)
+          // An item without `live` has an error. The server itself retries a retryable one, unless the item has
+          // `retry`. In the other cases the watch is refused, and the first refused watch schedules the next stream.
           if (json.live) failures = 0
           else if ((json.retry || !Object(json.error).retryable) && refused.add(watch).size === 1)
             void openLater()
@@ -140,6 +152,7 @@ export class Watches {
       }
       if (signal.aborted) return
       for (const watch of watches) fail(watch, error)
+      // All watches are refused, so connecting again now is useless. The pending `openLater` opens the next stream.
       if (refused.size === watches.length) return
       await pause(failures, signal)
     }

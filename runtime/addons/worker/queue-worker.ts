@@ -66,6 +66,10 @@ export class QueueWorker {
     }
   }
 
+  /**
+   * Takes a slot for a function that has timed out but still runs, and returns the function that frees the slot. The
+   * timed-out function may never return, so the slot is freed after `KEPT_PLACE_MS` at the latest.
+   */
   #keepSlot(): (() => void) | undefined {
     if (this.#isStopping) return undefined
     const free = (): void => {
@@ -81,6 +85,7 @@ export class QueueWorker {
 
   /** Notifies the runtime that this worker is connected. @throws PerdureError when that fails */
   async announce(): Promise<void> {
+    // A poll for 0 attempts takes no work.
     await this.#poll(0)
   }
 
@@ -136,6 +141,7 @@ export class QueueWorker {
         await new Promise<void>(resolve => clock.soon(resolve))
       } catch (error) {
         if (this.#isStopping) break
+        // An outage is logged once, at its second failure.
         if (failures === 1)
           logger.warn(
             { queue, error: toErrorValue(error) },
@@ -150,7 +156,8 @@ export class QueueWorker {
   #begin(task: LeasedTask): void {
     const { activities, clock, onRedact } = this.#options
     if (task.redact !== undefined) onRedact?.(task.redact)
-    // An upgrade of the actor may have renamed the activity while it was claimed.
+    // An upgrade of the actor may have renamed the activity while it was claimed, so this worker may not have it. The
+    // attempt is then released without running, and any activity will do for the constructor.
     const source = activities.get(task.activity)
     const leased = new LeasedAttempt(task, source ?? [...activities.values()][0]!, this.#leaseDeps)
     leased.place = this.#attempts.enter(leased)

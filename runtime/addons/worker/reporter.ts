@@ -37,6 +37,8 @@ export class Reporter {
         this.#reports.length >= limits.queueAttemptsPerRequestMax ||
         this.#bytes + bytes > limits.payloadBytesMax
       ) {
+        // The request is full. If it has a report of this sender, the sender's other reports must not overtake that one
+        // in a second request. The sender passes them again once it has its results.
         if (this.#senders.at(-1) === sender) break
         void this.#flush()
       }
@@ -55,6 +57,7 @@ export class Reporter {
     this.#senders = []
     this.#bytes = 0
     const results = await this.#request(reports)
+    // Each sender gets one call, with the results of its consecutive reports from `from` up to `to`.
     for (let from = 0, to = 1; from < senders.length; to++) {
       if (senders[to] === senders[from]) continue
       senders[from]!.received(results.slice(from, to))

@@ -34,6 +34,7 @@ interface Waiting {
  */
 export function overChannel(connection: ControlConnection, byHttp: Verbs, options: ChannelOptions): Verbs {
   const { limits } = options
+  // The channel that all requests share. The promise resolves with undefined if the runtime has no channels.
   let opening: Promise<Channel | undefined> | undefined
   const open = async () => {
     const tunnel = await connection.tunnel(CHANNEL_TARGET)
@@ -43,6 +44,7 @@ export function overChannel(connection: ControlConnection, byHttp: Verbs, option
     })
     return new Channel(tunnel.socket, Number(tunnel.headers[BYTES_MAX_HEADER]), options)
   }
+  // `waitMs` is how long the verb itself may wait in the runtime, and `instead` makes the same request by HTTP.
   const request = async <Result>(
     verb: ChannelVerb,
     input: object,
@@ -88,6 +90,8 @@ class Channel {
       this.#take(number)?.resolve(body),
     )
     socket.on('error', error => {
+      // A `RangeError` is from `readFrames`, for a response that is too long. After any other error than these two, the
+      // `close` event rejects the requests.
       if (error instanceof RangeError || error instanceof SilentError) this.#rejectAll(error)
     })
     socket.once('close', () => this.#rejectAll(new ConnectionLostError(options.path)))
@@ -98,6 +102,7 @@ class Channel {
     const { clock, path } = this.#options
     return new Promise((resolve, reject) => {
       if (this.#socket.destroyed) throw new ConnectionLostError(path)
+      // The number of a request wraps around, since a frame has 32 bits for it.
       this.#last = (this.#last + 1) >>> 0
       const cancelTimer = clock.after(replyMsMax, () =>
         this.#socket.destroy(new SilentError(path, replyMsMax)),

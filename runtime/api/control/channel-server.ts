@@ -44,6 +44,7 @@ export class ChannelServer {
   accept({ url }: IncomingMessage, socket: Socket, head: Uint8Array): void {
     const { requestBytesMax } = this.#deps.limits
     socket.on('error', () => socket.destroy())
+    // `head` has the bytes that followed the request. A worker sends nothing before it has the response.
     if (url !== CHANNEL_TARGET || head.length > 0 || this.#isRetired) return void socket.destroy()
     const gone = new AbortController()
     const channel: Channel = { socket, signal: gone.signal, open: 0 }

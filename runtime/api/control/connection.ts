@@ -124,6 +124,7 @@ export class ControlConnection {
    */
   tunnel(target: string): Promise<Tunnel | undefined> {
     return new Promise((resolve, reject) => {
+      // A runtime that does not know the protocol closes the connection without a response.
       const outgoing = this.#open({ method: 'CONNECT', path: target, headers: {} }, false, error =>
         error instanceof ConnectionLostError ? resolve(undefined) : reject(error),
       )
@@ -160,6 +161,10 @@ export class ControlConnection {
     this.#agent.destroy()
   }
 
+  /**
+   * Begins a request, which the caller must end. If that is impossible, this calls `reject` and returns undefined.
+   * @param agent the pool of connections, or false for a connection that only this request uses
+   */
   #open(
     wire: WireRequest,
     agent: Agent | false,
@@ -212,6 +217,7 @@ export class ControlConnection {
     }
   }
 
+  /** Returns the error for a directory without a control socket, with what is known of the directory's owner. */
   #notRunning(): NotRunningError {
     const host = this.#closed ? undefined : otherHost(this.#directory)
     if (host !== undefined)

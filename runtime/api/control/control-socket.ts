@@ -36,7 +36,10 @@ export interface ControlOptions {
   readonly handler: RequestListener
   /** Serves the channels of workers. Absent: they use HTTP. */
   readonly api?: ChannelDeps['api']
-  /** Called when the given process asks for the directory. Absent: that route does not exist. */
+  /**
+   * Called when the given process asks for the directory. `takesDetached` says whether that process accepts the
+   * outcomes of attempts that this one keeps running afterwards. Absent: that route does not exist.
+   */
   readonly onHandover?: ((process: string, takesDetached: boolean) => void) | undefined
   /** Stores a command of an attempt that a former owner still runs. Absent: that route does not exist. */
   readonly submitDetached?: ((command: Command) => Promise<unknown>) | undefined
@@ -123,6 +126,7 @@ async function storeDetached(
   let commands: readonly Command[]
   try {
     commands = decodeReceived(Buffer.concat(await request.toArray())) as Command[]
+    // Besides the commands of its attempts, the former owner may send `gone`, which says that it runs them no longer.
     const isExpected = (candidate: Command) =>
       isOfAttempt(candidate) || (candidate.kind === 'operator' && candidate.order.type === 'gone')
     if (!commands.every(isExpected)) return 400
@@ -175,6 +179,7 @@ const inTempDirectory: ListenAddress = async (server, { socket, pointer }, direc
 function unlessReplaced(socket: string, remove: () => void): () => void {
   const inode = inodeOfSocket(socket)
   return () => {
+    // If the socket is already gone, nobody has replaced it, and `remove` still clears away the other files.
     if ((inodeOfSocket(socket) ?? inode) === inode) remove()
   }
 }

@@ -12,6 +12,7 @@ export function refusingIgnoredFilters(api: Api, path: string): Pick<Api, 'list'
   const checked = async <Request>(request: Request): Promise<Request> => {
     const newer = newerFilterIn(request)
     if (newer === undefined) return request
+    // The result is not needed. The call only tests whether the runtime has the verb.
     await api.suggest({ type: BATCH_TYPE, limit: 1 }).catch((error: PerdureError) => {
       if (error.code !== 'NotFound') throw error
       const why = `the runtime on ${path} is an earlier version of Perdure, without '${newer}': upgrade it`

@@ -54,6 +54,8 @@ export class CommandOrder {
     const command: Unread = { name: '', followsLoss: false }
     unread.push(command)
     this.#unread.set(root, unread)
+    // Called if the runtime was unavailable for this command. If a later command is then refused as too early, it fails
+    // too instead of being sent again here, where it would overtake the caller's repeat of this command.
     const lost = () => {
       for (const later of unread.slice(unread.indexOf(command) + 1)) later.followsLoss = true
     }
@@ -84,6 +86,10 @@ export class CommandOrder {
   }
 }
 
+/**
+ * What became of a request: the handler has `read` it, or it was `refused` as too early. A request that waits for it is
+ * then begun, or refused too.
+ */
 type Outcome = 'read' | 'refused'
 
 /**
@@ -91,20 +97,25 @@ type Outcome = 'read' | 'refused'
  * bounds both the requests that wait and those that are open.
  */
 export function inRequestOrder(handler: RequestListener, clock: Clock): RequestListener {
-  /** Read, and not yet responded to. */
+  /** The names of the requests that are read, and not yet responded to. */
   const open = new Set<string>()
+  /** The outcomes of the latest requests that have ended, for a successor that arrives late. */
   const closed = new Map<string, Outcome>()
+  /** By the name of a request that has no outcome yet, the callbacks of the requests that wait for it. */
   const waiting = new Map<string, Set<(outcome: Outcome) => void>>()
   const notify = (name: string, outcome: Outcome) => {
     // By the next turn the handler has sent the command.
     for (const decide of waiting.get(name) ?? []) clock.soon(() => decide(outcome))
   }
   const close = (name: string, outcome: Outcome) => {
+    // The successors of an open request were already notified when it was read.
     if (!open.delete(name)) notify(name, outcome)
     closed.set(name, outcome)
     if (closed.size > CLOSED_MAX) closed.delete(closed.keys().next().value!)
   }
+  /** Begins or refuses the request `name`, now that the outcome of the request before it is known. */
   const follow = (before: Outcome, name: string, request: IncomingMessage, response: ServerResponse) => {
+    // The client has given this request up. Its successors get the outcome of the request before it.
     if (request.destroyed) return close(name, before)
     if (before === 'refused') {
       request.resume().once('end', () => response.writeHead(TOO_EARLY).end())

@@ -44,6 +44,7 @@ export function consoleHandler(api: HttpHandler): ConsoleHandler {
     response.on('error', () => response.destroy())
     serveFile(name, request, response).catch(error => replyError(request, response, error, () => {}))
   }
+  // The handler finds its own routes under any mount path, so `fetch` passes the path on unchanged.
   return Object.assign(handler, { fetch: fetchHandler(handler, path => path) })
 }
 
@@ -59,6 +60,7 @@ async function serveFile(name: string, request: HttpRequest, response: HttpRespo
   if (packed === undefined)
     throw new HttpRefusal(404, `the console has no file '${name}': reload the page`, { name })
   const gzipped = Buffer.from(packed, 'base64')
+  // A client that lists `gzip;q=0` refuses gzip.
   const takesGzip = /\bgzip\b(?!\s*;\s*q=0(\.0*)?\s*(,|$))/i.test(String(headers['accept-encoding']))
   const bytes = takesGzip ? gzipped : (await import('node:zlib')).gunzipSync(gzipped)
   response.writeHead(200, {

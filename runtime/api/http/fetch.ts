@@ -65,6 +65,8 @@ async function routePath(path: string, context: { basePath?: unknown; params?: u
     (segment, index) => RESERVED_ROOTS.has(segment) || isRoute(segments.slice(index)),
   )
   if (start !== -1) return `/${segments.slice(start).join('/')}`
+  // No segment begins a route. If the framework passes `params`, or the path ends with a slash, the path is taken as
+  // the mount path itself. Any other path is passed on unchanged, and the handler answers it with 404.
   return 'params' in context || path.endsWith('/') ? '/' : path
 }
 
@@ -141,6 +143,9 @@ class WebResponse extends Writable implements HttpResponse {
   }
 
   override _write(chunk: Uint8Array<ArrayBuffer>, _encoding: string, done: () => void): void {
+    // If the head has a length, the `Response` is made at the first chunk. A chunk that is the whole body is passed as
+    // it is, and a shorter one begins a stream. Once the stream's buffer is full, `done` waits for the client's next
+    // read.
     const isPart = this.#stream === undefined && chunk.length < this.#length
     if (isPart) this.#resolve(new Response(this.#openStream(), this.#head))
     const stream = this.#stream

@@ -65,6 +65,7 @@ const PARAMETER = /\$\d+/g
  */
 export function asPool(pool: unknown): Queryable | undefined {
   if (isPrisma8(pool)) return undefined
+  // In `pg`, a single client has `processID`, and a pool does not.
   if (has<Queryable>(pool, 'query')) return 'processID' in pool ? undefined : pool
   if (!has<PostgresJs>(pool, 'unsafe') || isOneConnection(pool)) return undefined
   return queryable((text, values) => pool.unsafe(text, values))
@@ -76,6 +77,7 @@ export function asPool(pool: unknown): Queryable | undefined {
  */
 export function asTransaction(tx: unknown): Queryable | undefined {
   if (isPrisma8(tx)) {
+    // In Prisma 8, only a transaction has `invalidated`.
     if (tx.invalidated === undefined) return undefined
     const { raw } = tx
     return queryable((text, values) =>
@@ -87,6 +89,9 @@ export function asTransaction(tx: unknown): Queryable | undefined {
       ),
     )
   }
+  // Each remaining case recognizes a library by a method, and then tells its transactions from its pool or main client.
+  // A pool of `pg` has `idleCount`, the main client of Prisma 7 has `$connect`, and in Drizzle only a transaction has
+  // `rollback`.
   if (has<Queryable>(tx, 'query'))
     return 'idleCount' in tx ? undefined : queryable((text, values) => tx.query(text, values))
   if (has<Prisma7>(tx, '$queryRawUnsafe') && tx.$connect === undefined)
@@ -121,6 +126,7 @@ function isPrisma8(value: unknown): value is Prisma8 {
   return has<Prisma8>(value, 'query') && value.raw?.sql !== undefined
 }
 
+/** In postgres.js, a transaction has `savepoint` and a reserved connection has `release`. The pool has neither. */
 function isOneConnection({ savepoint, release }: PostgresJs): boolean {
   return savepoint !== undefined || release !== undefined
 }

@@ -142,6 +142,8 @@ export async function postgresOutbox(
     )
   const { table: name = DEFAULT_TABLE, createTable = true, pollMs = 50, retainMs = '7d' } = options
   const limits = limitsWith(options.limits, logger)
+  // The writer has no runtime that it could ask whether an actor remembers a command id, so no command counts as a
+  // repeat here.
   const service: Sender = { limits, logger, mintId: mintLastingId, remembers: () => false }
   const table = new OutboxTable(connections, {
     table: name,
@@ -195,7 +197,9 @@ function handleOn<L extends AnyActorLogic>(
   const { address, service } = to
   const row = { address, version: to.behavior.version }
   const encode = (command: Command) => encodeCommand(command, service.limits)
-  // `write` queues its first statement before it awaits anything, so the rows keep the order of the calls.
+  // A command is a promise while an asynchronous schema checks it, and its encoding is a promise while its blobs are
+  // read. Even then, `write` queues its first statement before it awaits anything, so the rows keep the order of the
+  // calls.
   const write = async (command: Command | Promise<Command>) => {
     const encoded = command instanceof Promise ? command.then(encode) : encode(command)
     await (encoded instanceof Promise

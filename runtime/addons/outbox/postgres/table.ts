@@ -28,6 +28,10 @@ const FETCHED_ROWS_MAX = 500
 const FETCHED_BYTES_MAX = 8 * 1024 * 1024
 const DELETED_ROWS_MAX = 2_000
 const QUERY_MS_MAX = 30_000
+/**
+ * A writer does not know the number of shards. So `shardOf` is called with this count, which gives the address's whole
+ * hash for the column `address_hash`, and `fetch` takes that modulo the real count.
+ */
 const HASH_VALUES = 2 ** 32
 /** A setting that lists the reserved ids. The end of the transaction undoes it, and so does a rollback to a savepoint. */
 const RESERVED = "'perdure.reserved_rows'"
@@ -136,6 +140,7 @@ const NEW_VALUES =
 function valuesOf({ address, version }: NewRow, { command, blobs }: EncodedCommand): string[] {
   const bytes = blobs.reduce((sum, { length }) => sum + length, command.length)
   const hex = (content: Uint8Array) => Buffer.from(content).toString('hex')
+  // PostgreSQL's text form of a `bytea[]`, such as `{"\\x01ff","\\x02"}`.
   const array = `{${blobs.map(blob => `"\\\\x${hex(blob)}"`)}}`
   return [address, `${shardOf(address, HASH_VALUES)}`, version, hex(command), array, `${bytes}`]
 }
@@ -183,13 +188,21 @@ export class OutboxTable implements OutboxStore {
     await this.#pool.query(`${lock}; ${outboxSchema(this.#options.table)}`)
   }
 
+  /**
+   * Records this store as the owner of the outbox, or returns the record of the store that keeps it. In that record,
+   * `renewed_at` is null after a clean stop, and `contested` means that a second store has been refused.
+   * @param replaces the `renewal` at which another owner may be replaced; undefined if no owner may be
+   */
   async claim(storeId: string, host: string, replaces: string | undefined): ReturnType<OutboxStore['claim']> {
     const rights = ['SELECT', 'INSERT', 'UPDATE'].map(
       right => `has_table_privilege(to_regclass($1), '${right}')`,
     )
     const usable = await this.#query(`SELECT 1 WHERE ${rights.join(' AND ')}`, [this.#owners])
+    // The table of owners is missing, or this role may not use it.
     if (usable.length === 0) return 'unrecorded'
     const renewal = `coalesce(extract(epoch FROM owner.renewed_at)::text, '${RELEASED}')`
+    // This writes the record if there is none, if it is this store's, or if its owner may be replaced. The subquery
+    // sees the table as it was before the statement, so `previous` is the former owner, or null.
     const [claimed] = await this.#query(
       `INSERT INTO ${this.#owners} AS owner (outbox, store, host, renewed_at) VALUES (${this.#oid}, $1, $2, now())
        ON CONFLICT (outbox) DO UPDATE SET store = $1, host = $2, renewed_at = now(), contested = owner.contested AND owner.store = $1
@@ -205,6 +218,7 @@ export class OutboxTable implements OutboxStore {
     )
     const select = `SELECT host, ${renewal} AS renewal FROM ${this.#owners} AS owner WHERE outbox = ${this.#oid}`
     const [other] = await this.#query(asJson(select), [])
+    // If the record has been deleted meanwhile, the outbox is free again.
     return other === undefined ? this.claim(storeId, host, replaces) : parsed<OutboxOwner>(other)
   }
 
@@ -230,6 +244,8 @@ export class OutboxTable implements OutboxStore {
       WHERE set_config(${RESERVED}, concat(${ids}, '(', id, ')'), true) <> ''`
     const [encoded, reserved] = await Promise.all([encoding, client.query(reserve, [this.#name])])
     const { id } = reserved.rows[0] as { id: string }
+    // `RETURNING` serves only to remove the id from the list of reserved ids. Some libraries need the column to be
+    // named `id`, and each parameter to be used only once, which is why `$8` and `$9` have the same value.
     const { rows } = await client.query(
       `INSERT INTO ${this.#name} (${NEW_COLUMNS}, id) SELECT ${NEW_VALUES}, $7::text::bigint WHERE strpos(${ids}, $8) > 0
        RETURNING length(set_config(${RESERVED}, replace(${ids}, $9, ''), true))::text AS id`,
@@ -249,6 +265,10 @@ export class OutboxTable implements OutboxStore {
         ARRAY(SELECT encode(blob, 'hex') FROM unnest(blobs) AS blob) AS blobs, bytes, ${msSince('created_at')} AS "ageMs",
         attempts > 1 AS "isRepeat", had_no_effect AS "hadNoEffect", coalesce(postponed_until > now(), true) AS "mayWait"
       FROM fetched`
+    // The statement has three parts:
+    // - `oldest` selects the first undelivered rows of the shards, without the actors that this relay has postponed.
+    // - `sized` adds up the bytes before each row. The first row has none before it, so it is fetched at any size.
+    // - `fetched` counts an attempt for the rows within the limit. A second attempt makes a row a possible repeat.
     const fetched = await this.#query(
       `WITH ${owner === undefined ? '' : undoRelease} oldest AS (
          SELECT id, bytes FROM ${this.#name}
@@ -339,6 +359,7 @@ export class OutboxTable implements OutboxStore {
     return Number((rows[0] as { count: string }).count)
   }
 
+  /** Runs an UPDATE or DELETE on the rows with these ids. The ids are `$1`, so `values` begin at `$2`. */
   async #change(statement: string, ids: readonly string[], ...values: unknown[]): Promise<void> {
     if (ids.length > 0) await this.#query(`${statement} WHERE id = ANY ($1)`, [ids, ...values])
   }
