@@ -112,7 +112,12 @@ class Search<Found> implements StateListener {
   readonly watch: Watch
   /** Whether the actor is known to exist. Only then does its removal fail the search. */
   exists = true
+  /**
+   * Only the stored states before this `seq` need a test. It is that of the live state which has ended the search,
+   * Infinity while there is none, and 0 once the search is stopped.
+   */
   #liveSeq = Number.POSITIVE_INFINITY
+  /** Resolves or rejects with the outcome of the live states. It is called once the stored states are tested. */
   #endLive: (() => void) | undefined
   #areStoredTested = false
   readonly #address: Address
@@ -147,6 +152,7 @@ class Search<Found> implements StateListener {
   }
 
   lost(error?: unknown): void {
+    // Without an error, the actor was removed or never existed. An actor that was not seen yet may still be started.
     if (error === undefined && !this.exists) return
     if (this.#endLive === undefined) this.#end(() => this.#reject(error ?? new RemovedError(this.#address)))
   }
@@ -226,6 +232,7 @@ export function firstFromNow<Found>(
   const deletion = async () => {
     if (!isRetained || !isMissing || (await service.getState(rootOf(address))) !== undefined) return undefined
     const why = `does not exist after ${askTimeoutMs} ms: retention has deleted it, or it was never started`
+    // The actor may have been started while its root was read, so `isMissing` is tested again.
     return isMissing ? new RemovedError(address, why) : undefined
   }
   const checkMissing = async () => {
@@ -244,6 +251,7 @@ export function firstFromNow<Found>(
     }
     const testCurrent = (now: CommittedState | undefined) => {
       if (now !== undefined) return search.needs(now) ? test(now) : undefined
+      // No actor was found, but a live state may have arrived during that read.
       isMissing = !search.exists
       if (isMissing && !isOver && deadline.timeoutMs > askTimeoutMs)
         cancelAlarm = service.clock.after(askTimeoutMs, () => void checkMissing().catch(reject))
@@ -304,6 +312,8 @@ export async function replyToCall(
   const { commandId } = applied
   const outcomeIn = (committed: CommittedState) =>
     committed.seq < applied.seq ? undefined : callOutcome(address, commandId, committed)
+  // The present state may only say that no reply will come, as when the reply is no longer kept. The history may still
+  // have the reply then. A failed step in an earlier state (`failure`) does not count as the outcome.
   const outcomeUntil = async (now: CommittedState | undefined) => {
     if (now === undefined) throw new RemovedError(address)
     const present = outcomeIn(now)
@@ -326,6 +336,7 @@ export async function replyToCall(
     )
   if ('reply' in outcome) return outcome.reply
   if (outcome.error.details?.status !== 'stopped') throw outcome.error
+  // The workflow was stopped before it replied. The error is made again, now with the reason for the stop.
   const reasons = await stopReasonsAt(address, api)
   const explained = outcomeOfCall(commandId, undefined, { address, status: 'stopped', reasons })
   throw explained !== undefined && 'error' in explained ? explained.error : outcome.error

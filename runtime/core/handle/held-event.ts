@@ -22,6 +22,7 @@ export async function awaitHeldEvent(
   held: AppliedCommand,
   deadline: Deadline,
 ): Promise<AppliedCommand> {
+  // An actor that has ended takes no step that could be awaited, so the caller gets the result with `held`.
   if (outlineOf(held).status !== 'active') return held
   const { commandId, duplicate, created, durability } = held
   const awaiting = { what: 'the wait for a held event', commandId }
@@ -32,6 +33,7 @@ export async function awaitHeldEvent(
       const entry = isOver ? undefined : await search.findUpTo(now)
       if (entry === undefined) return
       const receipt = { commandId, duplicate, created, durability, position: entry.position }
+      // Only the first state is taken, which is the one after `entry`.
       for await (const { seq, version, at, state, logic, snapshot } of service.states(address, entry.seq - 1))
         return resolve({
           ...receipt,
@@ -47,6 +49,7 @@ export async function awaitHeldEvent(
     }
     const watch = service.watch(address, {
       next: now => {
+        // The checks run one after another, since they share the position of `search`.
         checked = checked.then(() => check(now)).catch(reject)
       },
       lost: error => reject(error ?? new RemovedError(address)),
@@ -78,7 +81,8 @@ class EntrySearch {
     const [actorId, commandId] = [this.#address, this.#commandId]
     if (now === undefined) throw new RemovedError(actorId)
     const { status } = outlineOf(now)
-    // A released event gets its entry in the same commit, unless it is refused.
+    // The operation `undefer` releases the event. The event's own entry follows in the same commit, and applies it or
+    // holds it again. So if `isReleased` is still true after the last entry, the actor has refused the event.
     let isReleased = false
     for await (const entry of now.seq > this.#seq ? this.#unreadEntries() : []) {
       const { command, outcome, seq, error } = entry

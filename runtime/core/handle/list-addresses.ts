@@ -32,6 +32,7 @@ export async function listAddresses(
     })
     const page: readonly ListedView[] = await api.list({ ...same, ...ages, after: last, limit })
     const tookMs = clock.now() - now
+    // If the request took longer than its margin, the oldest matches may be missing, so the same page is read again.
     if (startedFrom !== undefined && tookMs > delayMsMax) delayMsMax = 2 * tookMs
     else if (page.length === 0) break
     else {

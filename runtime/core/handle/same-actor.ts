@@ -37,6 +37,7 @@ export async function assertSameActor(
   // Without that entry, a new actor cannot be told from a restart, which continues the history.
   const warnIfStartedSince = (error: PerdureError): never => {
     const message = `a reader may have missed entries of ${actorId}: it was started again, and \`keep\` has pruned the entry that shows whether it is the same actor`
+    // Only the error for a pruned entry has `startedAt`. For any other error this is NaN, and nothing is logged.
     const startedAt = Number(error.details?.startedAt)
     if (startedAt > (warnedStarts.get(seen) ?? at)) {
       warnedStarts.set(seen, startedAt)
@@ -44,8 +45,9 @@ export async function assertSameActor(
     }
     throw error
   }
-  // The next actor may not have reached that entry yet.
+  // A new actor may not have reached entry `seq` yet. Its present state is compared in that case.
   const then = (await ifReadable(read(seq).catch(warnIfStartedSince))) ?? (await ifReadable(read()))
+  // The same actor cannot have written this entry, or an earlier one, later than the reader's state.
   if (then !== undefined && then.seq <= seq && then.at > at) throw replacedError(actorId, seq)
 }
 

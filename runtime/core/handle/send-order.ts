@@ -17,9 +17,11 @@ import { Deadline, nothing, type Reached, type Waiter } from './wait.js'
 
 /** The caller needs only to know that its command is durable. */
 export const STORED = Symbol('stored')
-/** As `STORED`, for a verb of the actor's owner that returns the state. */
+/**
+ * Like `STORED`, but the result must have the actor's state, because a verb in the actor's owner returns that state.
+ */
 export const STORED_WITH_STATE = Symbol('stored with state')
-/** For a verb of the actor's owner that returns no state. Unlike with `STORED`, a failed actor does not keep the event. */
+/** The result needs no state. Unlike with `STORED`, an actor that has failed does not hold the event for a retry. */
 export const APPLIED_WITHOUT_STATE = Symbol('applied without state')
 
 export type SubmitUntil = string | typeof STORED | typeof STORED_WITH_STATE | typeof APPLIED_WITHOUT_STATE
@@ -104,6 +106,8 @@ export function afterReplies<Result>(
   const { address, service } = to
   const { sendOrder } = service
   const answered = () => service.whenAnswered?.(address)
+  // There is nothing to wait for if this call comes from within `send`, and so has its turn already, or if no earlier
+  // command is unsent or unanswered.
   if (sendOrder.isSending(address) || (!sendOrder.delays(address) && answered() === undefined))
     return operate()
   return sendOrder.send(undefined, deadline ?? new Deadline(to), operate, answered)
@@ -150,6 +154,7 @@ export class SendOrder {
     const root = rootOf(address)
     const isBehind = this.#roots.has(root)
     if (isBehind && this.#waiting >= this.#waitingMax) {
+      // Nobody awaits the check of a refused command, so its failure must not become an unhandled rejection.
       Promise.resolve(checking).catch(nothing)
       throw new OverloadedError('the queue of commands behind a schema', this.#waiting, address)
     }
@@ -210,6 +215,7 @@ export class BlobGate {
     const storeAndSubmit = async (): Promise<Result> => {
       try {
         if (turn !== undefined) await turn
+        // The blobs of a restore point are stored already, and only need to be kept.
         await upload.retain(hashesInPoint(command))
         const stored = await upload.store(command)
         await prepare?.(stored)

@@ -33,6 +33,7 @@ export class StateFollower {
   #delivered = 0
   /** Whether an entry with `seq` 1 can only belong to a new actor at this address. */
   #isPastFirst = false
+  /** The time of some entry of the followed actor. A first entry with a later time belongs to a new actor. */
   #seenAt: number | undefined
   /** The state after the cursor, if the subscription brought it. */
   #buffered: CommittedState | undefined
@@ -49,6 +50,8 @@ export class StateFollower {
         next: committed => this.#receive(committed),
         lost: error => {
           if (error !== undefined) listener.failed(error)
+          // Without an error, the actor was removed. If the listener has seen it, the next first entry is a new
+          // actor's.
           else this.#isPastFirst ||= this.#delivered > 0
         },
       }),
@@ -75,6 +78,8 @@ export class StateFollower {
   }
 
   #receive(committed: CommittedState): void {
+    // A first entry arrives although the listener is past it. If that does not prove a new actor, the present state is
+    // read to decide.
     if (committed.seq === 1 && this.#delivered > 0) {
       if (this.#isPastFirst || committed.at > (this.#seenAt ?? committed.at)) return this.#replaced()
       this.#checkReplaced().catch(error => this.#listener.failed(error))
@@ -115,6 +120,7 @@ export class StateFollower {
       while (!this.#isStopped && this.#cursor < this.#newest) {
         const committed = this.#buffered
         this.#buffered = undefined
+        // The buffered state serves only if it is the next one. Any other gap is filled from the history.
         const pending = committed?.seq === this.#cursor + 1 ? this.#next(committed) : this.#readHistory()
         if (pending !== undefined) await pending
       }
@@ -159,6 +165,7 @@ export function changesOf<Item>(
   convert: (committed: CommittedState) => Item,
 ): AsyncGenerator<Item> {
   // The starting point is the state at the call, even if the first item is requested later.
+  // A reader from entry 0 has seen nothing yet, so it needs no state to compare.
   const seen = afterSeq === 0 ? undefined : service.getState(address)
   // A caller that never requests an item must not cause an unhandled rejection.
   seen?.catch(() => {})
@@ -172,6 +179,7 @@ async function* read<Item>(
   { afterSeq, signal }: ChangesOptions,
   convert: (committed: CommittedState) => Item,
 ): AsyncGenerator<Item> {
+  // The follower hands over one state at a time in `next`, and waits until the loop below has yielded it.
   const arrived = new Wakeup()
   const consumed = new Wakeup()
   let next: CommittedState | undefined

@@ -22,6 +22,7 @@ export class ActorDurations {
   note(record: ActorRecord): void {
     const { address, incarnation, position, at, status, child } = record
     if (child !== undefined) return
+    // An actor's `incarnation` is the journal position of the entry that started it.
     const isStart = incarnation === position
     if (isStart) this.#starts.set(incarnation, at)
     if (status !== 'active' && (isStart || this.#active === address))

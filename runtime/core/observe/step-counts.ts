@@ -59,6 +59,8 @@ export class StepCounts {
       this.unreceived.push({ type: typeOf(command.target), count: stepResult.unreceivedCount })
     if (stepResult.kind === 'applied' && stepResult.instance.record.status === 'error') {
       const { child, incarnation, position } = stepResult.instance.record
+      // A failed root is counted once, although it may get further entries. If this entry has started it (`incarnation
+      // === position`), an earlier failure was that of the previous actor at the address.
       if (child === undefined && (!this.#hadFailed || incarnation === position))
         this.failed.push(typeOf(command.target))
     }
@@ -69,6 +71,7 @@ export class StepCounts {
   }
 
   #count({ target, kind }: Command, outcome: string): void {
+    // The type as the address spells it. It is decoded (`typeOf`) only once for each key.
     const token = target.slice(0, target.indexOf('/'))
     const key = `${token} ${kind} ${outcome}`
     const known = this.#counts.get(key)

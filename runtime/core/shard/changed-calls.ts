@@ -19,6 +19,7 @@ import {
 } from './replayed-steps.js'
 import { invocationOf, resultIn } from './retry/failure.js'
 
+/** A call that began in entry `seq`. Its `epoch` is its number among all the calls and children of the actor. */
 interface Begun {
   readonly id: string
   readonly epoch: number
@@ -50,6 +51,7 @@ export class ChangedCalls {
     const { entry, before, after, hasOtherEffects } = step
     const lastEpoch = before?.record.epoch ?? 0
     this.#renamedEpoch ??= lastEpoch
+    // A reset, a fork, an upgrade or a resumption stores a whole state, so earlier differences no longer matter.
     if (replacesState(entry)) {
       this.others.length = this.unkeyed.length = 0
       this.misdirected = undefined
@@ -62,6 +64,8 @@ export class ChangedCalls {
     if (!hasOtherEffects) return
     this.positions.add(entry.position)
     for (const invocation of itemsOf(after?.record.invocations ?? [])) {
+      // Only the calls that began in this step are compared. `keyHashes` is taken from the recorded entry, and
+      // `keyHashesOf` computes it from the activity and input that today's code has given.
       if (invocation.epoch <= lastEpoch) continue
       const begun = { id: invocation.id, epoch: invocation.epoch, seq: entry.seq }
       if (invocation.keyHashes === undefined || this.#storeId === undefined) this.unkeyed.push(begun)
@@ -88,6 +92,7 @@ export async function assertSameCalls(
   const partlyDone = itemsOf(then.record.invocations).filter(({ tasks }) =>
     itemsOf(tasks).some(({ state }) => state === 'done'),
   )
+  // Decides whether a changed call matters. `continueAsNew` is no call here, but stands for the input of the run.
   const counts = (id: string, isFinished: boolean) =>
     // An upgrade has passed the input through the new version's schema.
     id === 'continueAsNew'
@@ -118,12 +123,15 @@ async function changedInHistory(
   const { seq, invocations, children } = record
   const first = firstToReplay(record, seq, history)
   if (first > seq) return undefined
+  // A call that is still running in the rebuilt state has given the actor no result, so it may have changed.
   const withoutResults = new Set([...invocations, ...children].map(({ epoch }) => epoch))
   for (const { epoch } of partlyDone) withoutResults.delete(epoch)
   const hasResults = ({ epoch }: { readonly epoch: number }) => !withoutResults.has(epoch)
   const calls = new ChangedCalls(history.storeId)
   for await (const step of stepsBetween(record, first, seq, history)) {
     calls.add(step)
+    // Only a workflow has a `reader`. Its children have no key to compare, so each finished child that began in a step
+    // with other effects counts as changed.
     if (binding.logic.reader === undefined || !step.hasOtherEffects) continue
     const begun = itemsOf(step.after?.record.children ?? []).filter(
       ({ epoch }) => epoch > (step.before?.record.epoch ?? 0),

@@ -15,6 +15,7 @@ const PAGE_CHILDREN = 100
 
 export async function listedRoot(address: Address, service: Scanner): Promise<ListedActor | undefined> {
   const { type, key: prefix } = idOf(address)
+  // A list selects keys only by their prefix. If the actor exists, it is the first with its key as the prefix.
   const [first] = await service.scan(
     service.journal.listing({ type, prefix, roots: true, withChildren: true, withTimes: true, limit: 1 }),
   )
@@ -40,6 +41,8 @@ async function childrenWith(filter: ListFilter, address: Address, service: Scann
   const { type, key: prefix } = idOf(address)
   const below = `${address}/`
   const found: Address[] = []
+  // The list goes on with other actors whose keys have this prefix. So the first page has a single row, which shows
+  // whether there is any such child.
   for (let limit = 1; ; limit = PAGE_CHILDREN) {
     const query = { type, prefix, ...filter, after: found.at(-1) ?? below, limit }
     const page = await service.scan(service.journal.listing(query))

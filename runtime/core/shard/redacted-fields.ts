@@ -9,6 +9,10 @@ import { journalFiles } from '#journal/index.js'
 
 const TYPE = '$redact'
 
+/**
+ * Stores the names if they have changed. A row of metadata cannot be overwritten, so the rows are numbered from 0, and
+ * the last one holds.
+ */
 export function storeRedactedFields(
   journal: Journal,
   directory: string,
@@ -21,6 +25,7 @@ export function storeRedactedFields(
 
 /** Returns the names that the last runtime had in its option `redact`, or undefined if it had none. */
 export function storedRedactedFields(journal: Journal, directory: string): readonly string[] | undefined {
+  // Releases before format 6 kept the names in this file. Later ones remove it, so if it exists, it is the newer.
   const file = journalFiles(directory).legacyRedact
   const names: string[] = JSON.parse(existsSync(file) ? readFileSync(file, 'utf8') : rowsOf(journal).last)
   return names.length === 0 ? undefined : names

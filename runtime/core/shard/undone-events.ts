@@ -20,6 +20,7 @@ export async function idsAtReset(
   history: History,
 ): Promise<RestorePoint['ids']> {
   let rows = await rowsAfter(address, toSeq, history)
+  // If an earlier reset went back behind `toSeq`, this one brings back events from before `toSeq`, so all are read.
   if (rows.some(row => 'toSeq' in row && row.toSeq < toSeq)) rows = await rowsAfter(address, 0, history)
   const then = eventsInEffect(rows, toSeq)
   const now = eventsInEffect(rows, Number.POSITIVE_INFINITY)
@@ -55,6 +56,7 @@ function eventsInEffect(rows: readonly Row[], seq: number): Map<string, RecentCo
   let lastSeq = seq
   for (const row of rows.toReversed()) {
     if (row.seq > lastSeq) continue
+    // Going backward, a reset skips the rows that it has undone.
     if ('toSeq' in row) lastSeq = row.toSeq
     else events.set(row.commandId, row)
   }

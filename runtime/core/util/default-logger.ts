@@ -58,6 +58,7 @@ function pinoLogger(): HostLogger | undefined {
   const common = {
     name: NAME,
     timestamp: () => `,"time":${now()}`,
+    // Errors are converted before pino gets them, so its own serializer for `err` is turned off.
     serializers: { err: (value: unknown) => value },
   }
   const own = pino(
@@ -78,6 +79,10 @@ function pinoLogger(): HostLogger | undefined {
   }
 }
 
+/**
+ * A hook that makes the arguments of an application's log call safe for pino. The first argument is either the message
+ * or an object of fields. An error that is logged without a message lends its own.
+ */
 function logAnyValue(
   this: Pino.Logger,
   [first, ...values]: unknown[],
@@ -125,6 +130,7 @@ function plainLogger(): HostLogger {
     const head = { level, time: now(), pid: process.pid, hostname: hostname(), name: NAME }
     process.stderr.write(visibleLines(`${jsonOf({ ...head, ...fields, msg })}\n`))
   }
+  // These are pino's numbers for the levels.
   const levels = { info: at(30), warn: at(40), error: at(50) }
   const plain = (write: typeof levels.info) => (fields: object, msg: string) =>
     write(loggable(fields) as object, msg)

@@ -18,6 +18,7 @@ export interface Location {
 
 interface Started {
   readonly kind: 'runtime' | 'client' | 'worker'
+  /** The names of its location (`keysOf`). A worker with a URL has none until a handler gets its first request. */
   keys: readonly string[]
   readonly workerId: string | undefined
   /** Where reloads have happened while a worker's location was not known. */
@@ -96,6 +97,7 @@ export function hasRuntime(at: Location): boolean {
 function keysOf({ path, servers = [], name = 'perdure' }: Location): string[] {
   if (typeof path === 'string') return [withoutLinks(resolve(path))]
   return (String(servers).match(/[^,\s]+/g) ?? []).map(server => {
+    // Drop the scheme, the credentials and the default port of NATS: `nats://ann@127.0.0.1:4222` becomes `localhost`.
     const host = server.toLowerCase().replace(/^(\w+:\/\/)?(.*@)?|(:4222)?\/?$/g, '')
     return `${name} at ${host.replace(/^(127\.0\.0\.1|\[::1\])(?=:|$)/, 'localhost')}`
   })

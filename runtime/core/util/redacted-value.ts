@@ -26,6 +26,8 @@ export function redacted(value: unknown, names: Names): unknown {
   if (value instanceof Set) return new Set([...value].map(item => redacted(item, names)))
   if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) return REDACTED
   if (value instanceof Blob && names.has(BLOBS)) return REDACTED
+  // An instance of a class from `defineClass` is redacted in its stored form. A stored error that was given its class
+  // back (`isRestored`) is treated as any other error.
   const opaque = isRestored(value) ? undefined : opaqueFormOf(value)
   if (opaque !== undefined) return redacted(opaque, names)
   return value instanceof Error ? redacted({ ...toErrorValue(value) }, names) : value
@@ -87,18 +89,25 @@ export function inText(text: string, names: Names): string {
   for (const match of text.matchAll(FIELD)) {
     const { json, printed, form, escapes } = match.groups ?? {}
     if (match.index < end || !names.has(json ?? printed ?? form ?? '')) continue
+    // The match itself is empty, as `FIELD` only looks ahead. Its first group with text is what precedes the value.
     const start = match.index + (match.find(Boolean) ?? '').length
     if (text.startsWith(REDACTED, start)) continue
     shown += text.slice(end, start) + (form === undefined ? `"${REDACTED}"` : REDACTED)
+    // The character before the name tells a query (`?a=`, `&a=`, `[a]=`, `%5Ba%5D=`) from other text.
     const isInQuery = '?&[%'.includes(text.charAt(match.index))
     const value = form === undefined ? VALUE : isInQuery ? FORM_VALUE : SPACED_VALUE
     value.lastIndex = start
+    // In JSON that is escaped inside other JSON, the end of a value is never certain.
     if (escapes || !value.test(text)) return shown
     end = value.lastIndex
   }
   return shown + text.slice(end)
 }
 
+/**
+ * Returns a copy with each field mapped. The stored form of a class instance has the fields `class`, `value` and a
+ * marker. Only its `value`, at index 1, is the user's data, so the other two stay as they are.
+ */
 export function mapFields(value: Fields, map: (name: string, field: unknown) => unknown): Fields {
   const entries = Object.entries(value)
   const isInstance = isOpaque(value)

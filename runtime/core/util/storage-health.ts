@@ -21,7 +21,7 @@ type ShardListener = (reason: string | undefined) => void
 
 export class StorageHealth {
   readonly #logger: HostLogger
-  /** For each location, the shards that cannot store there, and why. */
+  /** For each location, the shards that cannot store there, and why. A report without a shard has the key undefined. */
   readonly #problems = new Map<StorageLocation, Map<number | undefined, string>>()
   readonly #listeners = new Map<number, ShardListener>()
 

@@ -43,6 +43,9 @@ export function failingStep(
  *   and a clean-up may have followed
  */
 function throwingStep(steps: readonly ReplayedStep[], { address, epoch }: ActorRecord): number {
+  // `last` is the step that the first rule finds, and `corrected` the one that the second finds. After the step `from`,
+  // the actor only got results and buffered events. Each new call raises an actor's `epoch`, so a step that began at
+  // the final `epoch` was followed by no new call.
   const last = steps.findLastIndex(step => !endsStoppedWork(step) && !onlyBuffers(step))
   const from = steps.findLastIndex(step => isOwnStep(step.entry) && !onlyBuffers(step))
   const corrected = steps.findIndex(
@@ -87,8 +90,10 @@ function errorsGiven(steps: readonly ReplayedStep[], index: number): readonly Er
   const { token, outcome } = result
   const own = outcome.status === 'error' ? [outcome.error] : []
   const invocation = invocationOf(step)
+  // A result that belongs to no invocation is that of a child.
   if (invocation === undefined) return [...own, ...failedItemsOf(step)]
-  // The last step is not judged by its replay, since the code may have been corrected.
+  // If the invocation goes on after this result, as with another attempt, the code has not got the error yet. The last
+  // step is not judged by its replay, since the code may have been corrected.
   const continues = index < steps.length - 1 && invocationIn(step.after!.record.invocations, token)
   if (continues) return []
   return [
@@ -112,6 +117,7 @@ export function failedItemsOf(step: ReplayedStep): readonly ErrorValue[] {
 export function endsStoppedWork(step: ReplayedStep): boolean {
   const result = resultIn(step)
   if (result === undefined || step.before === undefined) return false
+  // The stopped actor has failed in its clean-up, which is a failure of its own.
   if (result.outcome.status === 'error' && result.outcome.isOfCleanUp === true) return false
   const { binding, record } = step.before
   return binding.logic.reader?.ending(record.state).includes(result.token.id) === true
@@ -167,6 +173,7 @@ export function whyNotUndone(
 function repliedCall(earlier: Uint8Array | undefined, later: Uint8Array): string | undefined {
   const reader = readerOf(later)
   const before = earlier && reader?.calls(earlier)
+  // A rejected call is `unanswered` with an `error`. Without an error, it was only left behind by a restart.
   for (const [id, { status, error }] of reader?.calls(later) ?? [])
     if (
       status !== 'pending' &&
@@ -193,6 +200,9 @@ export function callsAfterFailure(
   ended: ActorRecord,
   harmless: readonly string[],
 ): LaterCall[] {
+  // Each invocation or child gets the actor's next epoch, so the epochs tell how many calls began after the failure.
+  // The loop over the steps then finds their names: in the replayed records, as long as the replay does what was
+  // recorded, and in the results that the history has.
   const calls = new Map<number, LaterCall>()
   const lastEpoch = undone[0]!.before?.record.epoch ?? ended.epoch
   for (let epoch = lastEpoch + 1; epoch <= ended.epoch; epoch++) calls.set(epoch, {})
@@ -207,6 +217,7 @@ export function callsAfterFailure(
     if (result === undefined || call === undefined) continue
     const { id, epoch } = result.token
     const succeededIn = call.succeededIn ?? (result.outcome.status === 'done' ? step.entry.seq : undefined)
+    // If the replay has not named the call, its name is its id without the counter: `notify.2` is a call of `notify`.
     calls.set(epoch, { id, name: call.id === id ? call.name : id.replace(/\.\d+$/, ''), succeededIn })
   }
   return [...calls.values()].filter(({ id, name }) => !harmless.some(given => given === name || given === id))

@@ -31,6 +31,8 @@ export function withParallelResults(undone: readonly ReplayedStep[]): ParallelRe
     const isStart = taskSource(sourceOf(binding.logic, invocation))?.kind === 'start'
     if (own.length === 0 || invocation.tasks.length === 0 || isStart) return invocation
     const tasks: Task[] = [...invocation.tasks]
+    // A success marks its task as done, unless it is the last one that the invocation needs. The actor's code must get
+    // that result in a step, so the result is applied again, and `parked` keeps its task from running meanwhile.
     let unfinished = tasks.filter(({ state }) => state !== 'done').length
     for (const result of own) {
       const { task: index, attempt } = result.token
