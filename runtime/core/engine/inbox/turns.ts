@@ -17,6 +17,7 @@ type Input = Pick<Inbox, 'shift'>
 export class Turns {
   readonly #inputs: readonly Input[]
   #current = 0
+  /** How many messages from other shards the current input has given in its turn. */
   #sends = 0
 
   constructor(inputs: readonly Input[]) {
@@ -27,6 +28,8 @@ export class Turns {
     const inputs = this.#inputs
     for (let left = inputs.length; left > 0; left--) {
       const next = inputs[this.#current]!.shift()
+      // A message from another shard comes from the inbox `sends`, and ends the turn only as the last of its share. Any
+      // other delivery ends the turn at once, and so does an input that is empty.
       if (next?.place?.inbox !== 'sends' || ++this.#sends === SENDS_PER_TURN) {
         this.#current = (this.#current + 1) % inputs.length
         this.#sends = 0

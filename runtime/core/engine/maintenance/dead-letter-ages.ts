@@ -8,6 +8,7 @@ import type { Command } from '#actors/model/command.js'
 import type { Journal, StoredDeadLetter } from '#actors/ports/journal.js'
 import { awaits } from '../step/apply-result.js'
 
+/** The scope of this module's notes in the journal's metadata. */
 const NOTES = '$deadLetters'
 const WARNING_MS = 7 * 86_400_000
 /** How many letters `expiresSoonAt` reads at most, while it skips held and awaited ones. */
@@ -43,6 +44,8 @@ export class DeadLetterAges {
     now: number,
     runtime?: { readonly ageMs: number; readonly isEventTime: boolean },
   ) {
+    // The first runtime that has limits notes the position and time of its start. A reader writes no note, and assumes
+    // the present if there is none.
     const first = JSON.stringify({ position: journal.position, at: now })
     const since = runtime
       ? journal.putMetadataOnce(NOTES, 'limited since', first)
@@ -52,6 +55,7 @@ export class DeadLetterAges {
     this.#since = JSON.parse(since ?? first)
     this.#ageMs = runtime?.ageMs ?? noted.ageMs
     if (this.#ageMs !== noted.ageMs) journal.putMetadataOnce(NOTES, `age ${noted.count}`, `${this.#ageMs}`)
+    // The first period begins before any position, so the letters that exist already age from this start.
     this.#periods = runtime?.isEventTime ? [{ from: -1, began: now, ended: now }] : undefined
   }
 
@@ -62,9 +66,11 @@ export class DeadLetterAges {
     const last = periods.at(-1)!
     if (now - last.began <= this.#ageMs / PERIODS) last.ended = now
     else periods.push({ from, began: now, ended: now })
+    // Once two periods have expired, the older one is not needed: `expiresAt` gives its letters the first one left.
     while (periods.length > 1 && periods[1]!.ended + this.#ageMs <= now) periods.shift()
   }
 
+  /** Whether the letter was made before the journal was first opened with limits. */
   isFromBeforeLimits({ position, at }: StoredDeadLetter): boolean {
     return position <= this.#since.position && at < this.#since.at
   }
@@ -86,7 +92,10 @@ export class DeadLetterAges {
     return stored.record.timers.some(timer => timer.number === command.timer)
   }
 
-  /** When the next letter after `after` will expire, if that is within a week. */
+  /**
+   * When the next letter after `after` will expire, if that is within a week. It skips the letters that do not expire:
+   * those of commands that only wait for code or for room (`heldFor`), and those that an actor awaits.
+   */
   expiresSoonAt(now: number, after?: string): number | undefined {
     for (let read = 0, last = after; read < SEARCHED_MAX; read++) {
       const [letter] = this.#journal.deadLetters(last, 1)

@@ -31,12 +31,14 @@ export class LoadHistory {
     let sample = this.#samples.at(-1)
     if (sample === undefined || now >= sample.at + PERIOD_MS) {
       sample = { at: periodOf(now), commands: 0, failures: 0, histogram: [] }
+      // One more sample is kept, since `view` leaves out the period that has not ended yet.
       if (this.#samples.push(sample) > PERIODS_MAX + 1) this.#samples.shift()
     }
     sample.commands += entries.length
     for (const { outcome, command } of entries)
       if (outcome === 'failed' || (command.kind === 'result' && command.outcome.status === 'error'))
         sample.failures++
+    // Bucket i counts the latencies up to 2^(i/2) / 8 ms: 0.125 ms for bucket 0, 1 ms for bucket 6, 2 ms for bucket 8.
     const bucket = Math.min(BUCKETS_MAX - 1, Math.ceil(2 * Math.log2(Math.max(1, latencyMs * 8))))
     while (sample.histogram.length <= bucket) sample.histogram.push(0)
     sample.histogram[bucket]! += entries.length

@@ -37,7 +37,10 @@ export function hasRoom(actor: ActorInstance, count: number, bytes: number, limi
   const mailbox = actor.binding.logic.mailbox?.(actor.state)
   if (mailbox === undefined) return true
   const events = mailbox.events + count
+  // A single event in an empty mailbox may use the whole limit. A large event could otherwise never be taken.
   const share = events === 1 ? 1 : EVENTS_SHARE
+  // A workflow's long recorded steps (`recordedBytes`) are part of its encoded state, but count only toward the limit
+  // of the record. So they are subtracted for the limit of the state.
   return (
     events <= mailbox.eventsMax &&
     lengthMaxOf(state) - mailbox.recordedBytes + bytes <= share * limits.stateBytesMax &&

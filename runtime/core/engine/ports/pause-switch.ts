@@ -33,6 +33,7 @@ export class PauseSwitch {
   set(wanted: Pause | undefined): Promise<void> {
     const isPause = wanted !== undefined
     if (this.#writing?.isPause === isPause) return this.#writing.done
+    // If the opposite change is being written, this write follows it, whether that one succeeds or fails.
     const write = async () => this.follow(await this.#store(wanted))
     const done = (this.#writing?.done.then(write, write) ?? write()).finally(() => {
       if (this.#writing?.done === done) this.#writing = undefined

@@ -143,7 +143,12 @@ export interface Steps {
   readonly predecessors: ReadonlyMap<Address, ActorWork>
 }
 
-/** One shard's part in queues and limits. It is an `Extension` of the shard. */
+/**
+ * One shard's part in queues and limits. It is an `Extension` of the shard.
+ *
+ * An attempt of an activity with a queue or a limit is first **offered**: it waits in its actor's record. A **claim**
+ * is the operation that lets it begin, in this process or on a worker, which then holds a lease on it.
+ */
 export interface Queues {
   /** Whether records are being read, after which attempts may begin. */
   readonly isScanning: boolean

@@ -88,11 +88,13 @@ export class LostAttempts implements Extension {
   #offered: { readonly to: Address | undefined; readonly isCleanStop: boolean } | undefined
   /** The earlier marks before some were removed, until the removal is durable. */
   #dropping: readonly Loss[] | undefined
+  /** Whether the marks have changed since they were last put into a commit. */
   #isChanged: boolean
   /** Whether the journal contains the mark of an orderly stop at its last position. */
   #isCleanStop: boolean
   /** Whether the mark of an orderly stop is requested. */
   #isLeaving = false
+  /** Whether attempts wait to begin (`arrive`), so that the mark of an orderly stop must be removed. */
   #isArriving = false
   /** Results that an earlier process received but did not step. Their attempts are not lost. */
   readonly #inherited: ReadonlySet<string>
@@ -102,6 +104,7 @@ export class LostAttempts implements Extension {
   /** Actors that have stepped an inherited result before counting their other losses. */
   readonly #passed = new Set<Address>()
 
+  /** The most marks that may be stored at once. */
   readonly #max: number
   readonly #formats: Pick<FormatGate, 'mayUse'>
 
@@ -113,6 +116,7 @@ export class LostAttempts implements Extension {
     this.#max = limits.lossesMax
     this.#formats = { mayUse: wanted => wanted <= format() }
     const losses = journal.losses()
+    // A mark that covers no address is that of an orderly stop. It counts only if no entry has followed it.
     const left = losses.find(({ to }) => to === NO_ADDRESS)
     this.#isCleanStop = left?.until === journal.position
     this.until = wasStoppedCleanly === true || this.#isCleanStop ? 0 : journal.position
@@ -169,7 +173,11 @@ export class LostAttempts implements Extension {
     return actor && this.before(command, actor)
   }
 
-  /** The operation to apply before a command of the actor; undefined when it has nothing to count. */
+  /**
+   * Returns the operation `recover` that the actor must get before the command, or undefined if it has nothing to
+   * count. An inherited result goes first, since its attempt would otherwise count as lost. The actor then gets
+   * `recover` after that result is committed (`takePassed`).
+   */
   before(command: Command, actor: ActorWork): OperatorCommand | undefined {
     if (!this.hasLosses(actor) || this.#isOwn(command)) return undefined
     if (!this.#isOutcomeOf(command, actor)) return this.operation(actor.record)
@@ -186,6 +194,8 @@ export class LostAttempts implements Extension {
   operation(record: ActorRecord): OperatorCommand {
     const { address } = record
     const position = firstPosition(record.invocations)
+    // `lost` has one position for each crash that the actor has not counted, oldest first. The operation has the newest
+    // in `until`, and the others in `earlier`.
     const lost = this.needed(record, { position }).map(loss => loss.until)
     if (position <= this.until) lost.push(this.until)
     const until = lost.pop() ?? 0
@@ -198,6 +208,7 @@ export class LostAttempts implements Extension {
     }
   }
 
+  /** Whether the command is itself the operation `recover` for the last crash. */
   #isOwn(command: Command): boolean {
     return (
       command.kind === 'operator' && command.order.type === 'recover' && command.order.until === this.until
@@ -215,6 +226,8 @@ export class LostAttempts implements Extension {
   counted(actor: ActorWork): ActorWork {
     const { record, binding } = actor
     if (this.isOver || !this.#concerns(record)) return actor
+    // Once the scan has reached the actor, its lost attempts may run again. Until then, only the invocations that began
+    // after the crashes are shown.
     if (record.address <= this.#begun)
       return withLosses(this.#withoutEnded(actor), this.#formats, invocation =>
         this.times(record, invocation),
@@ -278,6 +291,7 @@ export class LostAttempts implements Extension {
 
   /** Whether the mark that `leave` has requested is durable. */
   get hasLeft(): boolean {
+    // The last test excludes a mark that the commit being written removes again.
     return this.#isLeaving && this.#isCleanStop && this.#offered?.isCleanStop !== false
   }
 
@@ -313,6 +327,7 @@ export class LostAttempts implements Extension {
    * Whether the invocation depends on the oldest mark, which must be removed to make space for that of the next start.
    */
   needsOldest(record: ActorRecord, invocation: Invocation): boolean {
+    // The 1 stands for this process's own mark.
     if (this.#earlier.length + 1 < this.#max) return false
     return this.needed(record, invocation).includes(this.#earlier[0]!)
   }
@@ -338,6 +353,7 @@ export class LostAttempts implements Extension {
   get wantsCommit(): boolean {
     if (this.#offered !== undefined) return false
     if (this.#wanted !== this.#durable) return true
+    // The mark of an orderly stop must be added for `leave`, or be removed for `arrive`.
     return (this.#isArriving || this.#isLeaving) && this.#isCleanStop !== this.#isLeaving
   }
 
@@ -385,6 +401,7 @@ function attemptOf(
   return `${address} ${incarnation}.${epoch}.${task}.${attempt}`
 }
 
+/** Whether the attempt may be running on the owner of the shard. One that is `away` runs on a former owner. */
 function isRunning({ state, away }: Task): boolean {
   return away === undefined && (state === 'ready' || state === 'started')
 }

@@ -90,6 +90,7 @@ export class PoisonDetector implements Extension, Chooser {
       deliveries: new Map(),
     }
     if (suspects.length > 0) poisonLock.suspect(this)
+    // If one more crash would make the first suspect a dead letter, no activity may begin until its step is over.
     const isLastAttemptNext = suspects[0]?.attempts === limits.poisonAttemptsMax - 1
     if (isLastAttemptNext) poisonLock.beginLastAttempt(this)
   }
