@@ -71,6 +71,7 @@ export async function connect(options: ConnectOptions): Promise<Client> {
   const client = await startInEmptyContext(() => openClient(options))
   const { path, servers, name }: Location = options
   client.location = { path: path && resolve(path), servers, name }
+  // A hot reload in this process stops the client's consumers, since they run the old code.
   client.handlerDeps.onEnd?.(noteStarted('client', options, () => client.groups.stopRunning()))
   return client
 }

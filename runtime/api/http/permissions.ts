@@ -55,10 +55,12 @@ export async function* permissionsFor(
   if (name === 'poll') return yield* onQueue({ ...asked, queue: String(input.queue) }, deps)
   const actors = await actorsOf(name, input, deps.api)
   for (const address of actors) yield* onActor(name, address, input, deps)
+  // Resuming a failed actor also needs the permissions of `reset`.
   if (name === 'retry' && input.resume === true) yield* permissionsFor('reset', input, deps)
   // Whoever starts from a snapshot chooses the actor's state.
   if ([input.input, Object(input.start).input].some(given => startSnapshotIn(given) !== undefined))
     yield* permissionsFor('reset', { address: input.address }, deps)
+  // A request needs further permissions only if it names a type, or no actor at all, as `list` does.
   if (actors.length > 0 && input.type === undefined) return
   const { type, key } = input as Pick<Permission, 'type' | 'key'>
   if (type !== undefined && type !== '') yield { ...asked, type, ...defined({ key }) }
@@ -70,8 +72,9 @@ export async function* permissionsFor(
 const ACTOR_FIELDS: readonly string[] = ['addresses', 'reports']
 
 /**
- * Whether even the first permission of a request depends on its body. @param head the input without the fields of the
- * body
+ * Returns whether even the first permission of a request depends on its body. That is so if the body names the actors,
+ * or if the request goes to a built-in actor, where the body says which other actors are affected.
+ * @param head the input without the fields of the body
  */
 export function needsBody(name: VerbName, head: Fields): boolean {
   if (typeof head.address !== 'string')
@@ -79,6 +82,7 @@ export function needsBody(name: VerbName, head: Fields): boolean {
   return BUILT_IN_TYPES.has(typeOf(head.address))
 }
 
+/** Returns the actors that a request names by an address, by an attempt's token, or by a dead letter's id. */
 async function actorsOf(name: VerbName, input: Fields, api: Api): Promise<readonly Address[]> {
   const { address = input.ofActor, token, reports, key, id } = input
   if (name === 'fork' && key !== undefined)
@@ -107,6 +111,10 @@ async function* onAllTypes(asked: Permission, { types }: PermissionDeps): AsyncG
   for (const { type } of await types()) yield { ...asked, type }
 }
 
+/**
+ * Yields a poll's permission for each type that may use the queue. That includes the types that compute the name of a
+ * queue from an input (`COMPUTED_QUEUE`). If no type is known to use it, the poll needs the permission for all types.
+ */
 async function* onQueue(asked: Permission, deps: PermissionDeps): AsyncGenerator<Permission> {
   const users = (await deps.types()).filter(
     ({ queues = {} }) => Object.hasOwn(queues, asked.queue!) || Object.hasOwn(queues, COMPUTED_QUEUE),
@@ -115,8 +123,13 @@ async function* onQueue(asked: Permission, deps: PermissionDeps): AsyncGenerator
   for (const { type } of users) yield { ...asked, type }
 }
 
+/** Stands for an effect that is not known. The caller must then be allowed to terminate any actor. */
 const ANYTHING: IndirectEffect = { verb: 'terminate', role: 'operate' }
 
+/**
+ * Yields the permissions for a request about one actor. A built-in actor, such as a schedule or a batch, works on
+ * actors of other types, so the caller also needs the permissions for those types.
+ */
 async function* onActor(
   name: VerbName,
   address: Address,
@@ -126,6 +139,7 @@ async function* onActor(
   const { role, onlyStops } = verbOf(name)
   const own = { verb: name, role, ...idOf(rootOf(address)) }
   const builtIn = BUILT_IN_TYPES.get(own.type)
+  // A verb that can only stop a built-in actor's work does nothing to the other types.
   if (builtIn === undefined || onlyStops) return yield own
   if (role === 'view') {
     yield own
@@ -133,6 +147,7 @@ async function* onActor(
       yield { verb: name, role, ...defined({ type }) }
     return
   }
+  // Only the effect of an application's command to the root can be foreseen. Other requests count as `ANYTHING`.
   const isCommand = role === 'act' && parentOf(address) === undefined
   const command = {
     address,

@@ -9,8 +9,10 @@ import type { HttpRequest } from './exchange.js'
 export async function statsOfTypes(api: Api, guard: Guard, request: HttpRequest): Promise<Stats> {
   const stats = await api.stats()
   const types = await guard.onlyTypes(request, 'count', stats.actors)
+  // Undefined means that the caller may count all types.
   if (types === undefined) return stats
   const { position, bytes, paused } = stats
+  // `stats` has only the total of dead letters, so those of the allowed types are counted from their problems.
   let deadLetters = 0
   for (const type of stats.deadLetters === 0 ? [] : types)
     for (const { kind, count } of (await api.problems({ type })).problems)

@@ -40,10 +40,12 @@ interface WatchDeps extends StreamDeps {
 }
 
 interface Watched {
+  /** The position of the watch in the request. Each item has it, so that the client knows which watch is meant. */
   readonly index: number
   /** The verb under which the watch is authorized. */
   readonly verb: 'changes' | 'select' | 'selectWith'
   readonly input: { readonly address: Address; readonly selector?: string; readonly argument?: unknown }
+  /** Set if `authorize` has allowed the caller only certain selectors of the actor. */
   grant?: Grant
   /** The hash of the last item. */
   sent?: string
@@ -94,6 +96,10 @@ function watchesIn(body: unknown): Watched[] {
   })
 }
 
+/**
+ * The watches of one request. Once a watch is authorized, it runs its own loop (`#follow`), which puts an item into
+ * `#waiting` and pauses until the item is taken. `items` takes the items from there as fast as the client reads.
+ */
 class WatchStream {
   readonly #api: Api
   readonly #request: HttpRequest
@@ -101,6 +107,7 @@ class WatchStream {
   readonly #waiting = new Queue<{ readonly item: object; taken(): void }>()
   readonly #changed = new Wakeup()
   readonly #ended = new AbortController()
+  /** The number of watches that have not ended. */
   #open = 0
 
   constructor(api: Api, request: HttpRequest, deps: WatchDeps) {
@@ -117,6 +124,7 @@ class WatchStream {
       isExpired = true
       this.end()
     })
+    // All lanes read from this one iterator, so each watch is authorized by exactly one of them.
     const unauthorized = watches.values()
     this.#open = watches.length
     for (let lane = 0; lane < AUTHORIZED_AT_ONCE; lane++) void this.#authorize(unauthorized)
@@ -153,6 +161,7 @@ class WatchStream {
       if (this.#isEnded) return
       try {
         const allowed = await this.#deps.guard?.verb(this.#request, watched.verb, watched.input)
+        // The guard returns either the caller's name, if it has the full permission, or a limited grant.
         if (typeof allowed === 'object') watched.grant = allowed
         void this.#follow(watched).catch(this.#deps.unexpected).finally(close)
       } catch (thrown) {
@@ -185,6 +194,10 @@ class WatchStream {
     }
   }
 
+  /**
+   * Sends the watch's value now, and again after each change of its actor. Changes that happen while an item waits only
+   * set `isStale`, so they lead to one further read.
+   */
   async #subscribe(watched: Watched): Promise<void> {
     if (this.#deps.watch === undefined)
       throw new UnavailableError('this server cannot watch actors', undefined, false)

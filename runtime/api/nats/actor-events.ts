@@ -40,7 +40,8 @@ export async function* actorEvents(request: Input<'events'>, deps: Deps): AsyncG
   const queue = new EventQueue(request, deps.limits.eventsWaitingMax)
   queue.onClose(() => ending.abort())
   try {
-    // A resumed stream needs older events too: the owner's history may not have the last commit in the log yet.
+    // `EVENTS` lags behind the commits, so it may still bring events from before this call. A new reader skips those. A
+    // reader that resumes needs them, since the owner's history may not have the last commit in the log yet.
     await new EventFollower(address, queue, ending.signal, deps).open(request.after === undefined)
     // A stream that begins in the history is established once the owner has responded.
     if (request.after === undefined) onOpen?.()
@@ -58,21 +59,29 @@ export async function* actorEvents(request: Input<'events'>, deps: Deps): AsyncG
   }
 }
 
+/**
+ * Puts the events of one actor into a queue. It begins with the stream `EVENTS` if the owner exports them, and changes
+ * to feeds for good (`#leaveStream`) as soon as the stream may lack an event.
+ *
+ * The stream lacks events if the shard has had an owner that does not export them, even briefly. So after each new
+ * owner or reconnect, the follower sets `#unchecked`. Events from the stream then wait in `#held`, until it has looked
+ * for the notice of omission that such an owner leaves in the stream.
+ */
 class EventFollower {
   readonly #address: Address
   readonly #queue: EventQueue
   readonly #signal: AbortSignal
   readonly #deps: Deps
   readonly #leavingStream = new AbortController()
-  /** The last entry whose events were all passed on, and how many of the next. */
+  /** `#after` is the last entry whose events were all passed on. `#passed` counts those passed on of the next entry. */
   #after = 0
   #passed = 0
-  /** As in `FeedRequest`. */
+  /** A position at which the journal had the entry `#after`. An actor that began later is another one. */
   #position: number | undefined
   #closeFeed = () => {}
   /**
    * Set while an owner that exported nothing may have come and gone unnoticed. Such an owner wrote no entry after
-   * `seq`.
+   * `seq`, which is Infinity until the present owner has said where the actor's history ends.
    */
   #unchecked: { seq: number } | undefined
   /** Events from the stream that wait for the check that it lacks none before them. */
@@ -88,7 +97,10 @@ class EventFollower {
     this.#deps = deps
   }
 
-  /** No event is missed after this resolves. */
+  /**
+   * Begins to follow the actor. No event is missed after this resolves.
+   * @param onlyNew whether to leave out the events in the stream that were committed before this call
+   */
   async open(onlyNew: boolean): Promise<void> {
     const { client, exportOf } = this.#deps
     const { isExported, seq, position } = await exportOf(this.#address)
@@ -99,6 +111,7 @@ class EventFollower {
     })
     this.#after = seq
     this.#position = position
+    // The events of running activities are not stored, so they come neither from the stream nor from a feed.
     client.liveEvents.subscribe(this.#address, this.#queue.push, this.#signal)
     if (!isExported) return this.#readFeed()
     this.#watchOwners()
@@ -107,7 +120,9 @@ class EventFollower {
 
   readonly #fromStream = (event: ActorEvent, seq: number, position: number): void => {
     if (this.#unchecked === undefined && this.#held.length === 0) this.#pass(event, seq, position)
+    // The first held event starts `#passHeld`, which also takes the events that are held while it runs.
     else if (this.#held.push({ event, seq, position }) === 1) void this.#passHeld()
+    // This event is later than any possible gap, so its check covers all the events after it.
     if (this.#unchecked !== undefined && seq > this.#unchecked.seq) this.#unchecked = undefined
   }
 
@@ -123,6 +138,7 @@ class EventFollower {
     }
   }
 
+  /** Changes to feeds if the stream has a notice of omission for the type. A check that fails is repeated. */
   async #leaveIfOmitted(): Promise<void> {
     const { client, limits } = this.#deps
     while (!this.#leavingStream.signal.aborted) {
@@ -141,6 +157,8 @@ class EventFollower {
 
   #pass(event: ActorEvent, seq: number, position: number): void {
     if (this.#leavingStream.signal.aborted) return
+    // More events of this entry may follow, so only the entry before it counts as complete. The positions are compared
+    // too, since the next actor at this address may repeat a `seq`.
     this.#passed = seq === this.#after + 1 && position === this.#position ? this.#passed + 1 : 1
     this.#after = seq - 1
     this.#position = position
@@ -159,6 +177,7 @@ class EventFollower {
     void this.#queued.then(() => this.#queue.fail(error as Error))
   }
 
+  /** Asks the owner whether it exports events: regularly, after a reconnect, and whenever a new owner begins. */
   #watchOwners(): void {
     const { client, exportOf } = this.#deps
     const { signal } = this.#leavingStream
@@ -201,6 +220,7 @@ class EventFollower {
     const listener: FeedListener = {
       answered() {},
       next: view => {
+        // The actor was removed. The next actor at its address counts its entries from the beginning.
         if (view === undefined)
           this.#deps.logger?.warn({ actor: this.#address, afterSeq: this.#after }, REMOVED)
         this.#fromFeed(view ?? { seq: 0, events: [] })
@@ -218,6 +238,7 @@ class EventFollower {
   #fromFeed({ seq, events, position }: EventsView): void {
     if (events === undefined)
       throw new UnavailableError('the shard has moved to an earlier version of Perdure')
+    // The stream may have brought the first events of this entry already.
     const passed = seq === this.#after + 1 ? this.#passed : 0
     for (const [index, event] of events.entries()) if (index >= passed) this.#enqueue(event, seq, index === 0)
     this.#after = seq

@@ -41,7 +41,9 @@ export function queueNetwork(shard: number, client: ClusterClient, limits: Limit
     shard,
     shards: client.shards,
     send: async (to, message) => {
-      // Tickets make it safe to send a message to the next owner as well, but the reply to grants must be awaited.
+      // A message is either a shard's note that its queues have `changed`, or a sync from the coordinator, whose grants
+      // let the shard begin attempts. With `isRead`, a request is sent to the next owner as well. That would be safe
+      // even for grants, since a shard ignores those with an old ticket, but their reply must be awaited.
       const isRead = message.type === 'changed' || message.grants.length === 0
       const ask = async (): Promise<SyncReply | undefined> => {
         const how = { timeoutMs: limits.shardAwayMsMax, isRead }
@@ -50,6 +52,8 @@ export function queueNetwork(shard: number, client: ClusterClient, limits: Limit
         if (!ok) throw errorIn(response)
         return result
       }
+      // A grant with `leaseMs` is for a worker, which gets its attempts only through the reply. So such a sync is
+      // repeated during an outage, and the shard answers a repetition with the same reply.
       const hasLeases = !isRead && message.grants.some(({ leaseMs }) => leaseMs !== undefined)
       return hasLeases ? throughOutage(client.clock, limits, ask) : ask()
     },
@@ -79,6 +83,7 @@ export function workerVerbs(
   limits: Limits,
   mintId: () => string,
 ): Pick<Api, 'poll' | 'report'> {
+  /** The next id of each poller that is not polling now. Concurrent polls take different pollers. */
   const nextIds: PollId[] = []
 
   async function pollOnce(request: PollRequest): Promise<readonly LeasedTask[]> {
@@ -88,7 +93,7 @@ export function workerVerbs(
       nextIds.push({ poller: id.poller, number: id.number + 1 })
       return tasks
     } catch (error) {
-      // If this fails too, the leases expire.
+      // The coordinator may have leased attempts in a reply that was lost. If releasing them fails, the leases expire.
       if (request.max > 0 && isAway(error))
         throughOutage(client.clock, limits, () => releaseMissed(id, request.queue)).catch(() => {})
       throw error
@@ -120,6 +125,7 @@ export function workerVerbs(
         const tasks = await pollOnce({ ...request, timeoutMs })
         if (signal?.aborted === true) return releaseAll(verbs, tasks)
         leftMs = Math.floor(endsAt - client.clock.elapsed())
+        // A poll with `max: 0` only shows that the worker is there, so it does not wait.
         if (tasks.length > 0 || request.max === 0 || leftMs <= 0) return tasks
       }
     },
@@ -132,9 +138,10 @@ export function workerVerbs(
           .catch((error: unknown) => own.map(() => refusedReport(error)))
         return [shard, results] as const
       })
-      // A silent server would cost the worker its leases.
+      // If the replies are late, check that the NATS server responds. A silent one would cost the worker its leases.
       const cancelCheck = client.clock.after(limits.clusterAckMs, () => void client.checkServer())
       const byShard = new Map(await Promise.all(responses).finally(cancelCheck))
+      // Put the results back into the order of the reports.
       return shards.map(shard => byShard.get(shard)!.shift()!)
     },
   }

@@ -36,6 +36,7 @@ const NO_ACTOR = 2
 const END = 3
 const ERROR = 4
 
+/** Encodes a request for a feed. `isCompact` has another name on the wire, which `readFeedRequest` maps back. */
 function requestBody({ isCompact, ...request }: FeedRequest): Uint8Array {
   return encode(isCompact === undefined ? request : { [STORED_NAME.isCompact]: isCompact, ...request })
 }
@@ -48,6 +49,11 @@ export function readFeedRequest(decoded: unknown): FeedRequest {
 export const NO_ACTOR_MESSAGE = packFrame([NO_ACTOR])
 export const END_MESSAGE = packFrame([END])
 
+/**
+ * Encodes a state as a list of fixed fields, followed by the state's bytes. An optional last item of the list has
+ * further fields of the view.
+ * @param isWhole whether the subscriber needs the whole view, and not only value, tags and status
+ */
 export function stateMessage(address: string, committed: CommittedState, isWhole: boolean): Uint8Array {
   const { seq, version, at, state, snapshot } = committed
   const { status, value, tags } = snapshot
@@ -65,6 +71,7 @@ export interface EventsView {
   readonly position?: number
 }
 
+/** Encodes the events of an entry in the form of `stateMessage`, with empty places for the fields of the state. */
 export function eventsMessage(
   address: string,
   seq: number,
@@ -147,6 +154,7 @@ export async function* changesFromFeeds(
 ): AsyncGenerator<ActorView> {
   const changed = new Wakeup()
   const views: ActorView[] = []
+  // The next feed continues after the state with this `seq` and `at`. A cursor of 0 means that there is no actor yet.
   let cursor = after
   let at: number | undefined
   let failure: { readonly error: unknown } | undefined

@@ -22,7 +22,8 @@ export async function mergedPage<Row extends object>(
     (_, shard): Part<Row> => ({ shard, limit: share, rows: [] }),
   )
   for (let unread = parts; ; ) {
-    // A shard is read from its first row again. After a cursor, a row that has moved in the order could be missed or come twice.
+    // In a later round, a shard is read from its first row again. If it continued after its last row instead, a row
+    // that has moved in the order could be missed or come twice.
     await Promise.all(
       unread.map(async part => {
         part.rows = await source.read(part.shard, part.limit)
@@ -58,6 +59,7 @@ function shareOf(limit: number, shards: number): number {
 
 /** Counts the places of the page that further rows of this shard could take. */
 function placesAfter<Row>(part: Part<Row>, page: readonly Row[], limit: number): number {
+  // A shard can add nothing if it has no more rows, or if its last row is already beyond the page.
   if (part.rows.length < part.limit) return 0
   const index = page.indexOf(part.rows.at(-1)!)
   return index === -1 ? 0 : limit - 1 - index

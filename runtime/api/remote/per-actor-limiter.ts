@@ -54,6 +54,7 @@ export class Slot {
   /** Whether the command could overtake an earlier one that the runtime may not have yet. */
   get follows(): boolean {
     if (this.isAlone) return false
+    // `inFlight` is in the order of sending. Look for a command before this one that the runtime has not received.
     for (const slot of this.#queue.inFlight) if (slot === this || !slot.#isReceived) return slot !== this
     return false
   }
@@ -124,6 +125,7 @@ export class PerActorLimiter {
   async whenAnswered(address: Address): Promise<void> {
     const queue = this.#queues.get(address)
     if (queue === undefined) return
+    // Some commands have no slot yet. Queue up behind them, only to wait until they are all in flight.
     if (queue.waiting.length > 0) (await this.enter(address)).leave()
     await Promise.all([...queue.inFlight].filter(slot => !slot.awaitsState).map(slot => slot.whenLeft()))
   }
@@ -133,6 +135,7 @@ export class PerActorLimiter {
     if (this.#queues.size > 0) await this.#idle.wait()
   }
 
+  /** Creates the queue of an actor that has no command in flight. */
   #begun(address: Address): ActorQueue {
     const queue: ActorQueue = {
       address,
@@ -146,6 +149,7 @@ export class PerActorLimiter {
     return queue
   }
 
+  /** Called when a command has left its slot. Gives the free slots to waiting commands, and removes an empty queue. */
   readonly #left = (queue: ActorQueue) => {
     while (queue.waiting.length > 0 && this.#hasCapacity(queue)) {
       this.#waiting--

@@ -91,6 +91,7 @@ export class Reconnecting {
       const close = () => closing.abort()
       const removeAbortListener = signal && onAbort(signal, close)
       const stopListening = this.onEnd(close)
+      // These streams are endless, so one that ends without an error counts as lost too.
       let lost: unknown = streamEnded()
       try {
         yield* open({ signal: closing.signal, onOpen: outage.answered })
@@ -117,6 +118,7 @@ export class Reconnecting {
     })
   }
 
+  /** Returns a new `Outage`. It is given up when `onAway` throws, which by default happens after `remoteAwayMsMax`. */
   outage(onAway: OnAway = giveUpIfOverdue): Outage {
     const { remoteAwayMsMax } = this.limits
     let since: number | undefined

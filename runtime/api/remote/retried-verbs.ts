@@ -30,6 +30,7 @@ export function retried(deps: RetryingDeps, name: VerbName, input: object, onFai
   const command = isCommand ? withId(input as Input<'upgrade'>, deps) : undefined
   const request = () => callByName(transport, name, command ?? input) as Promise<unknown>
   const mayRepeat = isRead || isCommand || isIdempotent
+  // This change must not be applied twice, and the transport cannot tell whether a request has arrived. Send it once.
   if (!mayRepeat && transport.mayHaveArrived === undefined) return request()
   const { waitOut } = reconnecting.outage()
   const sentAt = reconnecting.clock.elapsed()
@@ -42,6 +43,7 @@ export function retried(deps: RetryingDeps, name: VerbName, input: object, onFai
 
   /** Converts an error so that it says that the runtime is away if, and only if, the request may be repeated. */
   function repeatable(error: PerdureError): PerdureError {
+    // An error with an unknown outcome, as when the runtime ends during a command, is treated as an outage.
     if (mayRepeat) return error.details?.outcome === 'unknown' ? new UnavailableError(error.message) : error
     if (!isAway(error) || transport.mayHaveArrived?.(error) === false) return error
     return new UnavailableError(`${error.message}; '${name}' may have been applied`, undefined, false)
@@ -59,15 +61,20 @@ function withId<Request extends { readonly id?: string }>(request: Request, deps
 function resumed(deps: RetryingDeps, name: VerbName, input: StreamInput): AsyncIterable<object> {
   const { transport, reconnecting } = deps
   const { address, after, signal } = input
+  // The field of an item after which the stream can continue: `seq` for `changes`, and `offset` for `eventLog`. The
+  // items of `events` have no such field, and their ids arrive through `onId`.
   const idField = verbOf(name).stream!.id
   const start =
     after === undefined && address !== undefined
       ? reconnecting.retry(() => transport.get({ address }))
       : undefined
+  // The error is thrown when the stream is read. Until then it must not count as an unhandled rejection.
   start?.catch(() => {})
   return read()
 
   async function* read(): AsyncGenerator<object> {
+    // During an outage, the actor may be removed and another may get its address. `seen` is a state of the actor that
+    // this reader follows. Before the stream is opened again, that state must still be in the history.
     let seen: SeenState | undefined = await start
     const seq = seen?.seq ?? 0
     let cursor: unknown = after ?? (address && (idField === 'seq' ? seq : String(seq)))
@@ -79,6 +86,8 @@ function resumed(deps: RetryingDeps, name: VerbName, input: StreamInput): AsyncI
     async function* open(opening: object): AsyncGenerator<object> {
       if (address !== undefined && seen !== undefined && openings > 0)
         await assertSameActor(address, seen, atSeq => transport.get({ address, atSeq }), deps.logger)
+      // A reader that continues after a given id has seen no state yet, so the current one serves. At 0 it has read
+      // nothing, so any actor at the address will do.
       if (address !== undefined && Number(cursor) !== 0) seen ??= await ifReadable(transport.get({ address }))
       openings++
       const request = { ...input, ...opening, after: cursor, onId }
@@ -88,7 +97,7 @@ function resumed(deps: RetryingDeps, name: VerbName, input: StreamInput): AsyncI
     for await (const item of reconnecting.stream(open, signal, outage)) {
       if (idField !== undefined) cursor = Reflect.get(item, idField)
       if (idField === 'seq') seen = item as SeenState
-      // An event has no time.
+      // An event cannot serve as `seen`, since it has no time. So the actor's state is read.
       else if (address !== undefined) seen ??= await transport.get({ address }).catch(() => undefined)
       yield item
     }

@@ -66,6 +66,8 @@ export class Subscriptions implements StateSource {
 
   /** @param admit called before a further feed is opened */
   watch(address: Address, listener: StateListener, admit = nothing): Watch {
+    // In a cluster, a listener that only waits for the actor's end gets a feed that may skip states. If a full feed is
+    // open anyway, the listener shares that one.
     const isForEnd =
       listener.isForEnd === true && this.#deps.transport.isCluster === true && !this.#feeds.has(address)
     const feeds = isForEnd ? this.#feedsForEnd : this.#feeds
@@ -86,12 +88,15 @@ export class Subscriptions implements StateSource {
     return watch
   }
 
+  /** Yields the states after the entry `after`, up to the one that is current at the beginning. */
   async *states(address: Address, after: number): AsyncGenerator<CommittedState> {
     const { transport, reconnecting, stateIn, waitsOutlastOutages } = this.#deps
     await (waitsOutlastOutages ? this.barrier.established(address) : this.barrier.passed(address))
     const outage = () => (waitsOutlastOutages ? reconnecting.endless() : reconnecting.outage())
     const now = await reconnecting.retry(() => transport.get({ address }), outage().waitOut)
     if (now === undefined || now.seq <= after) return
+    // If only the current state is missing, no stream is needed. The exception is an actor with a failed timer, since
+    // only the history has the error of that step.
     if (now.seq === after + 1 && !hasFailedTimer(now)) return yield stateIn(now)
     let cursor = after
     const open = (opening: object) => transport.changes({ address, after: cursor, ...opening })
@@ -110,6 +115,8 @@ export class Subscriptions implements StateSource {
   followEvents(address: Address, listener: (event: ActorEvent) => void): () => void {
     const { transport, reconnecting, logger } = this.#deps
     const ending = new AbortController()
+    // While the stream is not open, the barrier holds back this client's commands to the actor. `opening` closes the
+    // barrier, and `opened` lets the waiting commands pass by calling `release`.
     let release: (() => void) | undefined
     const opening = () => {
       if (release === undefined)
@@ -121,6 +128,7 @@ export class Subscriptions implements StateSource {
     }
     const { answered, waitOut } = this.#endless(address)
     let isOpen = false
+    // The error that has ended an open stream. It is logged once the stream is open again.
     let interruption: unknown
     const outage: Outage = {
       answered: () => {
@@ -135,10 +143,13 @@ export class Subscriptions implements StateSource {
         opened()
       },
       waitOut: error => {
+        // `Overloaded` means that the listener has read too slowly, or that the runtime has no room for another stream.
         const isOverloaded = error instanceof PerdureError && error.code === 'Overloaded'
-        // A runtime that has no room for a stream still takes commands.
+        // Such a runtime still takes commands, so those that wait may pass. Later ones wait for the next try.
         if (isOverloaded) opened()
         opening()
+        // An open stream fails with `NotFound` if entries that it needs are gone. The listener should go on. So this
+        // error, like `Overloaded`, is replaced by `streamEnded()`, after which the stream is opened again.
         const lacksEntries =
           isOpen && error instanceof PerdureError && error.code === 'NotFound' && error.actorId === address
         if (isOpen && !isOverloaded) interruption = error
@@ -228,7 +239,7 @@ class SharedFeed {
     return shortLived({ now: () => now, stop })
   }
 
-  /** Fails the listeners that wait for something. The others go on. */
+  /** Fails the listeners that wait for something, which are those with the method `lost`. The others go on. */
   failWaits(error: PerdureError): void {
     for (const { listener, reject } of [...this.#subscribers]) {
       if (listener.lost === undefined) continue
@@ -256,10 +267,12 @@ class SharedFeed {
     const recover = async (error: unknown) => {
       wasLost = error !== FEED_ENDED
       if (error === FEED_ENDED || this.#isClosed) return
+      // A removed actor is reported to the listeners as missing, and the next feed begins at 0 without a pause.
       return isRemoved(error, this.#after) ? this.#receive(undefined) : outage.waitOut(error)
     }
     const follow = async () => {
       const { address } = this.#request
+      // During an outage, another actor may have got the address. If `#after` is 0, there was no actor to compare.
       if (wasLost && this.#after && !this.#isClosed)
         await assertSameActor(
           address,
@@ -297,6 +310,10 @@ class SharedFeed {
     return view && stateIn(view)
   }
 
+  /**
+   * Takes a message of the feed.
+   * @param view undefined if the actor does not exist, or was removed
+   */
   #receive(view: StateView | undefined): void {
     if (this.#isClosed) return
     const isFirst = this.#after === undefined
@@ -304,12 +321,14 @@ class SharedFeed {
     this.#at = view?.at ?? 0
     const committed = view && this.#deps.stateIn(view)
     if (isFirst) this.#resolveFirst(committed)
-    // A listener may know of an actor that was removed before the feed began.
+    // The first state is the result of `now()`, so the listeners do not get it. But they are told of a missing actor
+    // even then, since a listener may know of an actor that was removed before the feed began.
     if (!isFirst || committed === undefined)
       for (const subscriber of [...this.#subscribers]) {
         if (committed !== undefined) this.#deliver(subscriber, committed)
         else {
-          // Another actor may get the address, and counts its entries from the beginning.
+          // Another actor may get the address, and counts its entries from the beginning. A subscriber that is still
+          // joining keeps its undefined `after`.
           subscriber.after &&= 0
           subscriber.listener.lost?.()
         }

@@ -62,6 +62,7 @@ export interface FeedListener {
 export function throughVerbs(api: Api, { askTimeoutMs }: Limits): Pick<Transport, 'submit' | 'watch'> {
   return {
     async submit(command, until) {
+      // With `STORED`, the caller needs no state, and an actor that has failed should keep the event.
       const isSend = until === STORED || undefined
       // Older runtimes ignore `wantsNoState`.
       const reply = await callVerb(api, command, {
@@ -70,6 +71,7 @@ export function throughVerbs(api: Api, { askTimeoutMs }: Limits): Pick<Transport
         wantsNoState: isSend,
       })
       if ('snapshot' in reply) return resultIn(reply)
+      // The replies to `cancel` and `terminate` have no state, so it is read separately.
       const snapshot = await api.get({ address: command.target })
       if (snapshot !== undefined) return resultIn({ handled: true, ...reply, created: false, snapshot })
       throw new UnavailableError('it has ended, and the journal no longer has it', command.target, false)
@@ -101,5 +103,6 @@ async function readChanges(
     if (signal.aborted) return
     next(view)
   }
+  // `changes` has no normal end, so the runtime must be stopping.
   throw streamEnded()
 }

@@ -20,6 +20,7 @@ export async function convertedInput(
   const { input } = start
   // A schema may change the object that it gets.
   const given = takePayload(input).value
+  // `parser.input` cannot wait for an asynchronous schema. This call runs the schema, and keeps the result for it.
   await parser.checkInput(given)
   const { value, problem } = parser.input(given)
   if (problem !== undefined) return WHOLE

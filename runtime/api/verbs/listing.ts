@@ -43,6 +43,7 @@ export async function listed(
   if (filter.orderBy !== undefined && filter.type === undefined)
     throw new InvalidEventError("'orderBy'", `the type that has '${order!.attribute}'`, 'no type')
   if (problem !== undefined) {
+    // This call only refuses a malformed id.
     kindOfProblem(problem)
     if (order !== undefined)
       throw new InvalidEventError("'problem'", 'a list in the order of addresses', 'another order')
@@ -58,6 +59,7 @@ export async function listed(
       : rootsWithProblem(problem, query, deps.journal),
   )
   return found.map(actor =>
+    // A suspension is stored as a kind of quarantine, and only the record tells the two apart.
     actor.quarantined && deps.journal.read(actor.address)?.record.quarantine?.suspension
       ? { ...listedView(actor), suspended: true }
       : listedView(actor),
@@ -102,6 +104,7 @@ export function assertKnownType({ type, where, prefix }: Filter, { journal, bind
   throw new UnknownTypeError(type, [...new Set([...bindings.types, ...found])])
 }
 
+/** Converts a request's filter to a journal's filter of roots. Ages become points in time. */
 function rootsOf({ idleMs, olderThanMs, newerThanMs, ...same }: Filter, clock: Clock): ListFilter {
   const now = clock.now()
   const idleSince = idleMs === undefined ? undefined : now - idleMs

@@ -20,6 +20,7 @@ export function* rootsWithProblem(
       limit: PAGE_MEMBERS,
     })
     const last = members.at(-1)?.address
+    // All members of a problem have the same type. So if this one has another type than the query, none matches.
     if (last === undefined || typeOf(last) !== (query.type ?? typeOf(last))) return found
     const roots = new Set([
       ...members.map(({ address }) => rootOf(address)),
@@ -27,7 +28,9 @@ export function* rootsWithProblem(
     ])
     for (const root of [...roots].sort()) {
       const { type, key } = idOf(root)
+      // `passedRoots` may repeat a root that an earlier page has covered.
       if (root <= after || !key.startsWith(query.prefix ?? '')) continue
+      // Listing with the root's key as the prefix tests it against the other conditions. If it matches, it comes first.
       const [actor] = yield* journal.listing({ ...query, type, prefix: key, limit: 1 })
       if (actor?.address === root && found.push(actor) >= query.limit) return found
       yield
@@ -42,6 +45,7 @@ export function* rootsWithProblem(
  */
 function* passedRoots(problem: string, address: Address, journal: Journal): TimeSliced<Address[]> {
   const roots: Address[] = []
+  // The characters from `!` to `.` sort before `/`. Such a root ends right before one of them in the address.
   for (const { index } of rootOf(address).matchAll(/[!-.]/g)) {
     const root = address.slice(0, index)
     const [child] = yield* journal.problemMembers({

@@ -41,6 +41,7 @@ export async function problemMembersOf(
   { id, type, after, limit, withCalls }: Input<'problemMembers'>,
   { journal, scan, limits: { pageRowsMax } }: ListingDeps,
 ): Promise<ProblemMember[]> {
+  // This call only refuses a malformed id.
   kindOfProblem(id)
   const page = { after: readMemberPosition(after), limit: Math.min(limit ?? pageRowsMax, pageRowsMax) }
   const members = await scan(journal.problemMembers({ problem: id, ...page }))
@@ -89,8 +90,13 @@ function* mapped<Item, View>(items: readonly Item[], view: (item: Item) => View)
   return views
 }
 
+/**
+ * Describes one member of the problem `id`.
+ * @param withStack true for the example of a group, which shows more
+ */
 function memberView(id: string, member: Occurrence, journal: Journal, withStack: boolean): ProblemMember {
   const { address, lastAt: at, letter, seq } = member
+  // A `seq` of 0 means that the entry with the error is not known. An empty `letter` means that the member is an actor.
   const view = { address, at, ...(seq > 0 && { seq }), ...(letter !== '' && { letter }) }
   try {
     const { error, ...attempt } = detailsOf(id, member, journal, withStack)
@@ -104,7 +110,10 @@ function memberView(id: string, member: Occurrence, journal: Journal, withStack:
   }
 }
 
-/** @param withDetail keeps what the detail of a group is made of */
+/**
+ * Returns an error without its stack, and with its message cut.
+ * @param withDetail whether to keep the HTTP status and the causes, which tell groups with the same message apart
+ */
 function shortened(error: TracedErrorValue, withDetail: boolean): TracedErrorValue {
   const { name, message, code, cause } = error
   const short = { name, message: message.slice(0, MESSAGE_CHARS_MAX), ...defined({ code }) }
@@ -119,6 +128,10 @@ function shortened(error: TracedErrorValue, withDetail: boolean): TracedErrorVal
   }
 }
 
+/**
+ * Finds a member's error and, for a failing call, its attempt. The actor's record has the error without its stack. So
+ * if the stack is wanted, or the actor has failed, the entry `seq` is tried first (`recorded`).
+ */
 function detailsOf(
   id: string,
   { address, letter, seq }: Occurrence,

@@ -41,8 +41,10 @@ function* workflowsAbove({ tag: _, ...filter }: ListFilter, journal: Journal): T
   const found: ListedActor[] = []
   for (const root of yield* rootsOfWaitingChildren(filter, journal)) {
     const { type, key } = idOf(root)
+    // Listing with the root's key as the prefix tests it against the other conditions. If it matches, it comes first.
     const [actor] = yield* journal.listing({ ...filter, type, prefix: key, limit: 1 })
     const state = actor?.address === root && !actor.tags.includes(WAITING) && journal.read(root)?.record.state
+    // The state of a workflow has a reader, and that of a machine has none.
     if (state && readerOf(joined(state)) !== undefined)
       found.push({ ...actor, tags: [...actor.tags, WAITING] })
     yield
@@ -63,6 +65,7 @@ function* rootsOfWaitingChildren({ type, prefix }: ListFilter, journal: Journal)
     })
     for (const { address, tags } of page)
       if (tags.includes(WAITING) && rootOf(address) !== address) roots.add(rootOf(address))
+    // A page that is not full has no such item, which ends the loop.
     after = page[PAGE_AGENTS - 1]?.address
   }
   return roots

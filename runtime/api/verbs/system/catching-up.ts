@@ -18,6 +18,7 @@ export function listedCatchUps(views: readonly (CatchUpView | undefined)[]): Pic
 export function catchUpFindings({ at, cluster, catchingUp = [] }: SystemView): Finding[] {
   if (catchingUp.length === 0) return []
   const since = Math.min(...catchingUp.map(view => view.since))
+  // `until` is when a shard's timers fire even if the input is still unread. Without it, they wait indefinitely.
   const until = Math.max(...catchingUp.map(view => view.until ?? Number.POSITIVE_INFINITY))
   const inputs = inputsText([...new Set(catchingUp.flatMap(view => view.inputs))])
   const who = cluster === undefined ? 'they' : `those of ${plural(catchingUp.length, 'shard')}`

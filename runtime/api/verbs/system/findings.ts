@@ -21,6 +21,7 @@ import { sourceFindings } from './sources.js'
 export const NAMED_MAX = 3
 /** A consumer group that is further behind is probably forgotten or broken. */
 const GROUP_LAG_MS_MAX = 3_600_000
+/** The prefix of Perdure's own types, such as schedules and batches. */
 const BUILT_IN = 'perdure:'
 
 /** The number of actors of some kind, and the first of them. */
@@ -232,16 +233,23 @@ function queueFinding(queue: UnservedQueue): Finding {
   }
 }
 
-/** Names the consumer groups that hold back retention, and the sources. Never rejects. */
+/**
+ * Returns all findings that come from the verb `system`: the consumer groups that hold back retention, the sources,
+ * queued and early events, and timers that wait for input. Never rejects.
+ */
 export async function groupFindingsOf(api: Pick<Api, 'system'>): Promise<Finding[]> {
   const about = 'consumer groups'
   try {
     const system = await api.system()
     const { at, groups } = system
     const ofGroups = groups.flatMap(({ name, type, pending, retrying, lag, syncedAt = at }): Finding[] => {
+      // A group's unhandled events are those that it has read but not acknowledged (`pending`), and the unread ones. If
+      // counting has stopped early (`isPartial`), there may be some even if none was found.
       const count = pending + (lag?.unread ?? 0)
       if (count === 0 && lag?.isPartial !== true) return []
       const amount = count === 0 ? 'an unknown number of' : `${lag?.isPartial ? 'at least ' : ''}${count}`
+      // Unread events have waited since the oldest of them was published. For pending events, and if that time is not
+      // known, the group's last stored progress (`syncedAt`) stands in.
       const since = Math.min(lag?.oldestAt ?? syncedAt, pending > 0 ? syncedAt : at)
       return [
         {

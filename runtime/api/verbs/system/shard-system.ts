@@ -32,7 +32,10 @@ interface SystemDeps {
   scan<Result>(slices: TimeSliced<Result>): Promise<Result>
 }
 
-/** Returns a function that reads the stored part of the response. */
+/**
+ * Returns a function that reads the stored part of the response.
+ * @param queued returns the events that wait for room in their actors. By default they are read from the journal.
+ */
 export function storedSystem(
   { journal, now, clock, scan }: SystemDeps,
   queued = () => new QueuedLetters(journal()),
@@ -41,7 +44,8 @@ export function storedSystem(
   return async () => {
     const schedules = await scan(viewsOf(SCHEDULE_TYPE, journal, scheduleView))
     const groups = await scan(viewsOf(GROUP_TYPE, journal, groupView))
-    // The groups of a cluster read all its shards.
+    // Only the journal of a cluster's shard has a `logPosition`. Its groups read all shards, so their lag cannot be
+    // counted here.
     const isOwnLog = journal().logPosition === undefined
     return {
       at: now(),
@@ -80,6 +84,7 @@ function* viewsOf<View>(type: string, journal: () => Journal, viewOf: ViewOf<Vie
 }
 
 const scheduleView: ViewOf<ScheduleView> = (address, context, value) => {
+  // The actor of a removed schedule stays active, with its region `clock` in the state `removed`.
   if ((value as { readonly clock?: unknown }).clock === 'removed') return undefined
   const { id, plan, next, paused, last, started, skipped, failed, failure } = context as ScheduleContext
   const ticks: number[] = []
@@ -103,6 +108,7 @@ const scheduleView: ViewOf<ScheduleView> = (address, context, value) => {
 const groupView: ViewOf<GroupView> = (address, context) => {
   const { source, offset, handled, deadLettered, pending, syncedAt, shards, isDraining, behind } =
     context as GroupState
+  // A group without a source has been removed.
   if (source === undefined) return undefined
   return {
     name: idOf(address).key,
@@ -113,6 +119,7 @@ const groupView: ViewOf<GroupView> = (address, context) => {
     deadLettered,
     pending: pending.length,
     retrying: pending.filter(event => event.failures !== undefined).length,
+    // A group that `isDraining` still reads the cluster's stream at `offset`, and has not reached `shards` yet.
     ...defined({ syncedAt, shards: isDraining ? undefined : shards, behind: behind?.length || undefined }),
   }
 }
@@ -143,6 +150,8 @@ const stuckGroupView: ViewOf<StuckGroup> = (address, context, value) => {
   const group = groupView(address, context, value)
   if (group === undefined) return undefined
   const { name, type, retrying, pending, behind = 0 } = group
+  // A group reads no further once it has `PENDING_MAX` unacknowledged events, or has passed over the events of that
+  // many slow actors (`behind`).
   const isFull = Math.max(pending, behind) >= PENDING_MAX
   const stuck = (context as GroupState).pending.flatMap(({ isStuck, offset }) => (isStuck ? offset : []))
   return retrying > 0 || isFull

@@ -14,6 +14,9 @@ const LAG_MS_MAX = 5 * 60_000
 /** For this long, missed messages are a warning. */
 const MISSED_MS = 7 * 24 * 3_600_000
 
+/**
+ * Lists the sources whose progress the journal has. Each counts as `stopped`, unless one of `readers` is reading it.
+ */
 export function sourceViews(journal: Journal, readers?: ReadonlyMap<string, AttachedReader>): SourceView[] {
   const views = new Map<string, SourceView>()
   for (const [name, { stream, sequence, missed, missedAt }] of sourcesIn(journal.taken()))
