@@ -40,6 +40,7 @@ export function addCaller(draft: Draft, id: string, token: InvocationToken): voi
 export function replyToCallers(draft: Draft): void {
   const { record, binding } = draft
   const { callers = [] } = record
+  // Without the workflow's code its calls cannot be looked up, and every caller would be told that its call is gone.
   if (binding.hasNoCode && record.status === 'active') return
   const waiting = callers.filter(({ id, token }) => {
     const outcome = outcomeIn(draft, id)
@@ -56,6 +57,7 @@ export function keptCall({ binding, state }: Callee, id: string): CallState | un
   return call?.status === 'expired' ? undefined : call
 }
 
+/** Returns the reply or the error of the call with that id, or undefined while the reply may still come. */
 export function outcomeIn({ record, binding, state }: Callee, id: string): CallOutcome | undefined {
   const { address, status } = record
   const call = binding.logic.findCall?.(state, id)

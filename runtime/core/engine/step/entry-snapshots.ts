@@ -18,6 +18,7 @@ export function withSnapshot(step: Applied): Applied {
   return { ...step, entry, outgoingBytes: step.outgoingBytes + snapshot.length }
 }
 
+/** Returns the record that `withSnapshot` has added to the entry, if it has one. */
 export function snapshotIn({ command }: JournalEntry): ActorRecord | undefined {
   const bytes =
     command.kind === 'operator' && command.order.type === 'upgrade' ? command.order.snapshot : undefined

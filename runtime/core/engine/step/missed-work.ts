@@ -8,8 +8,8 @@ import { markNotes, marksAfter } from '#machines/index.js'
 import { type Draft, log } from './draft.js'
 
 /**
- * Removes the marks that no longer apply. Every step with marks ends with this call, so no other code asks for their
- * format.
+ * Removes the marks that no longer apply. Every step with marks ends with this call, so this is the only place that
+ * must check whether the cluster's format can store them.
  */
 export function updateMarks(draft: Draft): void {
   const { record, binding, effects } = draft

@@ -119,6 +119,7 @@ export function nonDefaultValues(
 ): PolicyValues | undefined {
   let values: PolicyValues | undefined
   for (const field of fields) {
+    // Only asks have `timeoutMs`.
     if (field === 'timeoutMs') continue
     const differs =
       field === 'nonRetryable' ? policy[field].length > 0 : policy[field] !== EDITION_2_POLICY[field]

@@ -77,7 +77,12 @@ export class SchemaReparser implements Reparser {
     ) as ActorEvent
   }
 
-  /** Returns one stored value as the new version should get it, and notes it for the entry if it has changed. */
+  /**
+   * Returns one stored value as the new version should get it, and notes it for the entry if it has changed.
+   *
+   * The value is run through both schemas: `parsed` is the result of the new schema, and `again` that of the old one.
+   * If the old schema would change the stored value once more, it makes a conversion that must not be repeated.
+   */
   #reparse(
     what: string,
     stored: unknown,
@@ -91,6 +96,7 @@ export class SchemaReparser implements Reparser {
     const run = (schemas: Parser): Parsed => {
       const seed = seedWithActor(position, `${address} ${index}`)
       const { value, problem } = runDeterministically({ at, seed }, () => parse(schemas))
+      // The cache tells the new parser from the old one, and an input from an event.
       const key = `${schemas === parser} ${what === INPUT} ${digest(stored)}`
       if (problem !== undefined) return this.#passed.get(key) ?? { problem }
       const passed = { value: storable(address, `what the schema returns for ${what}`, value, this.#limits) }
@@ -103,6 +109,7 @@ export class SchemaReparser implements Reparser {
     const parsed = run(parser)
     const again = oldSchema === undefined ? { value: stored } : run(this.#from!)
     if (parsed.problem !== undefined) {
+      // Both versions share this schema, which has accepted the value once. It only refuses its own output.
       if (oldSchema !== undefined && oldSchema === schemaOf(parser)) return stored
       throw refusal(parsed.problem + (again.problem === undefined ? '' : `. ${ALREADY_CONVERTED}`))
     }
@@ -122,11 +129,12 @@ const ALREADY_CONVERTED =
 const TWICE = Symbol('converted twice')
 
 /**
- * Keeps a stored value from being converted twice. Returns `parsed`, except that a part keeps its stored
- * value if both schemas convert it in the same way. Returns `TWICE` if they convert a part differently.
+ * Keeps a stored value from being converted twice. Returns `parsed`, except that a part keeps its stored value if both
+ * schemas convert it in the same way. Returns `TWICE` if they convert a part differently.
  *
+ * Suppose both schemas convert euros to cents, and 5 euros were stored as 500. Then `again` and `parsed` are both
+ * 50,000, and the result is 500.
  * @param again what the old schema returns for `stored`
- *
  * @param parsed what the new schema returns for `stored`
  */
 function convertedOnce(stored: unknown, again: unknown, parsed: unknown): unknown {
@@ -155,6 +163,8 @@ export async function awaitReparsing({ record, binding }: ActorInstance, to: Beh
   const old = { record: plainRecord(record), behavior: binding.behavior }
   const parsers = [to.parser, old.behavior.parser]
   const checks: unknown[] = []
+  // This conversion changes nothing. It visits the values that the upgrade will convert, and starts their checks. The
+  // argument `true` (`isCopy`) says that the step will get an equal value instead of this object.
   const checking: Conversion = {
     input(input) {
       for (const parser of parsers) checks.push(parser?.checkInput(input, true))

@@ -37,6 +37,7 @@ async function namesOfChild(owner: EarlierOwner, address: Address): Promise<read
 export async function isBrokenAtEarlierRelease(owner: EarlierOwner, address: Address): Promise<boolean> {
   const view = await owner.get({ address })
   if (view === undefined) return false
+  // A failed step on a result leaves its task `parked`.
   if (hasFailedTimer(view) || view.pending?.some(({ state }) => state === 'parked')) return true
   // Releases before format 5 have no timeline.
   const timeline = await owner.timeline({ address, limit: 1 }).catch(() => undefined)

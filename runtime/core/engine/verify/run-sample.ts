@@ -41,6 +41,7 @@ export async function* sampleOf(
     // Owners before format 5 know neither start times nor states.
     return yield* listed(owner, { ...active, limit: size }, count)
   }
+  // The periods have had half of the sample. The oldest and the newest runs at the waiting points get a quarter each.
   const limit = Math.ceil(size / 4 / waiting.length)
   for (const { state } of waiting) {
     const at = state.startsWith('#') ? { tag: state.slice(1) } : { state }
@@ -49,6 +50,7 @@ export async function* sampleOf(
   }
 }
 
+/** Divides the ages of the runs into equal periods, and yields a few runs from each, weighted by its count. */
 async function* byPeriod(
   owner: RunLister,
   active: Input<'count'>,

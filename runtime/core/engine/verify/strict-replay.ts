@@ -74,6 +74,7 @@ export class StrictReplay {
     if (!extendsValue(value, fold.value))
       return `it leads to state ${JSON.stringify(value)} now, and led to ${JSON.stringify(fold.value)}`
     const inDigest = digestDifference(entry, step.entry)
+    // If only the digest of the state differs, `hasStateOf` compares again without the fields that edits have added.
     if (inDigest && (effectsDiffer(entry, step.entry) || !fold.hasStateOf(entry))) return inDigest
     // After a start or a reset, the fold continues from the stored record if there is one.
     if (fold.instance !== step.instance && !fold.hasSameState(step.instance, entry)) return OTHER_STATE
