@@ -36,12 +36,15 @@ function outcomeInHistory(open: OpenCommit, call: ActorCall, seq: number): CallO
   const { journal, bindings, limits } = open.options
   const { target, commandId } = call
   if (journal === undefined) return undefined
+  // `fold` begins at a stored state before the call, and replays the entries from there. Its `take` returns false if
+  // the entries that it needs were pruned.
   const fold = foldTowards(target, seq - 1, journal, bindings, limits)
   let failure: CallOutcome | undefined
   for (const entry of entriesOf(journal, target, fold.seq, limits, seq + ENTRIES_MAX)) {
     if (!fold.take(entry) || fold.instance === undefined) return undefined
     const outcome = entry.seq < seq ? undefined : outcomeIn(fold.instance, commandId)
-    // A retry may have resumed the workflow after its failure.
+    // An error with the status 'error' says that the workflow failed before it replied. A retry may have resumed the
+    // workflow later, so the search goes on, and that failure is returned only if no other outcome follows.
     if (outcome !== undefined && 'error' in outcome && outcome.error.details?.status === 'error')
       failure = outcome
     else if (outcome !== undefined) return outcome

@@ -35,6 +35,7 @@ const earliest = new WeakMap<OpenCommit, Map<Address, { readonly dueAt: number; 
 export function fireEarlierTimersOfTree(command: Command, storedAt: number, steps: Steps): void {
   const { open } = steps
   const { target } = command
+  // Messages within the tree are left out. `takeWithin` steps those, and would otherwise enter this function again.
   if (!racesTimers(command, open) || isWithin(rootOf(target), command)) return
   const end = open.size + STEPS_MAX
   for (
@@ -49,6 +50,8 @@ export function fireEarlierTimersOfTree(command: Command, storedAt: number, step
       if (open.size < end) steps.take(due.command)
       takeWithin(rootOf(target), end, steps)
     }
+    // Timers have fired, and the cached time can only fall, so the tree must be read again. A round that has added no
+    // entry is the last.
     earliest.get(open)?.delete(target)
     if (open.position === position) break
     // These steps may have set a timer without a delay. It is due now, and so is not earlier than the command.
@@ -63,6 +66,7 @@ export function mayHaveTimerBelow(address: Address, until: number, open: OpenCom
   const known = byActor.get(address)
   let dueAt: number = known?.dueAt ?? Number.POSITIVE_INFINITY
   const prefix = `${address}/`
+  // The first call of a commit walks the tree. Later calls read only the actors that were stepped since.
   for (const { record } of known ? open.stepped.slice(known.entries) : treeOf(address, open))
     if (record.address.startsWith(prefix))
       for (const timer of record.timers) dueAt = Math.min(dueAt, timer.dueAt)
@@ -77,6 +81,7 @@ export function mayHaveTimerBelow(address: Address, until: number, open: OpenCom
 function treeOf(top: Address, open: OpenCommit): ActorInstance[] {
   const addresses = [top]
   const running: ActorInstance[] = []
+  // This is a breadth-first walk: the loop also visits the addresses that it appends.
   for (const address of addresses) {
     const actor = open.tryActor(address)
     if (actor?.record.status !== 'active') continue

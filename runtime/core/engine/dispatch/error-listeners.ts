@@ -15,6 +15,7 @@ export function reportFailure(
   hourly: HourlyReports,
 ): void {
   const { kind, activity } = about
+  // A stuck or paused call is reported again and again, so `hourly` lets each such problem through only once an hour.
   const needsOperator = kind === 'stuck' || kind === 'paused'
   if (needsOperator && !hourly.admits(kind, address, activity, error, clock.now())) return
   if (message !== undefined)

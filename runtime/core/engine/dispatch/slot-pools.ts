@@ -93,7 +93,10 @@ export class SlotPools {
     return [this.users, ...this.#builtIn.values()]
   }
 
-  /** Whether further actors may be dispatched. Half of each queue is reserved for new commits. */
+  /**
+   * Whether a scan of the records may dispatch further actors. Half of each queue is reserved for new commits.
+   * @param suspects the number of attempts that wait for their turn as suspects of a crash, outside of any queue
+   */
   hasSpace(kind: PoolKind, suspects: number): boolean {
     const max = this.#limits.dispatchQueueMax / 2
     if (kind === 'users') return this.users.waiting + suspects < max
@@ -104,6 +107,7 @@ export class SlotPools {
   take(attempt: Attempt): void {
     const { source, token } = attempt.request
     this.of(token.actor).running++
+    // `isErrorFinal` marks a plain promise.
     if (source.policy.isErrorFinal) this.#freeLater(attempt)
   }
 
@@ -121,6 +125,7 @@ export class SlotPools {
 
   free(attempt: Attempt): void {
     const { source, token } = attempt.request
+    // A plain promise that is no longer in `#slotTimers` has given its slot back already.
     if (source.policy.isErrorFinal) {
       this.#slotTimers.get(attempt)?.()
       if (!this.#slotTimers.delete(attempt)) return
@@ -129,8 +134,9 @@ export class SlotPools {
   }
 
   /**
-   * Counts an attempt that has timed out toward all limits until the returned function is called, at most for
-   * `KEPT_PLACE_MS`.
+   * Keeps a slot taken for an attempt that has timed out while its function still runs. The slot is freed when the
+   * returned function is called, at the latest after `KEPT_PLACE_MS`.
+   * @param freeInQueue called at the same time, so that the attempt stops counting toward its activity's own limits
    */
   keepPlace(actor: Address, freeInQueue: () => void): () => void {
     const pool = this.of(actor)

@@ -17,7 +17,9 @@ export function failureOf(
 ): Failure {
   const causes = causesOf(thrown)
   const retryAfterMs = causes.map(cause => toMs(read(cause, 'retryAfterMs'))).find(isWait)
-  // Check for the name `Error` here, since the stored error may carry the name of its class instead.
+  // `'Error'` in `nonRetryable` matches only the thrown error itself, and only if that is its name. `isNamed` skips
+  // that name, since it also looks at the causes. The stored error cannot tell, since it may carry the name of its
+  // class instead.
   const isPlainError = nonRetryable.includes('Error') && read(Object(thrown), 'name') === 'Error'
   return {
     status: 'error',
@@ -60,6 +62,7 @@ function isNamed(error: object, names: readonly string[]): boolean {
   )
 }
 
+/** Whether the error is an instance of one of the classes, or a `NonRetryableError`, which has that mark. */
 function isInstance(error: object, classes: readonly ErrorClass[]): boolean {
   try {
     return NON_RETRYABLE in error || classes.some(errorClass => error instanceof errorClass)

@@ -60,6 +60,8 @@ export class WaitingReplies {
       const { seq, version, at } = instance.record
       if (seq <= applied.seq) return
       const snapshot = snapshotOf(instance)
+      // The wait is given up if the actor ends or a step fails. It is also given up after half as many steps as the
+      // record remembers command ids, so that a repeat of this command is still recognized.
       if (matches(snapshot))
         end(withState({ ...applied, seq, version, at, logic: instance.binding.logic, snapshot }, instance))
       else if (

@@ -53,6 +53,7 @@ export class CallCycles implements Extension {
     this.#cancelCheck?.()
   }
 
+  /** Notes the caller's oldest open call after a commit, or forgets the caller if it has none left. */
   #update({ address, invocations }: ActorRecord): void {
     for (const invocation of invocations)
       if (isOpenCall(invocation)) return void this.#callers.set(address, invocation.startedAt)
@@ -93,6 +94,8 @@ export class CallCycles implements Extension {
       // If a shard cannot be reached, the callers stay for the next check.
       if (views === undefined) return
       for (const { id, kind, isInCircle, sentence } of views) {
+        // `isInCircle` means that the actors wait for each other, but one of them can still go on or time out. A
+        // deadlock is logged once for each open call, which is known by the time at which it began.
         const isDeadlocked = kind === 'cycle' && !isInCircle
         if (!isDeadlocked || this.#reported.get(id) === batch.get(id)) continue
         this.#reported.keep(id, batch.get(id)!)
@@ -109,6 +112,7 @@ export class CallCycles implements Extension {
   }
 }
 
+/** Whether the invocation waits for another actor's reply, and has no deadline. */
 function isOpenCall(invocation: Invocation): boolean {
   return (
     !Number.isFinite(invocation.deadlineAt) &&

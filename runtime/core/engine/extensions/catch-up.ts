@@ -49,14 +49,18 @@ interface CatchUpHost extends Host {
 
 /** One wait for stored input. */
 interface Round {
+  /** When the round began, by `clock.now()`. The round waits for the input that was stored before this time. */
   readonly since: number
   readonly punctual: PunctualTimers
   /** The sources and the outbox that have not caught up. */
   readonly behind: Map<string, InputState>
-  /** By `clock.elapsed()`. */
+  /** When the round is given up, and when it logs a warning. Both are by `clock.elapsed()`. */
   endsAt: number
   warnsAt: number
-  /** Both count from when the inputs were read. */
+  /**
+   * Once the inputs are read, these count the commands stepped and the most messages that were pending. Together they
+   * bound the wait for pending messages (`STEPS_PER_PENDING`).
+   */
   steps: number
   pendingMax: number
   /** The commit that has stepped the last stored input. */
@@ -144,7 +148,14 @@ export class CatchUp implements Extension {
     return this.#round?.behind.has(input) ? this.#round.since : undefined
   }
 
-  /** @param upTo with `read`: everything that was stored before this time has been committed */
+  /**
+   * Notes how far a source or the outbox has read:
+   * - `behind`: it has unread input. That matters only to a round that already waits for this input.
+   * - `interrupted`: it has an outage. Timers wait even in normal running, for at most `catchUpMsMax`.
+   * - `stalled`: it has stopped at a bug. Timers wait even in normal running, without a limit.
+   * - `read`: it has caught up.
+   * @param upTo with `read`: everything that was stored before this time has been committed
+   */
   report(input: string, state: InputState, upTo: number): void {
     if (state !== 'interrupted') this.#givenUp.delete(input)
     const hasTimeLeft = this.#options.limits.catchUpMsMax > 0 && !this.#givenUp.has(input)
@@ -152,6 +163,7 @@ export class CatchUp implements Extension {
     if (holdsTimers && this.#round === undefined) this.#begin([input])
     const round = this.#round
     if (round === undefined || !(holdsTimers || round.behind.has(input))) return
+    // The time of a stall does not count. So if the round was stalled up to this report, its time limit begins anew.
     if (isStalled(round)) round.endsAt = this.#options.clock.elapsed() + this.#options.limits.catchUpMsMax
     round.last = undefined
     if (state !== 'read') round.behind.set(input, state)
@@ -217,6 +229,7 @@ export class CatchUp implements Extension {
     this.#checkLater(round)
   }
 
+  /** Whether the shard's streams in a cluster may still have commands from before the round, or lag more than usual. */
   #areStreamsBehind(since: number): boolean {
     const { inbox, clock } = this.#options
     return inbox.isBehind?.(Math.max(since, clock.now() - NORMAL_LAG_MS)) === true
@@ -238,11 +251,16 @@ export class CatchUp implements Extension {
   }
 
   /**
-   * Stored input is left unread during a pause, so a `receive` whose `until` has passed must wait then too. But no
-   * timer may fire: a command gets no time if it is late, or if it may release held commands.
+   * Returns the stored time of a command that is stepped during a pause. A stored time has two effects on a step:
+   * - A wait whose date has passed, such as a workflow's `receive`, stays open for stored events. That is wanted, since
+   *   stored input is left unread during a pause.
+   * - The timers that were due by that time fire first. That must not happen during a pause.
+   * So this returns undefined if such a timer is due (`isLate`). It also does so if the actor is not running, since the
+   * command may then release held commands, which would fire timers too.
    */
   #storedTimeInPause(command: Command, delivery: Delivery | undefined, open: OpenCommit): number | undefined {
     const { limits, time } = this.#options
+    // A shard that can have no stored input has nothing to wait for. Its pending commands do not count here.
     if (!this.isNeeded([]) || limits.catchUpMsMax === 0 || time === 'event') return undefined
     const storedAt = storedTimeOf(command, delivery, open)
     const record = open.tryActor(command.target)?.record
@@ -276,6 +294,8 @@ export class CatchUp implements Extension {
     const round = this.#round
     if (round === undefined || !this.wantsCommit) return
     const { pending } = open
+    // `pendingMax` is still 0 at the first commit since the inputs were read. That commit may have stepped the inputs
+    // themselves, so its size is not counted.
     if (round.pendingMax > 0) round.steps += open.size
     round.pendingMax = Math.max(round.pendingMax, pending.size)
     if (pending.size === 0 || round.steps > STEPS_PER_PENDING * round.pendingMax) round.last = open
@@ -288,7 +308,8 @@ export class CatchUp implements Extension {
       for (const { record } of open.instances.values()) round.punctual.committed(record)
     else if (this.#isFiring) {
       const { journal, limits } = this.#options
-      // The timer of an actor that cannot be loaded stays due.
+      // The timers that have waited have all fired when none in the index is due by `#endedAt`. But the timer of an
+      // actor that cannot be loaded stays due, so `#isFiring` also has a time limit.
       const isRecent = open.now < this.#endedAt + limits.catchUpMsMax
       this.#isFiring = isRecent && (journal.nextDueAt('timer') ?? Number.POSITIVE_INFINITY) <= this.#endedAt
     }
@@ -298,6 +319,7 @@ export class CatchUp implements Extension {
     if (this.#round !== undefined) this.#round.last = undefined
   }
 
+  /** Ends the round, after which the timers that have waited fire. It is also called when the shard stops. */
   stop(): void {
     if (this.#round === undefined) return
     this.#cancelCheck?.()
