@@ -11,7 +11,10 @@ const FORMAT_4_WORK = [
   '0.schedule.backfills.listing',
 ]
 
-/** The step that converts a state, and whether it has handled the stimulus. */
+/**
+ * Converts a state, and stops the work in `FORMAT_4_WORK`. Returns the step, and whether it has handled the stimulus. A
+ * stimulus from that stopped work counts as handled, and is ignored.
+ */
 export function firstConvertedStep(
   snapshot: ActorSnapshot,
   stimulus: Stimulus,
@@ -23,11 +26,16 @@ export function firstConvertedStep(
   return [step, ('id' in stimulus && FORMAT_4_WORK.includes(stimulus.id)) || step.take(stimulus)]
 }
 
-/** The beginning of a step, from a state of format 4. */
+/**
+ * Begins a step from a state of format 4. That format keeps all waiting ticks in `queue`. Here only the triggers stay
+ * in `queue`, and the other ticks become runs.
+ */
 export function converted(snapshot: ActorSnapshot, { at }: StepContext): ScheduleStep {
   const { clock, starts } = snapshot.value as ScheduleValue
   const old = snapshot.context as ScheduleContext
+  // While a start is in progress, its tick is still the first in the queue.
   const waiting = starts === 'starting' ? old.queue.slice(1) : old.queue
+  // A pattern's ticks fall on whole seconds. A trigger that does so too is recognized only if it was the last trigger.
   const isTrigger = ({ at, key }: Tick): boolean => at % 1_000 !== 0 || key === old.triggered
   const runs = runsOf(
     old.plan,
@@ -47,8 +55,10 @@ export function converted(snapshot: ActorSnapshot, { at }: StepContext): Schedul
   return step
 }
 
+/** Groups the waiting ticks of format 4 into one run for each kind. Each run lists the times of its ticks. */
 function runsOf({ pattern, missed }: SchedulePlan, ticks: readonly Tick[]): readonly Run[] {
   const kindOf = ({ isForced }: Tick): Run['kind'] => {
+    // Apart from triggers, format 4 forces only the ticks of backfills.
     if (isForced) return 'backfill'
     return missed === 'all' ? 'missed' : 'regular'
   }

@@ -11,6 +11,7 @@ export const scheduleRequests: BuiltInType = {
   async effectOf({ address, input, event: { type, plan } = {} }, api) {
     const stored = Object((await api.get({ address }))?.context)
     const role = type === 'PAUSE' || type === 'RESUME' || type === 'REMOVE' ? 'operate' : 'act'
+    // The command may lead to starts under the stored plan, the plan in the start input, or the new plan of a `SET`.
     return { verb: 'start', role, types: typesIn(stored.plan, input.plan, plan) }
   },
 }

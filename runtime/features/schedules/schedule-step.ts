@@ -41,6 +41,7 @@ export class ScheduleStep {
   context: RunsContext
   #clock: ScheduleValue['clock']
   #isCounting: boolean
+  /** Whether `finish` calls `#plan`, which replaces the timer and any planning in progress, or just ends them. */
   #mustPlan = false
   readonly #now: number
 
@@ -66,6 +67,8 @@ export class ScheduleStep {
   take(stimulus: Stimulus): boolean {
     if (stimulus.type === 'event') return this.#event(stimulus.event as ScheduleEvent)
     if (stimulus.type === 'timer') {
+      // The timer `watch` follows a refused watch. Without `watching`, `finish` tries the waiting ticks again. Any
+      // other timer carries an event for the schedule.
       if (stimulus.id === 'tick') this.replan()
       else if (stimulus.id === 'watch') this.#set({ watching: undefined })
       else return this.#event(stimulus.event as ScheduleEvent)
@@ -109,6 +112,7 @@ export class ScheduleStep {
         if (paused !== undefined) this.#restart()
         return paused !== undefined
       case 'TRIGGER': {
+        // Two triggers in one millisecond need different keys. A key has no dot, which an address would encode.
         const time = Math.max(Math.floor(this.#now), triggeredAt + 1)
         const key = `${id}-${new Date(time).toISOString().replace('.', ':')}`
         this.#set({ queue: [...queue, { at: this.#now, key }], triggered: key, triggeredAt: time })
@@ -127,6 +131,8 @@ export class ScheduleStep {
   #change(plan: SchedulePlan): boolean {
     const { plan: before, earlierTypes } = this.context
     const isSame = isDeepStrictEqual(plan, before)
+    // Setting the same plan again only restarts a removed or stuck schedule. Otherwise nothing changes, and as in
+    // format 4 the event counts as handled only during a pause.
     if (isSame && this.#clock !== 'removed' && this.#clock !== 'stuck') return this.#clock === 'paused'
     this.#endPeriod()
     const types = new Set([...earlierTypes, before.type])
@@ -237,6 +243,8 @@ export class ScheduleStep {
       after: backfill.from - 1,
       until: Math.min(backfill.to, this.#now),
     }
+    // Ticks that already wait in a run are not counted. But a backfill that runs during a pause cannot leave its ticks
+    // to a run that the pause holds back.
     const waiting = runs
       .filter(({ after, until }) => after < period.until && until > period.after)
       .filter(run => !backfill.runsInPause || run.runsInPause)
@@ -252,6 +260,7 @@ export class ScheduleStep {
       this.#addRun({ ...result.period, kind: 'backfill', runsInPause })
   }
 
+  /** Invokes `startTicks` for the waiting triggers, or else for the next run, unless a start is in progress. */
   #start(): void {
     const { id, plan, queue, runs, starting, earlierTypes, lastBackfilled } = this.context
     if (starting !== undefined) return
@@ -265,6 +274,9 @@ export class ScheduleStep {
     if (run === undefined) return
     this.#set({ starting: run.id })
     const ticks = run.times === undefined ? run : { ...run, times: run.times.slice(0, TICKS_MAX) }
+    // Unless `overlap` is 'allow', a tick starts only while the schedule has no active actor. Otherwise the tick is
+    // skipped (`skips`) or waits. If the active actor is a backfill's (`waitsFor`), the first tick that would be
+    // skipped is deferred instead. Only one tick is deferred at a time.
     const exclusive = {
       earlierTypes,
       skips: overlap === 'skip' && run.kind === 'regular',
@@ -282,13 +294,20 @@ export class ScheduleStep {
     const runs = this.context.runs.filter(run => paused === undefined || run.runsInPause === true)
     const first = (...kinds: readonly Run['kind'][]) => runs.find(run => kinds.includes(run.kind))
     const regular = plan.overlap === 'queue' ? undefined : first('regular')
+    // While an active actor is watched, only regular ticks go on, since `overlap: 'skip'` does not let them wait.
     if (regular !== undefined || watching !== undefined) return regular
     return first('deferred') ?? first('regular', 'missed') ?? first('backfill')
   }
 
+  /**
+   * Takes the result of a start: removes the ticks that were handled, and watches the `active` actor if further ticks
+   * must wait for it.
+   */
   #started(result: Started): void {
     const { after, last, failure, active, deferred, endedTypes = [] } = result
     const { plan, starting, queue, runs, started, skipped, failed, earlierTypes } = this.context
+    // There is no run if triggers or a tick of format 4 were started. A run keeps its ticks that are later than
+    // `after`.
     const run = runs.find(({ id }) => id === starting)
     const rest = run && after < run.until ? [{ ...run, after, ...laterTimes(run, after) }] : []
     this.#set({
@@ -337,6 +356,11 @@ export class ScheduleStep {
       return
     }
     this.#set({ failure: error.message })
+    // What has failed is a start or a planning:
+    // - A start is given up after a final error, and so is a start of format 4, whose tick is no longer queued.
+    //   Otherwise `starting` is cleared, so that `finish` begins the start again.
+    // - After a final error of planning, an `unplanned` period is dropped. If the period was the clock's own, the clock
+    //   is stuck.
     if (id !== 'planTicks') {
       if (isFinal || id === FORMAT_4_START) this.#started({ ...NOTHING, failed: 1 })
       else this.#set({ starting: undefined })

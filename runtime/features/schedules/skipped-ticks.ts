@@ -9,7 +9,10 @@ import type { ScheduleStep } from './schedule-step.js'
 /** How many ticks must be skipped in a row to be reported. Skipping fewer is what `overlap: 'skip'` is for. */
 const REPORTED_FROM = 3
 
-/** Updates `skipping` in a step that has taken the stimulus. Returns the fields of the step's result that report it. */
+/**
+ * Updates `skipping` in a step that has taken the stimulus. Returns the fields of the step's result that report it: a
+ * `failedTask` sets the problem, `{ failedTask: undefined }` clears it, and `{}` leaves it as it is.
+ */
 export function trackSkippedTicks(
   step: ScheduleStep,
   stimulus: Stimulus,
@@ -18,7 +21,8 @@ export function trackSkippedTicks(
   const { skipping, ...rest } = step.context
   const result: Partial<Started> =
     stimulus.type === 'done' && stimulus.id === 'startTicks' ? (stimulus.output as Started) : {}
-  // A trigger also starts an actor beside an active one. Only a start that has found none has `endedTypes`.
+  // The count ends when a tick has found no active actor. Only the result of such a start has `endedTypes`. `started`
+  // would not tell, since a trigger starts its actor even beside an active one.
   if (result.endedTypes !== undefined || step.isStopped || rest.plan.overlap !== 'skip') {
     if (skipping !== undefined) step.context = rest
     return { failedTask: undefined }
@@ -31,6 +35,7 @@ export function trackSkippedTicks(
   const message = `the schedule '${rest.id}' has skipped ${count} ticks in a row, because '${actor.type}/${actor.key}' has not ended`
   return {
     failedTask: { name: TICKS_SKIPPED, message, at: context.at },
+    // The warning is logged once, in the step that reaches the limit.
     ...(count - skipped < REPORTED_FROM && {
       logs: [{ level: 'warn', fields: { schedule: rest.id }, message }],
     }),

@@ -40,7 +40,9 @@ export interface BackupContents {
   /** The journals, by the number of their shard. */
   readonly journals: readonly JournalSource[]
   events(): Iterable<BackupEvent | NoticeInLog>
+  /** What the shards had sent to each other, and not yet read. */
   messages(): Iterable<SavedCommand>
+  /** The commands that were acknowledged to their senders, and not yet applied. */
   commands(): Iterable<SavedCommand>
   blobHashes(): Iterable<string>
   readonly blobs: BlobSource
@@ -66,6 +68,8 @@ export async function withContents<Result>(
 ): Promise<Result> {
   const manifest = readClusterManifest(backup)
   if (manifest !== undefined) await assertComplete(backup, manifest)
+  // Only a cluster's backup has such a manifest. The backup of an embedded runtime is itself its one journal's
+  // directory.
   const directories = manifest?.shards.map((_, shard) => shardDirectory(shard, { path: backup })) ?? [backup]
   const copies: string[] = []
   const journals: JournalSource[] = []
@@ -127,6 +131,7 @@ function ofCluster(backup: string, journals: readonly JournalSource[]): BackupCo
 }
 
 function ofEmbedded(backup: string, journal: JournalSource): BackupContents {
+  // Only the journal of a cluster's shard has a position in a commit log.
   if (journal.logPosition !== undefined)
     throw new SetupError(
       'InvalidDefinition',

@@ -15,6 +15,7 @@ import type { OldEvent } from '#runtime/features/consumer-groups/offset-translat
 /** An event of a backup. Its `position` is that of its entry in the journal of its former shard. */
 export type BackupEvent = OldEvent & Pick<EventInLog, 'json'>
 
+/** Yields the events of an embedded runtime. Its journal is its event log, so the ids in the journal become `inLog`. */
 export function* embeddedEvents(journal: JournalSource): Generator<BackupEvent> {
   for (const events of byPosition(journal, undefined))
     for (const { inJournal, ...event } of events) yield { ...event, inLog: inJournal }
@@ -28,6 +29,8 @@ export function* clusterEvents(
   journals: readonly JournalSource[],
   stream: Iterable<EventInLog | NoticeInLog>,
 ): Generator<BackupEvent | NoticeInLog> {
+  // In a shard's cursor, `next` has the events of the journal's next entry that are not yielded yet. `position` and
+  // `number` identify the shard's last event from the stream: the second event of the entry at position 57 is `57.2`.
   const cursors = journals.map((journal, shard) => {
     const rest = byPosition(journal, shard)
     return { rest, next: rest.next().value, historyFrom: journal.historyFrom, position: 0, number: 0 }
@@ -46,9 +49,11 @@ export function* clusterEvents(
       cursor.next = cursor.rest.next().value
     )
       yield* cursor.next
+    // If the stream does not tell the event's number within its entry, the number is found by counting.
     cursor.number = number ?? (cursor.position === logged.position ? cursor.number + 1 : 1)
     cursor.position = logged.position
     const counted = inShard(`${cursor.position}.${cursor.number}`, shard)
+    // If the journal has this event too, this takes the entry's events up to and including it. Otherwise it takes none.
     const upToMatch =
       cursor.next?.splice(0, indexIn(cursor.next, logged, number === undefined ? undefined : counted) + 1) ??
       []
@@ -58,6 +63,7 @@ export function* clusterEvents(
     const entry = inShard(`${logged.position}.0`, shard)
     yield {
       ...(exact ?? logged),
+      // The journal's history begins after this event, so the id that the event had there is the counted one.
       ...(logged.position < cursor.historyFrom && {
         inJournal: { id: counted, originalId: originalId ?? counted },
       }),

@@ -32,6 +32,7 @@ const CACHE_KIB = 8 * 1024
 export class LaterErasures {
   /** The erased root actors of which the backup held anything. */
   readonly roots = new Set<Address>()
+  /** The erasures to repeat, by `auditKeyOf`. `#skipEarlier` removes those that the backup already reflects. */
   readonly #due: Map<string, AuditRecord>
   readonly #deps: ErasureDeps
   /** Blobs that erased actors referred to, and perhaps others. */
@@ -75,6 +76,7 @@ export class LaterErasures {
 
   *keptCommands(commands: Iterable<SavedCommand>): Generator<SavedCommand> {
     for (const saved of commands) {
+      // Such a command is dropped. If another actor waits for its result, that actor gets an error in its place.
       const command = this.#isOfErased(saved.command) ? refusalOfErased(saved.command) : saved.command
       if (command !== undefined && !this.#isErased(command.target)) yield { ...saved, command }
     }
@@ -95,6 +97,7 @@ export class LaterErasures {
         for (const hash of blobHashesIn(encode(command)))
           (this.#isOfErased(command) ? this.#blobs : named).add(hash)
     for (const journal of journals) for (const hash of journal.referencedBlobs()) this.#blobs.delete(hash)
+    // `#blobs` now has the blobs of erased actors that no other actor refers to. `named` has those of other commands.
     for (const hash of hashes) if (named.has(hash) || !this.#blobs.has(hash)) yield hash
   }
 
@@ -112,7 +115,8 @@ export class LaterErasures {
     const timeOf = (actor: string) => this.#due.get(actor)?.at ?? Number.POSITIVE_INFINITY
     for (const { operation, actor, at } of journal.audit())
       if (operation === 'erase' && at >= timeOf(actor)) this.#due.delete(actor)
-    // The list may reach further back than the backup's audit log.
+    // The list may reach further back than the backup's audit log. An erasure is therefore also earlier if the root at
+    // that address has started after it.
     for (const { row, times } of journal.actors()) {
       const actor = auditKeyOf(row.address)
       if (row.address === rootOf(row.address) && timeOf(actor) < (times?.startedAt ?? 0))
@@ -120,6 +124,10 @@ export class LaterErasures {
     }
   }
 
+  /**
+   * Collects the erased actors of which a journal has anything in `roots`, and their blobs in `#blobs`. It calls
+   * `#isErased` for every address, since that is what fills `roots`.
+   */
   #findRoots(journal: JournalSource): void {
     const note = (command: Command) => {
       if (this.#isOfErased(command)) for (const hash of blobHashesIn(encode(command))) this.#blobs.add(hash)
@@ -134,6 +142,9 @@ export class LaterErasures {
       if (this.#isErased(address)) this.#blobs.add(hash)
   }
 
+  /**
+   * Whether a command is for an erased actor, or gives a consumer group an event that an erased actor has published.
+   */
   #isOfErased(command: Command): boolean {
     const isToGroup = command.kind === 'message' && typeOf(command.target) === GROUP_TYPE
     return this.#isErased(command.target) || (isToGroup && this.#isErased(publisherOf(command.event)))

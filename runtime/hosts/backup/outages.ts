@@ -48,6 +48,8 @@ export class Outages {
         return await work()
       } catch (error) {
         this.signal.throwIfAborted()
+        // An error is put down to an outage if NATS did not answer, or if the connection was lost or regained
+        // meanwhile.
         if (!isUnanswered(error) && changes === this.#connectionChanges) throw error
         since ??= clock.elapsed()
         if (clock.elapsed() - since >= limits.remoteAwayMsMax) this.#giveUp(toErrorValue(error).message)
@@ -61,6 +63,7 @@ export class Outages {
     this.#givingUp.abort()
   }
 
+  /** Gives up once the connection, or a reader of the log, has kept failing for the time that `stalls` allows. */
   #check(): void {
     const { isConnected, problem: why = 'no server responds' } = this.#deps.connection
     if (isConnected) this.stalls.ended('reconnecting')

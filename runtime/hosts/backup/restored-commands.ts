@@ -49,9 +49,12 @@ export async function applyRestoredCommands(
       )
   }
   for (const { command, sequence } of unappliedCommands(directory, journal.taken())) {
+    // The file also has messages from within the runtime, which have a sender or are `unheard`. They need no
+    // validation.
     const isExternal = command.sender === undefined && command.unheard === undefined
     const refusal = isExternal ? await checkCommand(command, undefined, bindings) : undefined
     const bytes = encodedLength(command)
+    // The commit stores this place as its read position. The hash identifies a message of a stream, so a file has none.
     const place = { inbox: 'commands', sequence, hash: '' } as const
     outcomes.push(
       new Promise(respond => host.deliver({ command, bytes, place, refusal, wantsNoReply: true, respond })),
@@ -62,6 +65,7 @@ export async function applyRestoredCommands(
   }
   await commit()
   rmSync(journalFiles(directory).commands)
+  // Timers were held back until now, since these commands may be older than they are.
   host.catchUp.remove('backup')
 }
 

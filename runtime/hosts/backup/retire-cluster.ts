@@ -55,7 +55,8 @@ export function unretireCluster(deps: BackupDeps): Promise<boolean> {
     const settings = new OperatorSettings({ connection, names: layout.names })
     await waitForServers(deps, async () => {
       await writeClusterPause(settings, { since: clock.now(), reason: MOVE_REASON }, clock.now())
-      // If this is killed midway, the last backup must no longer count as complete.
+      // If this is killed midway, the last backup must no longer count as complete. So the stream first loses the id of
+      // the run that has made that backup, and stays closed under an empty id.
       await gates.closeCommands('')
       await gates.open()
     })
@@ -99,6 +100,7 @@ class RetiringCluster implements Original {
   }
 
   async retiredBy(): Promise<string | undefined> {
+    // If `unretireCluster` was killed midway, the cluster is retired without a run's id.
     const { isRetired, runId = '' } = await this.#retry(() => this.#gates.read())
     return isRetired ? runId : undefined
   }
@@ -125,6 +127,7 @@ class RetiringCluster implements Original {
       inspect(shard, journal) {
         assertMovable(shard, journal, accepted?.[shard])
         deadlines.addJournal(journal)
+        // A source with `isRestored` still waits for an operator after an earlier restore, and keeps waiting.
         for (const [name, { isRestored }] of sourcesIn(journal.taken())) if (!isRestored) sources.push(name)
       },
       around: async (unfinished, backUp) => {
@@ -161,6 +164,9 @@ class RetiringCluster implements Original {
       throw new UnavailableError(`${running} attempt(s) have not ended: wait longer with --timeout`)
   }
 
+  /**
+   * Returns the cluster's pause. Throws if there is none, or if the `expected` pause was lifted and another has begun.
+   */
   async #assertPaused(expected?: Pause): Promise<Pause> {
     const pause = await this.#readPause()
     if (pause === undefined || pause.since !== (expected ?? pause).since)
@@ -192,6 +198,10 @@ class RetiringCluster implements Original {
   }
 }
 
+/**
+ * Refuses a shard whose move would lose running attempts or history.
+ * @param acceptedFrom the position before which an operator has accepted the loss of the history; 1 accepts no loss
+ */
 function assertMovable(shard: number, journal: Journal, acceptedFrom = 1): void {
   if (!endsOrderly(journal))
     throw new UnavailableError(`shard ${shard} may have run attempts when its log was closed`)

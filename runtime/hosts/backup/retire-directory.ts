@@ -63,6 +63,8 @@ function readFacts(path: string): Omit<Move, 'runId'> {
       })
     const deadlines = new PendingDeadlines()
     deadlines.addJournal(journal)
+    // A source goes on after the move only if it has run in this very directory, which its note shows, and does not
+    // still wait for an operator after an earlier restore.
     const sources = [...sourcesIn(journal.taken())]
       .filter(([name, { isRestored }]) => !isRestored && sourceNote(path, name).exists())
       .map(([name]) => name)
@@ -84,6 +86,7 @@ async function whileLocked<Result>(
   try {
     return await work()
   } finally {
+    // No runtime has stopped here, so the next runtime must still learn whether the last one was killed.
     lock.release(false)
   }
 }

@@ -72,6 +72,8 @@ export function* readValues<Value>(file: string): Generator<Value> {
   const fd = openSync(file, 'r')
   const { size } = fstatSync(fd)
   let rest = Buffer.alloc(0)
+  // Reads on until `rest` has that many bytes, and returns false if the file ends first. A damaged length may be huge,
+  // so it is compared with the file's size before a buffer is allocated.
   const fill = (length: number): boolean => {
     if (rest.length >= length) return true
     if (length > size) return false

@@ -49,6 +49,7 @@ export class DetachedSession implements Successor {
   readonly #deps: DetachedDeps
   readonly #runner: ActivityRunner
   readonly #unsent: Command[] = []
+  /** Releases the session's lock. It is undefined once the session has ended. */
   #unlock: (() => void) | undefined
   #sending: Promise<void> | undefined
   #ended: Promise<void> | undefined
@@ -64,6 +65,7 @@ export class DetachedSession implements Successor {
     const endsAt = Math.ceil(
       clock.now() + runner.longestAttemptMs + limits.remoteAwayMsMax + limits.stopMsMax,
     )
+    // `life` is the session's id. It begins with the time at which the session is over at the latest (`endOf`).
     this.at = { member: process, life: `${Math.min(endsAt, Number.MAX_SAFE_INTEGER)}-${deps.mintId()}` }
     this.blobs = deps.control.blobs
     this.#deps = deps
@@ -88,6 +90,7 @@ export class DetachedSession implements Successor {
     this.#ended ??= this.#drained.then(async () => {
       // First the results, so that no attempt is repeated whose result is on its way.
       await this.#sending
+      // Then the owner is told which actors have interrupted attempts, so that it runs them again.
       for (const operation of this.#runner.returning(this.at)) this.submit(operation)
       await this.#sending
       this.#close()
@@ -100,6 +103,8 @@ export class DetachedSession implements Successor {
     const { clock, limits } = this.#deps
     const ended = this.ended()
     const drained = async () => this.#drained
+    // Attempts that the grace period covers are interrupted only after it; `interrupt` returns whether there are any.
+    // All attempts then get `stopMsMax` to return, and their results get `remoteAwayMsMax` to reach the owner.
     if (this.#runner.interrupt(STOPPING, grace)) await within(clock, grace.ms, drained)
     this.#runner.interrupt(STOPPING)
     await within(clock, limits.stopMsMax, drained)
@@ -177,6 +182,9 @@ export class FormerOwners {
     this.#cancelPoll()
   }
 
+  /**
+   * Returns the sessions that still last. While there are any, it polls again, and calls `onGone` when one has ended.
+   */
   #look(): readonly string[] {
     const { path, clock, logger } = this.#deps
     let locked = this.#lasting ?? []

@@ -54,8 +54,11 @@ interface Item {
 interface ActorQueue {
   readonly root: Address
   readonly items: Queue<Item>
+  /** The first command, once it is taken from `items`. It stays here while the timers that are due before it fire. */
   next: Item | undefined
+  /** Whether a command or a timer was submitted, and has no outcome yet. */
   busy: boolean
+  /** The callers of `settled`. */
   idleWaiters: Waiting[]
 }
 
@@ -75,15 +78,18 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
   readonly #queues = new Map<Address, ActorQueue>()
   readonly #waits: RealWaits
   #pendingRoots: ReadonlySet<Address> = new Set()
+  /** Whether `finish` was called. The input has then ended, so timers fire without waiting for a later command. */
   #finishing = false
   /** Set while the shard tries its suspended actors, whose timers would otherwise be passed over. */
   #resuming: Promise<void> | undefined
+  /** Set while `finish` waits until no queue is left. */
   #quiet: Waiting | undefined
   /** Why nothing will be applied any more. */
   #ended: PerdureError | undefined
 
   constructor(options: Omit<EmbeddedOptions, 'time' | 'onCommitted'>) {
     const limits = { ...options.limits, ...eventTimeLimits }
+    // The base class needs `onCommitted` before `this` exists, so the callback finds the runtime through `begun`.
     const begun: { runtime?: EventTimeEmbedded } = {}
     const onCommitted = (instances: Iterable<ActorInstance>) => {
       if (begun.runtime !== undefined) begun.runtime.#committed(instances)
@@ -143,6 +149,10 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
     return this.#finish().catch(throwToCaller)
   }
 
+  /**
+   * Fires all remaining timers. Each round takes up to `limit` actors that have timers, and waits until they can do no
+   * more. It ends when a round has seen all such actors, and has committed nothing.
+   */
   async #finish(): Promise<void> {
     this.#finishing = true
     if (this.#resuming !== undefined) await this.#resuming
@@ -198,6 +208,7 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
     for (const instance of instances) {
       const { address, link, child } = instance.record
       roots.add(child === undefined ? address : rootOf(address))
+      // The actor that has started this one waits for its activities, and may continue too.
       if (link !== undefined) roots.add(rootOf(link.actor))
       this.#waits.note(instance)
     }
@@ -229,6 +240,7 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
     if (this.#hasPendingWork(family)) return
     if (queue.idleWaiters.length > 0) for (const waiter of queue.idleWaiters.splice(0)) waiter.resolve()
     queue.next ??= queue.items.shift()
+    // Without a next command, it is not known yet how far time has gone, so no timer is due until `finish` is called.
     const until = queue.next?.command.at ?? (this.#finishing ? Number.MAX_VALUE : Number.NEGATIVE_INFINITY)
     const timer = firstTimer(family, until)
     if (timer !== undefined) return this.#step(queue, timer)
@@ -276,6 +288,8 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
     for (const { record } of family)
       for (const { tasks } of record.invocations)
         for (const task of waitsForOperator(itemsOf(tasks)) ? [] : tasks) {
+          // A task that has started an actor is as pending as that actor's work. A parked task, or any other task of a
+          // quarantined actor, does not run, and so is not waited for.
           const started = linkedAddress(task)
           const isPending =
             started === undefined
@@ -302,6 +316,7 @@ function waitsForOperator(tasks: readonly Task[]): boolean {
   return tasks.every(({ state }) => ['paused', 'queued', 'done', 'failed'].includes(state))
 }
 
+/** Returns the command for the family's first timer that is due by `until`, with its due time as the event time. */
 function firstTimer(family: readonly ActorInstance[], until: number): Command | undefined {
   if (!family.some(({ record }) => record.timers.some(({ dueAt }) => dueAt <= until))) return undefined
   const awake = family.filter(({ record }) => record.status === 'active' && record.quarantine === undefined)
@@ -333,7 +348,9 @@ export class RealWaits {
     this.#submit = submit
   }
 
-  /** Called after a record was committed. */
+  /**
+   * Called after a record was committed. It begins the actor's new waits, keeps those that go on, and cancels the rest.
+   */
   note(instance: ActorInstance): void {
     const { address } = instance.record
     const before = this.#waits.get(address)
@@ -345,6 +362,7 @@ export class RealWaits {
       now.set(wait.id, running ?? this.#begin(address, wait))
       if (running !== undefined) before?.delete(wait.id)
     }
+    // What is left in `before` is no longer wanted, or has just been restarted.
     for (const cancel of before?.values() ?? []) cancel()
     if (now.size > 0) this.#waits.set(address, now)
     else this.#waits.delete(address)
@@ -365,6 +383,7 @@ export class RealWaits {
   }
 }
 
+/** Whether a task waits for its retry (`waiting`), or for a worker or a completion from outside (`elsewhere`). */
 function waitsInRealTime({ state }: Task): boolean {
   return state === 'waiting' || state === 'elsewhere'
 }
@@ -372,6 +391,8 @@ function waitsInRealTime({ state }: Task): boolean {
 function waitsOf(instance: ActorInstance): readonly Wait[] {
   const { at, invocations, quarantine } = instance.record
   if (quarantine !== undefined || !hasTask(invocations, waitsInRealTime)) return []
+  // These are the commands that would be sent at the tasks' due times: an order to begin the next attempt, or a result
+  // with a timeout error.
   return dueRetries(instance, Number.MAX_VALUE).flatMap(command => {
     const id = command.commandId
     if (command.kind === 'operator' && command.order.type === 'attempt') {
@@ -394,6 +415,7 @@ function waitsElsewhere(silent: ResultCommand, invocation: Invocation, task: Tas
   const { commandId: id } = silent
   const { dueAt, endsAt } = task
   invariant(dueAt !== undefined && endsAt !== undefined, 'an attempt that runs elsewhere has its deadlines')
+  // `silent` fails the attempt for a missing heartbeat at `dueAt`, and `slow` for a missing result at `endsAt`.
   const slow: ResultCommand = {
     ...silent,
     outcome: { status: 'error', ...overdue({ ...task, dueAt: endsAt }, invocation) },

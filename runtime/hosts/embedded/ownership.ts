@@ -37,13 +37,17 @@ export interface OwnershipDeps<Owner> {
   readonly logger: HostLogger
   readonly control: Pick<ControlApi, 'describe' | 'requestHandover'> & RunOwner & DetachedDeps['control']
   mintId(): string
-  /** Whether the runtimes are members of a cluster. */
+  /**
+   * Whether the runtimes are members of a cluster. A member cannot leave attempts running, so its handover takes
+   * longer.
+   */
   readonly isMember: boolean
   /** Identifies this process among those that can reach the directory. */
   readonly process: string
   /**
    * Starts a runtime on the directory.
-   * @param onHandover called when the given process asks for the directory
+   * @param onHandover called when the given process asks for the directory. `takesDetached` says whether that process
+   * accepts the results of attempts that go on running here.
    * @param isTried whether `assertRunsReplay` has just accepted this code
    */
   open(onHandover: (process: string, takesDetached: boolean) => void, isTried: boolean): Promise<Owner>
@@ -112,8 +116,10 @@ export class Ownership<Owner extends Resigning> {
     try {
       if (await this.#open()) return
       assertAccepted()
+      // The owner may be starting or stopping. So this waits until the owner responds, or the directory is free.
       await this.#poll(async () => (await this.#responds()) || this.#open())
       if (this.owner !== undefined) return
+      // The owner is asked to hand over only after this code has been tried on its waiting runs.
       await assertRunsReplay(control)
       const graceMs = this.#deps.isMember ? takeoverGraceMsOf(this.#deps.limits) : 0
       await this.#poll(async () => {
@@ -138,6 +144,7 @@ export class Ownership<Owner extends Resigning> {
     const { clock } = this.#deps
     const endsAt = clock.elapsed() + grace.ms
     if (!this.isHandingOver) await this.owner?.beginGracePeriod?.(grace)
+    // A handover may begin during these waits, and leave further detached attempts. The loop then goes round again.
     let released: Promise<void> | undefined
     while (released !== this.#released) {
       released = this.#released
@@ -177,6 +184,7 @@ export class Ownership<Owner extends Resigning> {
   async #requestHandover(): Promise<void> {
     const { control, process } = this.#deps
     const isAccepted = await control.requestHandover(process).catch(unlessAway)
+    // The result is undefined if the owner could not be reached, and false if it has refused.
     if (isAccepted !== false) return
     throw this.#lockedError(
       "it does not hand the directory over, because it was started without ifHeld: 'take' or 'share'. Stop that process first",
@@ -250,6 +258,7 @@ export class Ownership<Owner extends Resigning> {
           { path, successor },
           'the runtime that asked for the directory did not start: this one continues',
         )
+      // A successor in this very process means that a hot reload has replaced this runtime.
       if (outcome === 'locked') return this.#standBy(YIELD_MS, successor === process)
       await this.#pause(STANDBY_POLL_MS)
     }
@@ -271,7 +280,10 @@ export class Ownership<Owner extends Resigning> {
     }
   }
 
-  /** As `#tryOwn`, but a failure is logged. */
+  /**
+   * As `#tryOwn`, but a failure is logged. With `yieldMs`, a free directory is first left to other runtimes for that
+   * long.
+   */
   async #tryTakeOver(yieldMs = 0): Promise<'owner' | 'locked' | 'busy'> {
     const { path, logger } = this.#deps
     try {

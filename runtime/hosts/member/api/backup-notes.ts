@@ -21,6 +21,7 @@ interface LastBackup {
 
 /** Stores the option `redact` for backups. If members differ in it, the member that starts last decides. */
 export async function shareRedactedFields(notes: ClusterNotes, names: readonly string[] = []): Promise<void> {
+  // A change that returns undefined leaves the note as it is.
   await notes.update<readonly string[]>(REDACT, known =>
     String(known ?? []) === String(names) ? undefined : names,
   )

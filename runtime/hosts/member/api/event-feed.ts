@@ -38,6 +38,7 @@ export class EventFeed {
         this.#deps.send(NO_ACTOR_MESSAGE)
       }
       this.#sendPage()
+      // If entries remain after one page, the subscriber is far behind, and asks again for the next page.
       if (service.journal.events(this.#address, this.#after, 1).length > 0) return resolve()
       const fail = (error: unknown) => {
         reject(error)
@@ -68,6 +69,7 @@ export class EventFeed {
     this.end()
   }
 
+  /** Whether the subscriber's actor was removed, which shows in the address having fewer entries than were sent. */
   #isRemoved(): boolean {
     return this.#after > (this.#deps.service.journal.stateOf(this.#address)?.seq ?? 0)
   }
@@ -80,6 +82,8 @@ export class EventFeed {
   /** Whether the actor that the subscriber has followed was removed, and a new actor has begun at its address. */
   #isReplaced(): boolean {
     const [first] = this.#deps.service.journal.entries(this.#address, 0, 1)
+    // The first entry is another actor's if it was committed after the last read, although its seq is 1 or has been
+    // sent.
     return first !== undefined && first.seq <= Math.max(1, this.#after) && first.position > this.#position
   }
 

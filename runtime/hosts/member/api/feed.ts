@@ -32,6 +32,7 @@ export interface FeedDeps {
 export class Feed {
   readonly #deps: FeedDeps
   readonly #request: FeedRequest
+  /** How many more states this feed may send. */
   #left: number
   /** Whether the subscriber knows that the actor exists. */
   #isKnown: boolean
@@ -84,10 +85,12 @@ export class Feed {
     )
     const now = service.readSync(address)
     const lastSeq = now?.seq ?? 0
+    // `after` is the seq of the subscriber's last state, if it has one. The follower sends the states after `afterSeq`.
     let afterSeq = lastSeq
     if (after === undefined) this.#sendState(now)
     else if (after > lastSeq || this.#isReplaced(now)) {
-      // The actor that had this entry was removed. A subscription goes on with the next one; `changes` fails as it does elsewhere.
+      // The actor that had the entry `after` was removed. A subscription, which asks with `isCompact`, goes on with the
+      // next actor at the address. The verb `changes` fails, as it does in an embedded runtime.
       if (this.#request.isCompact !== true)
         throw after > lastSeq ? new LaterEntryError(address, after, lastSeq) : replacedError(address, after)
       this.#sendState(undefined)
@@ -106,10 +109,14 @@ export class Feed {
     const { address, after = 0, at } = this.#request
     if (typeof at !== 'number' || after === 0 || now === undefined || now.at <= at) return false
     const [first] = this.#deps.service.journal.entries(address, 0, 1)
+    // `at` is the time of the subscriber's last state. An entry that is not after it in seq, but later in time, is
+    // another actor's.
     return first !== undefined && first.seq <= after && first.at > at
   }
 
   #push(state: CommittedState): undefined {
+    // With `isForEnd`, the subscriber only waits for the actor's end. Once it knows that the actor exists, it gets no
+    // states until the actor ends or has a failure.
     const maySkip = this.#request.isForEnd === true && this.#isKnown
     if (maySkip && state.snapshot.status === 'active' && state.failure === undefined) {
       this.#skipped = state

@@ -110,11 +110,14 @@ export class JournalTransfers {
     if (!Object.hasOwn(FILES, file) || !Number.isSafeInteger(shard))
       throw new Error('the request is malformed')
     const { clock } = this.#deps
+    // A transfer begins with the manifest, which is the first of `FILES`.
     const isFirst = file === 'manifest' && offset === 0
     const transfer = this.#transfers.get(id) ?? (isFirst ? this.#begin(id, shard) : undefined)
     if (transfer === undefined) throw new Error('the transfer has expired, or the member was restarted')
     transfer.cancelExpiry()
     transfer.cancelExpiry = clock.after(IDLE_MS, () => void this.#end(id))
+    // If the copy is not ready in time, the reply has no chunk, and the caller asks again. The `await` below throws if
+    // the copying has failed.
     if (!(await within(clock, POLL_MS, () => transfer.copied.then(noop, noop)))) return undefined
     await transfer.copied
     const handle = await open(FILES[file](transfer.directory))

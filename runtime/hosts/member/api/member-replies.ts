@@ -18,6 +18,7 @@ export interface MemberCopies {
   readonly requestError?: string
   /** The reason why the member cannot store commits. */
   readonly storageProblem?: string
+  /** Absent if the member's release neither sends nor fetches the histories of shards. */
   readonly fetchesHistories?: true
   readonly settings?: BackupSettings
 }
@@ -54,6 +55,7 @@ export async function drainMember(cluster: ConnectedCluster, member: string): Pr
   const waitMs = limits.leaveMsMax + limits.remoteReplyMsMax
   const reply = await requestMember(cluster, member, 'drain', { waitMs })
   if (reply.ok && 'drained' in reply) return reply
+  // A reply's first field is `ok`, so its second field shows which other kind of reply has come.
   throw new UnavailableError(
     `member ${member}: expected its drain status, found ${reply.ok ? Object.keys(reply)[1] : reply.message}`,
     undefined,

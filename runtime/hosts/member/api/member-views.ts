@@ -22,8 +22,9 @@ const SAMPLED_BLOBS = 512
 export interface LocalShard {
   readonly shard: number
   readonly role: 'owner' | 'standby' | 'broken'
-  /** Position of its journal, and the last commit of the log that it has; absent: it has none. */
+  /** The position of the copy's journal, or 0 if it has no entries. */
   readonly position: number
+  /** Where the copy's last commit is in the log: its sequence, and the log's incarnation. Absent if it has none. */
   readonly sequence?: number
   readonly incarnation?: number
   /** Owners only. */
@@ -122,9 +123,11 @@ async function replyTo(
     }
   }
   if (verb === 'drain') return { ok: true, ...(await member.drain()) }
+  // Another member has a journal of a shard that has moved away, and asks whether this member has all that it holds.
   if (verb === 'confirm')
     return { ok: true, isConfirmed: member.movedJournals.confirm(decodeReceived(body) as JournalExtent) }
   if (verb === 'blobs') {
+    // The doctor checks that a sample of the referenced blobs exists. Only an owned `MemberShard` has a `shard`.
     const owned = Array.from({ length: shards }, (_, shard) => member.shard(shard)?.shard ?? []).flat()
     return {
       ok: true,

@@ -25,6 +25,8 @@ export function whileCommitting<Result>(
   let stop = (): void => {}
   const blocked = new Promise<never>((_, reject) => {
     stop = repeat(clock, limits.streamsCheckMs, async () => {
+      // The NATS servers (`cluster`) or this member's disk (`journal`) may be out of space, or commits may hang
+      // (`stalled`).
       const full = storage.problemAt('cluster') ?? storage.problemAt('journal')
       const stall = storage.problemAt('stalled')
       if (full !== undefined) reject(new JournalFullError(subject, full))

@@ -49,6 +49,7 @@ export interface WireServiceDeps {
   mintId(): string
 }
 
+/** The member of the union `PublicRequest` whose `verb` includes this one. Some members stand for several verbs. */
 type RequestOf<Verb extends PublicRequest['verb']> = PublicRequest extends infer One
   ? One extends { verb: infer Of }
     ? Verb extends Of
@@ -105,6 +106,8 @@ export class WireService implements RequestHandler {
     const { api } = this.#deps
     assertBodyNames('poll', fields)
     const leased = await api.poll({ ...fields, queue, signal: this.#deps.retired })
+    // The number of attempts is halved until the reply fits. If the first attempt does not fit even alone, it is
+    // failed, and the reply has none. That attempt is then not released with the others, hence `Math.max(1, count)`.
     for (let count = leased.length; ; count = Math.floor(count / 2)) {
       const body = write({ ok: true, tasks: leased.slice(0, count) })
       if (count === 0 || this.#fits(body)) {
@@ -151,6 +154,7 @@ export class WireService implements RequestHandler {
    * duplicate only if the first try already was one.
    */
   async #ask({ command, isNamed, ...waiting }: RequestOf<'ask'>, write: Write): Promise<Uint8Array> {
+    // `isNamed` says that the sender has chosen the command's id.
     const id = isNamed ? command.commandId : this.#deps.mintId()
     let tries = 0
     const { seq: _, ...last } = await this.#retry<(ReceiptReply | AskReply) & { seq?: number }>(
@@ -199,7 +203,10 @@ export class WireService implements RequestHandler {
     throw new TooLargeError(address, 'its encoded state', body.length, this.#deps.replyBytesMax())
   }
 
-  /** Waits until the actor has reached entry `after`. */
+  /**
+   * Reads an actor's state. With `after`, it first waits until the actor has reached that entry, unless `atSeq` asks
+   * for the state at a given entry.
+   */
   async #view({ address, after, atSeq, timeoutMs }: RequestOf<'get'>): Promise<ActorView | undefined> {
     const { api, clock, limits } = this.#deps
     const now = await api.get({ address, atSeq })
