@@ -53,6 +53,8 @@ export function builtInDefinitions(own: () => OwnClient = noRuntime): readonly D
 
 /** Returns a field of a batch's input that older members do not know, with the format from which they all do. */
 function newerFieldIn({ query, order }: BatchInput): { field: string; format: number } | undefined {
+  // `order` is the stored name of the operation. A `retry` or an `upgrade` that is not `true` is an object with
+  // options.
   if ('retry' in order && order.retry !== true) return { field: 'harmless', format: FORMAT_OF.batchResumes }
   if ('retry' in order && query.status === 'error') return { field: 'status', format: FORMAT_OF.batchResumes }
   if ('upgrade' in order && order.upgrade !== true) return { field: 'begin', format: FORMAT_OF.workMarks }

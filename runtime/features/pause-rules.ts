@@ -22,6 +22,7 @@ export const pauseRules: PauseRules = {
    */
   mayRun({ address, incarnation }, src, position) {
     const type = typeOf(address)
+    // `incarnation` is the position at which the batch was started, and `position` the one at which the pause began.
     return type === BATCH_TYPE
       ? incarnation > position
       : type === SCHEDULE_TYPE && CALENDAR_ACTIVITIES.has(src)

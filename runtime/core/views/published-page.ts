@@ -33,13 +33,15 @@ export async function publishedPage(
   assertHistoryAfter(address, after, journal())
   const events: PublishedView[] = []
   const firstSeq = journal().events(address, after, 1)[0]?.seq ?? 0
+  // If the entries right after `after` were pruned, the page tells the reader where the kept history begins.
   const page = firstSeq > after + 1 ? { events, firstSeq } : { events }
   let bytes = 0
   for (let last = after; ; ) {
     const entries = journal().events(address, last, readShareEntriesMax, readAheadBytesMax)
     if (entries.length === 0) return page
     for (const { seq, published } of entries) {
-      // The next page reports what was pruned in between.
+      // Entries were pruned while this page was being read. The page ends before the gap, so that the next page reports
+      // the gap with `firstSeq`.
       if (last > after && seq > last + 1) return { ...page, next: last }
       last = seq
       for (const { at, event } of published) {

@@ -19,7 +19,8 @@ export function redactingLogger(logger: HostLogger, names: Names): HostLogger {
     child(fields) {
       const child = childLogger(logger, hidden(fields))
       const levels = LEVELS.filter(level => level in child).map(level => [level, to(child, level)])
-      // This one formats each message, so that the values in it are searched too.
+      // A call such as `log.info('user %j', user)` has values among its arguments. This outer logger formats them into
+      // the message first, so that the redaction of the message covers them.
       return childLogger(Object.fromEntries(levels), {})
     },
   }

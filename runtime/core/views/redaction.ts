@@ -40,6 +40,7 @@ export function redactingApi(api: Api, names: Names): Api {
     assertNoHiddenName(name, input, names)
     if (stream !== undefined) return redactedItems(call() as AsyncIterable<unknown>, response, names)
     return (call() as Promise<unknown>).then(
+      // The name of a selector counts as a field name: if it is hidden, so is the selector's whole result.
       result => (names.has(input.selector as string) ? REDACTED : along(response, result, names)),
       error => Promise.reject(redactedError(error, names)),
     )
@@ -64,6 +65,7 @@ function assertNoHiddenName(verb: VerbName, input: Fields, names: Names): void {
   const inBatches = typeof address === 'string' && isBuiltIn(address) ? queriedAttributes(input) : []
   const used = [
     ...Object.keys(Object(where)),
+    // A leading `-` asks for descending order, and is not part of the attribute's name.
     String(orderBy ?? '').replace(/^-/, ''),
     attribute,
     ...inBatches,
@@ -108,6 +110,8 @@ function redactedError(error: unknown, names: Names): unknown {
  */
 function along(schema: Schema, value: unknown, names: Names): unknown {
   const { items, properties, additionalProperties: others } = schema
+  // The contract marks parts that never hold user data, and parts that are computed from user data. A computed part,
+  // such as a sentence, may quote a hidden value without its field name, so it is hidden as a whole.
   if (schema[NO_USER_DATA]) return value
   if (schema[FROM_USER_DATA] && value !== undefined) return REDACTED
   if (items !== undefined && Array.isArray(value)) return value.map(item => along(items, item, names))
@@ -115,10 +119,12 @@ function along(schema: Schema, value: unknown, names: Names): unknown {
     return redacted(value, names)
   const fields = Object.entries(value).flatMap(([name, field]): [string, unknown][] => {
     const declared = properties && Object.hasOwn(properties, name) ? properties[name] : undefined
+    // Only a field that the contract does not declare is hidden because of its name.
     if (declared === undefined)
       return [
         [name, names.has(name) ? REDACTED : along(typeof others === 'object' ? others : {}, field, names)],
       ]
+    // An encoded state cannot be searched, so it is left out.
     if (name === STATE_FIELD && field instanceof Uint8Array) return []
     if (name === 'stack') return [[name, inStack(field, names)]]
     if (isCopied(schema, value, name, names)) return [[name, REDACTED]]
@@ -137,6 +143,7 @@ function along(schema: Schema, value: unknown, names: Names): unknown {
 function isCopied(schema: Schema, value: Fields, name: string, names: Names): boolean {
   if (schema === QueueView) return name === 'queue' && value.isComputed === true
   if (schema !== AuditView || value.operation !== 'send') return false
+  // The record of an approval has the event's `reason`, and has the event's `by` as its `caller`.
   return name === 'reason' ? names.has(name) : name === 'caller' && value.via === 'program' && names.has('by')
 }
 

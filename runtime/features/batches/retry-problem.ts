@@ -62,8 +62,10 @@ export function retryCommand(target: Address, commandId: string, caller: Caller 
  */
 async function membersAt({ problem, address }: Retry, service: ShardService): Promise<Occurrence[]> {
   const members: Occurrence[] = []
-  // This position is before the address and after all that precede it, which are printable ASCII.
+  // The journal lists members after a given address, so this needs an address just before the wanted one. Addresses are
+  // printable ASCII, so for `order/b` that is `order/a` followed by the character 0x7f.
   const before = `${address.slice(0, -1)}${String.fromCharCode(address.charCodeAt(address.length - 1) - 1)}\x7f`
+  // Most addresses have one member, and a first page of two is enough to show that.
   for (let [after, limit] = [{ address: before, letter: '' }, 2]; ; limit = PAGE_LETTERS) {
     const page = await service.scan(service.journal.problemMembers({ problem, after, limit }))
     const own = page.filter(member => member.address === address)
@@ -85,16 +87,22 @@ async function redrive(
   let failure: PerdureError | undefined
   for (const { letter, address } of letters)
     try {
+      // A machine has ignored this event as a double click. An operator must retry such letters one by one.
       if (service.journal.deadLetter(letter)?.error.name === DOUBLE_CLICK)
         throw new PerdureError('NotHandled', RETRY_ONE_BY_ONE, { actorId: address })
       await service.resolveDeadLetter({ type: 'redrive', letter }, caller)
     } catch (error) {
       if (!(error instanceof PerdureError) || error.retryable) throw error
+      // A letter that is gone was resolved meanwhile, which is no failure.
       if (!(error instanceof DeadLetterNotFoundError)) failure = error
     }
   if (failure !== undefined) throw failure
 }
 
+/**
+ * Resumes a failed actor. If the actor remembers the batch's command, an earlier attempt has retried it, and at most
+ * the second half of an older release's retry is left to do.
+ */
 async function resumed(
   { id, address, caller, harmless }: Retry,
   isMember: boolean,

@@ -26,6 +26,7 @@ export function eraseEvents(erased: readonly Address[], commit: ErasingCommit, j
     return publisher === undefined ? actors.includes(event.actor as number) : roots.has(publisher)
   }
   for (const group of [...groupsIn(journal)]) {
+    // A group that is itself erased needs nothing. `rewrite` returns false for a group that has no such events.
     if (roots.has(group) || !commit.rewrite(noChangeOf(group), before => withoutEvents(before, roots)))
       continue
     commit.dropLetters(
@@ -57,11 +58,13 @@ function withoutEvents(
   const pending = state.pending.map(event => {
     const root = byHash.get(event.actor)
     const copy = event.retried?.copy
+    // Two actors may have the same hash. If the event has a copy, the address in that copy decides.
     if (root === undefined || (copy !== undefined && !roots.has(copy.address))) return event
     return { ...event, ...(copy && { retried: {} }), erased: auditKeyOf(root) }
   })
   const context: GroupState = { ...state, pending, erasures: (state.erasures ?? 0) + 1 }
-  // All are copied: the journal reuses the bytes of a list whose first and last item it has seen.
+  // The error of a `REDELIVER` names the actor, so its message is replaced. The unchanged commands are copied too,
+  // since the journal would reuse the old bytes of a list whose first and last item are the same objects as before.
   const recent = record.recent.map((command): RecentCommand => {
     const isErased = command.error !== undefined && roots.has(publisherIn(command.error.message) ?? '')
     return isErased ? { ...command, error: { name: command.error!.name, message: ERASED } } : { ...command }

@@ -46,6 +46,7 @@ export function refusalToFail(
 export function withFailedEvent(state: GroupState, { failedOffset, reason }: FailEvent): GroupState {
   const failedBy = reason.slice(0, REASON_CHARS_MAX).toWellFormed()
   const pending = state.pending.map(event => {
+    // Without `dueAt`, the event is leased at once, and its consumer then gives it up.
     const { dueAt: _, isStuck: __, ...due } = event
     return event.offset === failedOffset ? { ...due, failedBy } : event
   })

@@ -14,6 +14,7 @@ import type { GroupState, Sync } from './group-state.js'
 /** For how long after its last `SYNC` an older consumer counts as being at work. */
 const AT_WORK_MS = 60_000
 
+/** Whether an older consumer may be at work. A group without `legacy` has not noted yet who its consumers are. */
 export function hasOlderConsumer({ legacy }: GroupState, now: number): boolean {
   return legacy === undefined || (legacy.syncedAt !== undefined && now < legacy.syncedAt + AT_WORK_MS)
 }
@@ -54,6 +55,10 @@ function mayReadStream({ syncedAt, offset }: GroupState): boolean {
   return syncedAt === undefined && isOfStream(offset)
 }
 
+/**
+ * Refuses the `SYNC` of an older consumer, which is one without `ranges`, if the group has offsets in the shards or
+ * actors that are behind. That consumer could read neither.
+ */
 export function refusalOfOlderConsumer(
   state: GroupState,
   sync: Sync,
@@ -72,18 +77,22 @@ export function refusalOfOlderConsumer(
 /** Notes who has sent the `SYNC`, and stores its cut unless the group has read on meanwhile. */
 export function withConsumer(state: GroupState, { ranges, read, cut }: Sync, now: number): GroupState {
   const { syncedAt } = state
+  // A `SYNC` without `ranges` is that of an older consumer. If the group has no `legacy` yet and reads a single log,
+  // its last `SYNC` is taken to be from an older consumer too.
   const legacy = {
     ...(state.legacy ??
       (syncedAt !== undefined && state.shards === undefined && { syncedAt, readAt: syncedAt })),
     ...(ranges === undefined && { syncedAt: now }),
     ...(read !== undefined && isOfStream(read.to) && { readAt: now }),
   }
+  // If the very first consumer of a new group is an older one, the group drops its `shards` and reads the stream.
   const { shards: _, ...ofStream } = state
   if (ranges === undefined && mayReadStream(state)) return { ...ofStream, legacy }
   if (cut?.after !== state.offset || !lacksCut(state)) return { ...state, legacy }
   return { ...state, legacy, shards: cut.shards, incarnation: cut.incarnation, isDraining: true }
 }
 
+/** Ends the draining once the group has taken the last range of the stream. From then on it reads the journals. */
 export function withDrainedStream(state: GroupState, { ranges = [] }: Sync): GroupState {
   if (!state.isDraining || !ranges.some(({ isLast, to }) => isLast && !isAfter(to, state.offset)))
     return state

@@ -70,6 +70,10 @@ interface Group {
   readonly referenced: Map<string, string | undefined>
 }
 
+/**
+ * Writes an event to the new logs with these further fields, and returns its offsets there.
+ * @param neededIn the logs in which a group still needs the event, which must keep it even if its actor was removed
+ */
 type Write = (
   fields: Pick<PublishedEvent, 'originalId' | 'groups'>,
   neededIn: ReadonlySet<keyof NewOffsets>,
@@ -94,6 +98,8 @@ export class OffsetTranslation {
     const { source, shards, pending } = state
     if (source === undefined) return
     const { isFromCluster, start, cluster } = this.#logs
+    // Older consumers know only a cluster's stream. So in a new cluster, a group gets an offset in the stream if it
+    // read only the stream before, or if an older consumer was the last to work on it in an embedded runtime.
     const staysInStream =
       cluster !== undefined && (isFromCluster ? shards === undefined : belongsToOlderConsumer(state))
     const starts =
@@ -128,6 +134,7 @@ export class OffsetTranslation {
   move(event: OldEvent, shard: number, write: Write): void {
     const { inLog, inJournal } = event
     const originalId = (inLog ?? inJournal)?.originalId
+    // Before the write: find the groups that still need the event, and the marks that must be stored with it.
     const marks: Record<string, { isRead?: boolean; id?: string }> = {}
     const neededIn = new Set<keyof NewOffsets>()
     for (const group of this.#groups.values()) {
@@ -136,15 +143,21 @@ export class OffsetTranslation {
       if (inLog === undefined && mayAwaitInStream(group.state, event.at)) this.#incomplete.add(group)
       const unread = unreadAs(event, group)
       const needed = unread ?? referencedAs(event, group)
+      // The stream is a single log, which has the index 0 in `offsets` and `stopped`.
       if (unread !== undefined) stopped.add(log === 'stream' ? 0 : shard)
       if (needed !== undefined) neededIn.add(log)
       if (log === 'stream') continue
+      // A redelivery must keep its idempotency key. So the event gets a mark if this group knows it by another id than
+      // `originalId`.
       const id = needed && (event.groups?.[key]?.id ?? needed.originalId)
       if (id !== undefined && id !== originalId) marks[key] = { id }
+      // The group has read this event, but its offset has stopped at an earlier one. The mark makes it skip the event.
       if (unread === undefined && stopped.has(shard)) marks[key] = { ...marks[key], isRead: true }
     }
     const written = write({ originalId, groups: Object.keys(marks).length > 0 ? marks : undefined }, neededIn)
     for (const group of this.#groups.values()) {
+      // After the write: note the new offset of a pending event or a dead letter, and advance each group that has not
+      // stopped.
       const [offset, index] = [written[group.log], group.log === 'stream' ? 0 : shard]
       if (offset === undefined) continue
       const referenced = referencedAs(event, group)
@@ -201,6 +214,8 @@ export class OffsetTranslation {
    * those.
    */
   #lacksHistory(state: GroupState): boolean {
+    // Positions begin at 1, so an offset at position 0 needs the history from 1 on. An offset that belongs to no shard
+    // is compared with 0, and so never lacks history.
     return acknowledgedOffsets(state).some(
       offset => Math.max(1, parseOffset(offset)[0]) < (this.#logs.historyFrom[shardIn(offset) ?? -1] ?? 0),
     )
@@ -211,6 +226,7 @@ export class OffsetTranslation {
    * found.
    */
   #translate(offset: string, { referenced, offsets: [first = ''] }: Group): string {
+    // No entry has the position 0. The counter keeps the offsets of such events distinct.
     return referenced.get(eventIdOf(offset)) ?? inShard(`0.${++this.#missing}`, shardIn(first))
   }
 }
@@ -219,6 +235,7 @@ export class OffsetTranslation {
 function unreadAs(event: OldEvent, { key, state }: Group): Ids | undefined {
   const { inLog, inJournal } = event
   if (event.groups?.[key]?.isRead === true) return undefined
+  // For an actor that is behind, the group has read only up to that actor's own offset.
   const ifUnread = (ids: Ids | undefined, offset = START_OFFSET) => {
     if (ids === undefined) return undefined
     const actor = state.behind?.length ? actorHashOf(event.address) : undefined
@@ -227,6 +244,8 @@ function unreadAs(event: OldEvent, { key, state }: Group): Ids | undefined {
     )
     return isAfter(ids.id, behind?.offset ?? offset) ? ids : undefined
   }
+  // The group gets the event from its single log, or from the stream that it still drains. Otherwise it gets it from a
+  // shard.
   if (state.shards === undefined || (state.isDraining && inLog !== undefined && !isAfterCut(state, event)))
     return ifUnread(inLog, state.offset)
   return inJournal && ifUnread(inJournal, state.shards[shardIn(inJournal.id) ?? 0])

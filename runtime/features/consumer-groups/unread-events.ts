@@ -47,7 +47,11 @@ export function firstUnread(deps: Deps): FirstUnread {
   return type => positions.get(type) ?? end
 }
 
-/** The position from which a journal must keep entries for a group. */
+/**
+ * Returns the position from which a journal must keep entries for a group: 0 to keep all, and infinity if the group
+ * does not read this journal.
+ * @param shard undefined for an embedded runtime
+ */
 export function firstNeeded(
   journal: Journal,
   { source, offsets }: GroupProgress,
@@ -79,8 +83,10 @@ export function* groupsIn(journal: Journal, status?: 'active'): Generator<Addres
  * only now and then, so those entries are skipped here, up to a bound.
  */
 function nextWanted(journal: Journal, source: GroupSource, offset: string): number {
+  // The offset `12.2` means that the group has read the first two events of the entry at position 12.
   const [from, read] = parseOffset(offset)
-  // A history that is fetched later applies the same removals.
+  // The journal began with a checkpoint, and lacks the entries at the group's offset. If that history is fetched later,
+  // the same removals are applied to it, so all entries must be kept.
   if (Math.max(1, from) < journal.historyFrom) return 0
   for (const { last, published } of journal.published(Math.max(0, from - 1))) {
     let index = 0

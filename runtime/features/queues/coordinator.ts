@@ -46,6 +46,9 @@ interface ShardView {
   /** The number of granted attempts by poll. The key undefined stands for those that the shard's owner runs itself. */
   readonly granted: Map<Poll | undefined, number>
   state: 'idle' | 'syncing' | 'failed'
+  /**
+   * Whether the shard's backlogs may have changed since its last reply, so that it needs a sync even without grants.
+   */
   isStale: boolean
 }
 
@@ -72,6 +75,7 @@ interface Limit {
 /** One pass over all backlogs. */
 interface Round {
   readonly now: number
+  /** Whether every shard has reported all that runs there. Until then, nothing under a concurrency limit is granted. */
   readonly isComplete: boolean
   /** The number of running attempts under each limit, by the limit's key. */
   readonly running: Map<string, number>
@@ -140,11 +144,14 @@ export class Coordinator {
   unserved(): QueueState['unserved'] {
     const now = this.#deps.clock.elapsed()
     const backlogs = this.#shards.flatMap(({ reply }) => reply?.backlogs ?? [])
+    // An activity with a leased attempt has a worker. The others are added as they are checked, so that each is listed
+    // once. `elsewhere` marks a queue whose attempts only workers may run.
     const skipped = new Set(backlogs.flatMap(({ activity, leased }) => (leased > 0 ? activity.id : [])))
     return backlogs.flatMap(({ activity: { id, queue, src, queueOptions }, waiting }) => {
       if (queue === undefined || queueOptions.elsewhere !== true || waiting === 0 || skipped.has(id))
         return []
       skipped.add(id)
+      // A worker was last seen `WORKER_IDLE_MS` before this time.
       const until = this.#workers.connectedUntil(queue, src)
       return until > now
         ? []
@@ -184,6 +191,10 @@ export class Coordinator {
     })
   }
 
+  /**
+   * Runs a round: makes grants, syncs the shards that have grants or stale backlogs, and sets the timer for the next
+   * round.
+   */
   #match(): void {
     const round = this.#newRound()
     this.#turns.wake(round.now)
@@ -217,7 +228,9 @@ export class Coordinator {
       if (activity.takesTurns !== true) this.#serve(view, { activity, count: waiting }, round)
       else {
         const first = this.#turns.first(view.number, activity.id, round.now)
-        // Its key may have been served in another shard meanwhile.
+        // If the backlog's first key has changed, as when that key was served in another shard, the backlog only lines
+        // up again. Otherwise one attempt is granted, and the backlog lines up for its next. If none can be granted,
+        // the backlog leaves this round.
         if (first !== precedence || this.#serveKey(view, activity, first, round)) enter(view, backlog)
       }
     }
@@ -231,6 +244,7 @@ export class Coordinator {
   ): Precedence | undefined {
     if (waiting === 0) return undefined
     const since = view.repliedAt - waitedMs
+    // A backlog without keys competes like a key that joined the line when the backlog's oldest attempt began to wait.
     if (activity.takesTurns !== true)
       return { priority: activity.priority ?? 0, joinedAt: since, turn: 0, since }
     if (!round.isComplete && activity.throttle?.concurrency !== undefined) return undefined
@@ -300,12 +314,14 @@ export class Coordinator {
   #serve(view: ShardView, demand: Demand, round: Round): number {
     const { activity, count } = demand
     const { queue, src, id, queueOptions } = activity
+    // An activity with limits but no queue never has workers.
     const connectedUntil = queue === undefined ? round.now : this.#workers.connectedUntil(queue, src)
     if (connectedUntil > round.now) {
       this.#logged.delete(id)
       round.wakeAt = Math.min(round.wakeAt, connectedUntil)
       return this.#serveWorkers(view, demand, round)
     }
+    // Only workers may run the attempts of this queue, so they keep waiting.
     if (queueOptions.elsewhere === true) {
       this.#logNoWorker(activity, round)
       return 0
@@ -323,10 +339,12 @@ export class Coordinator {
     let left = demand.count
     for (const poll of this.#workers.pollsFor(queue!, src)) {
       const granted = poll.isClaiming ? (view.granted.get(poll) ?? 0) : 0
+      // Another shard is serving this poll.
       if (poll.isClaiming && granted === 0) continue
       const wanted = Math.min(left, poll.request.max - granted)
       const count = this.#grant(view, demand, wanted, round, poll)
       left -= count
+      // If fewer attempts were granted than wanted, a limit is reached, which holds for the other polls too.
       if (left === 0 || count < wanted) break
     }
     return demand.count - left
@@ -397,6 +415,8 @@ export class Coordinator {
         grants,
       })
       leased = tasks
+      // The workers that held leases in the previous reply count as connected until now, even if those leases have
+      // ended.
       this.#noteLeases(view)
       view.reply = reply
       this.#turns.update(view.number, reply, this.#deps.clock.elapsed())
@@ -409,6 +429,8 @@ export class Coordinator {
       view.state = 'failed'
     }
     view.repliedAt = this.#deps.clock.elapsed()
+    // `leased` has the tasks of each grant in the order of `sent`. A poll that got none stays open, unless its time is
+    // over.
     const leasesByPoll = new Map<Poll, readonly LeasedTask[]>()
     for (const [at, { poll }] of sent.entries())
       if (poll !== undefined)
@@ -421,6 +443,9 @@ export class Coordinator {
   }
 }
 
+/**
+ * Returns true if the shard is known to run no attempts, so that it holds no other shard back. Attempts may wait there.
+ */
 function isEmpty({ state, reply }: ShardView): boolean {
   return (
     state !== 'failed' && reply?.isComplete === true && reply.backlogs.every(({ running }) => running === 0)

@@ -95,7 +95,9 @@ export class KeyTurns {
     if (backlogs.some(({ activity }) => activity.throttle?.isPerKey && activity.scope === undefined))
       this.#legacyShards.add(shard)
     else this.#legacyShards.delete(shard)
+    // The first shard of an earlier release has appeared, or the last one is gone.
     if (wasByName !== this.#legacyShards.size > 0) this.#countAgain(now)
+    // The shard begins to report all its keys again. Setting the counts of its known keys to 0 removes them.
     if (isReset === true)
       for (const line of lines.values())
         for (const key of [...line.keys.keys()])
@@ -123,6 +125,7 @@ export class KeyTurns {
   wake(now: number): void {
     while (this.wakeAt <= now) {
       const { at, key } = this.#wakes.pop()!
+      // The key has got another time since this entry was added, or was forgotten.
       if (key.wakeAt !== at) continue
       key.wakeAt = undefined
       this.#review(key, now)
@@ -133,6 +136,9 @@ export class KeyTurns {
   first(shard: number, activity: string, now: number): Candidate | undefined {
     const line = this.#lines[shard]!.get(activity)
     while (line !== undefined && line.candidates.length > 0) {
+      // The first entry is removed in three cases. If a newer entry has replaced it, nothing else happens. If its key
+      // is at a limit, the key waits in `blocked`. If its key has had a turn in another line, it enters again further
+      // back.
       const candidate = line.candidates.peek()!
       const { of } = candidate
       const isCurrent = of.candidate === candidate
@@ -150,6 +156,7 @@ export class KeyTurns {
     const { key, line } = of
     of.waiting--
     of.running++
+    // A shard reports only the first few priorities of a key. The last of them stands for all further attempts.
     if (of.priorities !== undefined && of.priorities.length > 1) of.priorities.shift()
     key.running++
     key.joinedAt = now
@@ -162,6 +169,7 @@ export class KeyTurns {
     enter(of)
   }
 
+  /** Returns true if the key is at one of its limits. For a rate, it also arranges that the key is woken in time. */
   #isBlocked({ key, line }: ShardKey, now: number): boolean {
     const { concurrency = Number.POSITIVE_INFINITY, perSecond } = limitsOf(line)
     if (key.running >= concurrency) return true
@@ -170,6 +178,10 @@ export class KeyTurns {
     return nextAt > now
   }
 
+  /**
+   * Replaces a key's counts in one line with the reported ones. A report without attempts removes the key from the
+   * line.
+   */
   #set(line: Line, { key: name, waiting, running, waitedMs, priorities }: KeyBacklog, now: number): void {
     const of = line.keys.get(name) ?? this.#add(line, name, now)
     const { key } = of
@@ -182,6 +194,7 @@ export class KeyTurns {
       line.keys.delete(name)
       key.shards--
     }
+    // `#review` enters all of `blocked` into their lines again. Adding `of` makes it renew this entry too.
     key.blocked.add(of)
     this.#review(key, now)
   }
@@ -241,6 +254,7 @@ function enter(of: ShardKey): void {
   const priority = of.priorities?.[0] ?? line.activity.priority ?? 0
   of.candidate = of.waiting > 0 ? { priority, joinedAt: key.joinedAt, turn: key.turn, since, of } : undefined
   if (of.candidate !== undefined) line.candidates.push(of.candidate)
+  // Replaced entries stay in the heap, and are swept out once they outnumber the keys.
   if (line.candidates.length > 2 * line.keys.size)
     line.candidates = heapOf(line.candidates.data.filter(candidate => candidate.of.candidate === candidate))
 }

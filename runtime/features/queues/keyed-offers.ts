@@ -48,6 +48,7 @@ export class KeyedOffers<Attempt extends Offer> {
   readonly #hasPriorities: boolean
   /** How many attempts remain after a cut. */
   readonly #kept: number
+  /** The number of keys that have a waiting attempt in memory. */
   #waitingKeys = 0
 
   constructor(hasPriorities: boolean, offersMax: number) {
@@ -85,6 +86,9 @@ export class KeyedOffers<Attempt extends Offer> {
   admits(attempt: Attempt): boolean {
     if (this.#overflow.size === 0) return true
     const [first] = this.#overflow.first(attempt.key, 1)
+    // If the key has attempts in the overflow, the new one stays only if it ranks before them all. If it has none
+    // there, the new one stays unless the memory is full of keys, a key that was cut waits with the same or a better
+    // priority, and the attempt's own key has nothing waiting in memory.
     if (first === undefined) {
       const next = this.#nextLow()
       const isFull =
@@ -105,6 +109,7 @@ export class KeyedOffers<Attempt extends Offer> {
       refillAt: undefined,
     }
     const wasWaiting = key.waiting > 0
+    // An attempt that is set aside counts as neither waiting nor running. Every state but `waiting` counts as running.
     if (before !== undefined && before !== 'setAside') key[before === 'waiting' ? 'waiting' : 'running']--
     if (attempt.state !== undefined && attempt.state !== 'setAside')
       key[isWaiting(attempt) ? 'waiting' : 'running']++
@@ -135,6 +140,7 @@ export class KeyedOffers<Attempt extends Offer> {
     // Backwards, so that each key ends with the best of its removed attempts.
     for (const { key, attempt, index } of removed.toReversed()) {
       this.#overflow.add(attempt)
+      // The key keeps `index` attempts in memory, and becomes low when half of those are left.
       key.refillAt = Math.floor(index / 2)
       const low = this.#low.get(attempt.key)
       if (low !== undefined && attempt.priority < low.priority) this.#markLow(attempt.key, attempt)
@@ -144,12 +150,14 @@ export class KeyedOffers<Attempt extends Offer> {
 
   /** Takes up to `max` attempts out of the overflow. @param restore adds the attempt again, unless it has ended */
   refill(max: number, restore: (place: StoredPlace) => void): void {
+    // Each low key is filled up to an equal share of the space.
     const share = Math.max(1, Math.floor(this.#kept / (this.#waitingKeys + this.#low.size)))
     let left = max
     for (let low = this.#nextLow(); low !== undefined; low = this.#nextLow()) {
       const { name } = low
       if (left <= 0 || !this.wantsRefill) return
       const count = Math.min(left, Math.max(1, share - (this.#keys.get(name)?.waiting ?? 0)))
+      // The extra place shows whether the key has more in the overflow, and with which priority.
       const places = this.#overflow.first(name, count + 1)
       for (const place of places.slice(0, count)) {
         restore(place)
@@ -205,6 +213,10 @@ export class KeyedOffers<Attempt extends Offer> {
     })
   }
 
+  /**
+   * Returns the priorities of a key's first attempts. A heap can be read in order only by popping, so they are pushed
+   * back.
+   */
   #priorities(name: string): number[] {
     const { offers } = this.#keys.get(name)!
     const best: Attempt[] = []

@@ -15,6 +15,9 @@ export function limitScopes(versions: readonly Behavior[]): ReadonlyMap<Activity
   const scopes = new Map<ActivityPolicy, string>()
   const usedAt = new Map<string, ActivityPolicy>()
   for (const [place, policy] of versions.flatMap(({ type, logic }) => placesIn(logic, [type], []))) {
+    // Each use merges up to three scopes: its own place, the scope that this activity has from another place, and the
+    // scope of the activity that another version has at this place. The name that sorts first names the merged scope,
+    // so the order of the versions does not matter.
     const joined = [place, scopes.get(policy) ?? place, scopes.get(usedAt.get(place) ?? policy) ?? place]
     const [scope = place] = joined.toSorted()
     for (const [other, its] of scopes) if (joined.includes(its)) scopes.set(other, scope)
@@ -40,6 +43,7 @@ function withGroups(scopes: ReadonlyMap<ActivityPolicy, string>): ReadonlyMap<Ac
 type Use = readonly [place: string, policy: ActivityPolicy]
 
 function placesIn(logic: ActorLogic, path: readonly string[], parents: readonly ActorLogic[]): Use[] {
+  // A logic may be its own child, directly or further down.
   if (parents.includes(logic)) return []
   return (logic.sourceNames ?? []).flatMap((name): Use[] => {
     const source = logic.source(name)

@@ -3,6 +3,9 @@
 import type { QueuePlace } from '#actors/contract/waits.js'
 import type { Offer } from './keyed-offers.js'
 
+/**
+ * Returns the numbers that order the attempts in a queue. They are compared from the left, and the lower goes first.
+ */
 export function rankOfOffer({ priority, since, offeredIn, token }: Offer): QueuePlace['rank'] {
   return [priority, since, offeredIn, token.epoch, token.task]
 }
@@ -16,6 +19,8 @@ export function countAhead(places: readonly QueuePlace[], offers: Iterable<Offer
     const line = lines.get(offer.key)
     if (line === undefined || offer.state !== 'waiting') continue
     const rank = rankOfOffer(offer)
+    // A binary search finds the first place that is behind the offer. The sums below count the offer for later places
+    // too.
     let [low, high] = [0, line.length]
     while (low < high) {
       const middle = (low + high) >> 1

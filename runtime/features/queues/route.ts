@@ -57,6 +57,7 @@ function computed<Value>(
   }
   const value = convert(returned)
   if (value !== undefined) return value
+  // The promise of an async function is refused, and must not cause an unhandled rejection later.
   if (types.isPromise(returned)) returned.catch(() => {})
   const found = types.isPromise(returned)
     ? 'a promise'

@@ -38,6 +38,7 @@ export function queueVerbs(service: ShardService, shard: () => Shard): Pick<Api,
     report,
     async poll(request) {
       const tasks = await shard().host.queues.poll(admitPoll(request, service.limits))
+      // The worker has gone away while its attempts were being claimed, so they go back into their queue.
       return request.signal?.aborted === true ? releaseAll({ report }, tasks) : tasks
     },
   }
@@ -49,6 +50,7 @@ export function admitPoll(input: Input<'poll'>, limits: Limits): PollRequest {
     queue,
     max = 1,
     timeoutMs = limits.askTimeoutMs,
+    // 0 stands for a worker that sends no heartbeats.
     leaseMs = 0,
     activities,
     perSecond,
@@ -156,6 +158,7 @@ async function applyReport(
   const { service, bindings } = deps
   const { actor } = token
   try {
+    // This call throws for an unknown type.
     bindings.current(idOf(actor).type)
     const { host } = deps.shard()
     if (host.refusal !== undefined) throw host.refusal
@@ -164,11 +167,13 @@ async function applyReport(
         report.type === 'done'
           ? completionCommand(service, token, report)
           : heartbeatCommand(service, token, report.details)
+      // The cache loads the actor, so undefined means that the actor does not exist.
       if (host.cache.get(actor, service.clock.now()) === undefined)
         throw new AttemptOverError(actor, token.attempt)
       await service.submit(command)
       return report.type === 'beat' ? stopRequestFor(report.token, deps.shard()) : {}
     }
+    // The work has succeeded after its timeout. Its duration is noted, so that the next attempt may get more time.
     if (report.type === 'late') {
       if (!Number.isFinite(report.tookMs)) throw invalid('tookMs', 'a number', report.tookMs)
       host.queues.returnedLate(token, report.tookMs!)

@@ -12,6 +12,7 @@ import type { PollRequest } from '#runtime/core/engine/index.js'
 export const POLL_MS_MAX = 60_000
 /** A worker counts as connected for this long after its last poll or lease. */
 export const WORKER_IDLE_MS = 5_000
+/** Bounds `#named`, which is emptied at this size. Workers that are still there return with their next polls. */
 const NAMED_MAX = 1_000
 
 export interface Poll {
@@ -29,6 +30,7 @@ export class Workers {
   readonly #polls = new Map<string, Set<Poll>>()
   /** When a worker was last seen, by queue and activity. */
   readonly #seenAt: BoundedMap<string, number>
+  /** The rate that a worker has asked for, by queue. It lapses unless a further poll repeats it. */
   readonly #rates: BoundedMap<string, { readonly perSecond: number; readonly until: number }>
   /** When a worker with a name last polled, by queue and name. */
   readonly #named = new Map<string, { readonly request: PollRequest; readonly at: number }>()
@@ -48,6 +50,7 @@ export class Workers {
     if (perSecond !== undefined)
       this.#rates.keep(queue, { perSecond, until: this.#clock.elapsed() + timeoutMs + POLL_MS_MAX })
     this.#notePoll(request)
+    // A poll for no attempts only tells that the worker is there, and what its rate is.
     if (max === 0 || signal?.aborted === true) return []
     if (this.#open >= remoteRequestsMax)
       throw new OverloadedError('the list of open polls', remoteRequestsMax)
@@ -57,6 +60,7 @@ export class Workers {
         poll.isExpired = true
         if (!poll.isClaiming) poll.end([])
       }
+      // Only a test's clock has `forWorker`. It also counts real time, since a worker has a clock of its own.
       const ofWorker = request.worker === undefined ? undefined : this.#clock.forWorker?.(timeoutMs, expire)
       const cancel = ofWorker ?? this.#clock.after(timeoutMs, expire)
       const unlisten = signal && onAbort(signal, expire)
@@ -113,6 +117,7 @@ export class Workers {
   /** Until when the activity has a worker without further polls, in the time of `clock.elapsed()`. */
   connectedUntil(queue: string, src: string): number {
     const isPolled = this.pollsFor(queue, src).next().done !== true
+    // The key undefined stands for workers that run all activities of the queue.
     const seenAt = [src, undefined].map(
       candidate => this.#seenAt.get(keyOf(queue, candidate)) ?? Number.NEGATIVE_INFINITY,
     )

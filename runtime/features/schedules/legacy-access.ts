@@ -41,6 +41,8 @@ export function legacyAccess(
     async ended({ type, key }, signal) {
       const handle = handleOf(type, key)
       if ((await handle.getSnapshot()) === undefined) return true
+      // Calls for one actor alternate: the first returns false at once and notes the actor, and the second really
+      // waits.
       const answered = endedAtOnce.get(service) ?? new Set()
       if (!answered.delete(handle.id)) {
         endedAtOnce.set(service, answered.add(handle.id))

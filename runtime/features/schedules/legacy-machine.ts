@@ -64,6 +64,8 @@ function clock(parts: ScheduleSetup) {
     initial: 'planning',
     on: {
       SET: [
+        // A paused schedule only stores the plan. Otherwise a changed plan counts from now on, and the same plan
+        // changes nothing.
         { guard: 'isPaused', actions: 'set' },
         { guard: 'isOther', target: '.planning', actions: ['set', 'fromNow'] },
       ],
@@ -112,6 +114,7 @@ function clock(parts: ScheduleSetup) {
       removed: {
         on: {
           SET: { target: 'planning', actions: ['set', 'fromNow', assign({ paused: undefined })] },
+          // This empty transition keeps the `PAUSE` of the parent state from reviving a removed schedule.
           PAUSE: {},
         },
       },
@@ -137,6 +140,7 @@ function starts(parts: ScheduleSetup) {
           input: ({ context }) => ({ type: context.plan.type, key: context.last! }),
           onDone: [
             {
+              // The output is false if the wait was over before the actor ended. `idle` then begins another wait.
               guard: ({ context, event }) => event.output && context.queue.length > 0,
               target: 'starting',
             },
@@ -153,6 +157,7 @@ function starts(parts: ScheduleSetup) {
             target: 'idle',
             actions: assign(({ context, event }) => {
               const [tick, ...queue] = context.queue
+              // The output is false if the tick was skipped because the last actor is still active.
               return event.output
                 ? {
                     queue,
@@ -194,6 +199,8 @@ function backfills(parts: ScheduleSetup) {
             target: 'idle',
             actions: assign(({ context, event: { output } }) => {
               const [done, ...backfills] = context.backfills
+              // The ticks of a backfill are never skipped. They wait for each other with `queue`, and otherwise start
+              // regardless.
               const isForced = context.plan.overlap === 'queue' ? {} : { isForced: true as const }
               const ticks = output.map(at => ({ ...tickOf(context.id, at), ...isForced }))
               return {
@@ -222,6 +229,7 @@ function beginning(
   last: string | undefined,
 ): BeginRequest {
   const { at = 0, key = '', isForced } = tick ?? {}
+  // The tick is skipped only if the activity finds the last actor still active.
   const isSkipped = overlap === 'skip' && !isForced && last !== undefined
   return { type, key, input: { ...input, at }, ...(isSkipped ? { unlessActive: last } : {}) }
 }
@@ -244,6 +252,7 @@ const reading = activity<PlannedTicks, Omit<PlanRequest, 'until'> & { readonly n
   async ({ input: { now, ...request } }) => {
     const period = plan({ ...request, until: now }).due
     const due = period === undefined ? [] : ticksOf(period, QUEUED_MAX)
+    // A full list may not have all due ticks, so the next plan continues after its last one.
     const after = due.length < QUEUED_MAX ? now : due.at(-1)!
     return { due, after, ...defined({ next: nextTickOf(request.pattern)(after) }) }
   },
