@@ -67,9 +67,11 @@ export class MemberMetrics {
         ? this.#failures.watch('read the time of the last backup', lastClusterBackupAt(this.#notes))
         : undefined,
     ])
+    // If the time cannot be read now, the last known one is reported.
     this.#backupAt = backupAt ?? this.#backupAt
     this.engine.backedUp('backup', this.#backupAt, this.#clock.now())
     this.engine.queues.set(member.shards.flatMap(({ shard }) => shard?.host.queues.backlogs() ?? []))
+    // These are the services of the shards that this member owns, and whose hosts have neither stopped nor failed.
     const owned = member.shards.flatMap(
       ({ service, shard }) => (shard?.host.isOver === false && service) || [],
     )
@@ -81,6 +83,7 @@ export class MemberMetrics {
     return `${await this.engine.text(load, deps.storage)}\n${await this.cluster.text({ ...state, missingReplicas })}`
   }
 
+  /** Counts by stream the replicas that are not current. The map is empty if the servers fail to answer in time. */
   async #countMissingReplicas(): Promise<Map<string, number>> {
     const reading = this.#failures.watch('read the replicas of the streams', this.#readStreams())
     const streams = (await within(this.#clock, STREAMS_MS_MAX, () => reading)) ? await reading : []
@@ -102,6 +105,10 @@ export class MemberMetrics {
   }
 }
 
+/**
+ * Returns the load of each running shard, by its number and epoch. The epoch is part of the key because a shard's
+ * counters begin at zero with each takeover.
+ */
 function loadsOf({ shards }: MeasuredMember): Map<string, Load> {
   const loads = new Map<string, Load>()
   for (const { number, epoch, service, shard } of shards)
@@ -160,6 +167,7 @@ const COUNTED: readonly Counted[] = ['inboxRefused', 'cacheHits', 'cacheMisses']
 export class MemberLoad {
   /** Last values of each owned shard, by shard and epoch. */
   readonly #latest = new Map<string, Readonly<Record<Counted, number>>>()
+  /** The sums of the last values of the shards that have left this member. */
   readonly #gone: Record<Counted, number> = { inboxRefused: 0, cacheHits: 0, cacheMisses: 0 }
 
   /** @param loads of the shards owned now, by shard and epoch. */

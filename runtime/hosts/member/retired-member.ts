@@ -1,6 +1,7 @@
 /**
- * What a member does differently in a retired cluster: it refuses to resume, and does not wait for commits when it
- * stops. It goes on running, since the last backup needs its journals.
+ * `perdure backup --retire` makes a cluster's last backup before a move, and closes its streams to new messages. A
+ * member of such a **retired** cluster refuses to end its pause, and does not wait for commits when it stops. It goes
+ * on running, since the last backup needs its journals.
  */
 import { UnavailableError } from '#actors/errors/errors.js'
 import type { Limits } from '#actors/limits/limits.js'

@@ -15,6 +15,7 @@ export async function blobFindings(
   streams: readonly StreamRow[],
   members: readonly MemberCopies[],
 ): Promise<Finding[]> {
+  // NATS keeps an object store in a stream named `OBJ_<bucket>`.
   const store = streams.find(({ stream }) => stream === `OBJ_${cluster.layout.names.blobsBucket}`)
   const responding = members.filter(member => member.requestError === undefined).map(member => member.member)
   return [...(await lossFindings(cluster, responding)), ...(store ? await quotaFindings(cluster, store) : [])]
@@ -33,6 +34,7 @@ async function quotaFindings({ client }: CheckedCluster, { bytes, bytesMax }: St
         `beyond it, new blobs are refused: raise ${option}, or delete actors`,
       ),
     ]
+  // There is no quota. If the stream has a size limit of its own, uploads cannot fill the servers all the same.
   if (bytesMax !== undefined) return []
   return [
     {
@@ -53,7 +55,8 @@ async function lossFindings(cluster: CheckedCluster, members: readonly string[])
   }
   for (let at = 0; at < hashes.length; at += LOOKUPS_AT_ONCE)
     await Promise.all(hashes.slice(at, at + LOOKUPS_AT_ONCE).map(lookUp))
-  // Their actors may have been deleted meanwhile.
+  // A blob may be absent because its actor was deleted meanwhile. So the members are asked again, and an absent blob
+  // counts as lost only if an actor still names it.
   const held = await sampleOf(cluster, absent.length > 0 ? members : [])
   const lost = absent.sort().flatMap(hash => held.get(hash) ?? [])
   const [first] = lost

@@ -52,10 +52,14 @@ export class EmptyShards {
     this.#deps = deps
   }
 
-  /** Reports that the directory is back. Only its first report counts: afterwards it has new, empty journals. */
+  /**
+   * Reports that a member's directory is back. Only its first report counts: afterwards it has new, empty journals.
+   * @param copies the journals in the directory that can be read
+   */
   async report({ id, file, path }: MemberDirectory, copies: readonly ShardCopy[]): Promise<void> {
     const { incarnation } = this.#deps.layout
     const readable = new Set(copies.map(({ shard }) => shard))
+    // `file.copies` lists the journals that the directory should have, and `shardsIn` those that it has.
     const missing = [...file.copies, ...shardsIn(path)].filter(shard => !readable.has(shard))
     await this.#deps.notes.update<Recovery>(RECOVERY, note => {
       const known = note?.incarnation === incarnation ? note : undefined
@@ -81,14 +85,18 @@ export class EmptyShards {
       log.last(shard),
       this.#logState(shard),
     ])
+    // Nothing is lost if the log has something of the shard, or if the shard is new: it never had an owner, and the log
+    // was never recreated (its incarnation is still 1).
     if (last !== undefined || (incarnation === 1 && !wasOwned)) return
-    // A shard that had an owner, but has nothing in the log, is in doubt only if the log was purged. Otherwise that
-    // owner has ended before its first write.
+    // A shard that had an owner, but has nothing in the log, is in doubt if the log was purged, that is, if the stream
+    // holds fewer messages than were written. Otherwise that owner has ended before its first write, and only the loss
+    // of an earlier log can raise a doubt.
     const doubt =
       wasOwned && messages < written
         ? `it had an owner before, and stream ${layout.names.journalStream} was purged of all its messages`
         : await this.#doubtAfterLoss(shard)
-    // The announced journals are read after the reports, since each member announces its journals before it reports.
+    // `lostTails` names the longest journal of the shard that any member has announced. It is read after the reports,
+    // since each member announces its journals before it reports.
     const longest = await lostTails.get(shard)
     if (longest !== undefined)
       throw new UnavailableError(
@@ -101,6 +109,8 @@ export class EmptyShards {
       )
     if (doubt !== undefined)
       logger.error({ shard, reason: doubt }, 'a shard starts empty, and may have had actors')
+    // A member may still come back with a journal from the earlier log. This note keeps that journal from being given
+    // up for the shard that starts empty now.
     if (incarnation > 1) await notes.update(emptyKey(shard), () => ({ incarnation }))
   }
 

@@ -6,6 +6,7 @@ import { assertLogNotReplaced, assertPosition, followCommits, type ReaderDeps } 
 import { assertNext } from '../shards/replicated-log.js'
 
 export interface JournalEnd extends Pick<Journal, 'position' | 'logPosition'> {
+  /** How far the shard has read each of its inboxes, according to the journal. */
   readonly taken: readonly InboxPosition[]
 }
 
@@ -21,8 +22,11 @@ export async function findMismatch(
 ): Promise<LogMismatchError | undefined> {
   const { commandsStream, journalStream } = deps.layout.names
   try {
+    // A journal without a commit has no position by which a replaced log would be noticed.
     if (end.logPosition === undefined) await assertLogNotReplaced(deps, shard)
     for (const position of await readLatestPositions(deps, shard, end)) {
+      // The inbox `sends` has the messages from other shards, which travel in the log's stream. A sequence of 0 means
+      // that nothing was read yet.
       const stream = position.inbox === 'commands' ? commandsStream : journalStream
       if (position.sequence > 0) await assertPosition(deps.connection, stream, shard, position)
     }
@@ -58,5 +62,6 @@ async function readLatestPositions(
   } finally {
     await reader.stop()
   }
+  // The other positions belong to sources, whose streams are not the cluster's own.
   return [...latest.values()].filter(({ inbox }) => inbox === 'commands' || inbox === 'sends')
 }

@@ -12,6 +12,7 @@ import type { Clock } from '#actors/ports/clock.js'
 const LASTING_INTERVALS = 6
 const GAP_INTERVALS_MAX = 3
 
+/** A mismatch with one stream, and when it was first and last found, on the monotonic clock. */
 interface Finding {
   readonly stream: unknown
   readonly since: number
@@ -23,7 +24,10 @@ export class SuspectedLosses {
   readonly #intervalMs: number
   readonly #startedAt: number
   /**
-   * The mismatch of each shard. A shard that has matched its streams since the member's start has the value undefined.
+   * A shard is in one of three states:
+   * - It has no key: it has not matched its streams since the member's start, so any mismatch counts as a loss.
+   * - Its value is undefined: it has matched its streams, and no mismatch was found since.
+   * - It has a finding: it has matched its streams, and a mismatch was found later.
    */
   readonly #findings = new Map<number, Finding | undefined>()
 
@@ -33,7 +37,10 @@ export class SuspectedLosses {
     this.#startedAt = clock.now()
   }
 
-  /** @param at when the shard is known to have matched its streams, in ms since 1970 */
+  /**
+   * Notes that a shard has matched its streams. A match from before the member's start is ignored.
+   * @param at the time of the match, such as that of a commit that was read from the log, in ms since 1970
+   */
   noteMatch(shard: number, at = this.#clock.now()): void {
     if (at >= this.#startedAt) this.#findings.set(shard, undefined)
   }

@@ -50,6 +50,7 @@ export class DetachedAttempts {
   readonly #deps: DetachedAttemptsDeps
   readonly #runners = new Set<DetachedRunner>()
   readonly #sending = new Set<Promise<void>>()
+  /** Set by `interrupt`, from when on the attempts are being ended. `#isOver` is set once nothing more is sent. */
   #isStopping = false
   #isOver = false
 
@@ -101,9 +102,11 @@ export class DetachedAttempts {
   }
 
   /**
-   * Waits until their results are stored, during the grace period and up to `withinMs` after it, then
-   * gives back the attempts without one: the new owners repeat them as the same attempts.
-   * Nothing runs when this resolves.
+   * Ends the attempts because the member stops. Nothing runs when this resolves.
+   *
+   * 1. The attempts that the grace period covers may finish undisturbed.
+   * 2. All signals are aborted, and the attempts get `withinMs` to return and to have their results stored.
+   * 3. The attempts without a result are given back, and the new owners repeat them as the same attempts.
    */
   async end(withinMs: number, grace = NO_GRACE): Promise<void> {
     const { clock } = this.#deps
@@ -111,6 +114,7 @@ export class DetachedAttempts {
       await Promise.all([...this.#runners].map(({ ended }) => ended))
       await this.#sent()
     }
+    // `interrupt` aborts the attempts that the grace period does not cover, and returns whether it has spared any.
     if (grace.ms > 0 && (this.interrupt(grace) || this.#sending.size > 0))
       await within(clock, grace.ms, allEnded)
     this.interrupt()

@@ -15,9 +15,13 @@ export function extentOf(shard: number, journal: Journal): JournalExtent {
   return { shard, historyFrom, position, logPosition, lastEntry: digestAt(journal, position) }
 }
 
-/** Whether the journal has the whole history of the other. @param incarnation of the cluster's present log */
+/**
+ * Returns whether the journal has the whole history of the other.
+ * @param incarnation the number of the cluster's present log, which grows each time the log is recreated
+ */
 export function covers(journal: Journal, other: JournalExtent, incarnation: number): boolean {
   const [end, otherEnd] = [journal.logPosition, other.logPosition]
+  // A journal that never was in a log cannot be compared, so it is covered only if it is empty.
   if (otherEnd === undefined) return other.position === 0
   if (end?.incarnation !== incarnation || otherEnd.incarnation !== incarnation) return false
   const isAsLong =
@@ -25,7 +29,8 @@ export function covers(journal: Journal, other: JournalExtent, incarnation: numb
     journal.position >= other.position &&
     end.sequence >= otherEnd.sequence
   if (!isAsLong) return false
-  // After a log has lost its end, the same positions hold other entries.
+  // After a log has lost its end, the same positions hold other entries, so the other's last entry is compared too. If
+  // either journal has removed that entry, the positions have to do.
   const entry = digestAt(journal, other.position)
   return entry === undefined || other.lastEntry === undefined || entry === other.lastEntry
 }

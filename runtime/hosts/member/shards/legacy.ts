@@ -24,8 +24,11 @@ interface Deps {
 /**
  * Returns the time at which a group changes from the stream to the journals. It is the earliest time from which the
  * journals have all events, and from which a group that last read the stream at `readAt` has seen none.
+ * @param formatSince since when the cluster writes its present format. If that is unknown, the result is infinity, and
+ *   the group begins at the journals' ends.
  */
 export function cutTime(readAt: number, formatSince: number | undefined, { clock, limits }: Deps): number {
+  // Retention may have removed the entries that are older than `HOLD_MS`. The change stays an hour clear of those.
   const held = clock.now() - HOLD_MS + HOUR_MS
   return Math.max(readAt + 2 * limits.clockSkewMsMax, formatSince ?? Number.POSITIVE_INFINITY, held)
 }
@@ -41,6 +44,8 @@ export async function heldSince(
   const page = await client.eventPage(source.type, offset).catch(() => undefined)
   if (page === undefined || page.gap) return now - HOLD_MS
   const next = page.events.find(({ event }) => isWanted(source, event.type))
+  // The group needs the entries from its next wanted event on. If the page has none, the group needs nothing before the
+  // page's end, which is now if the stream has no more.
   const at = next?.at ?? (page.isLast ? now : (page.events.at(-1)?.at ?? 0))
   // The stream is only roughly in the order of time.
   return Math.max(now - HOLD_MS, at - 2 * limits.clockSkewMsMax - limits.leaseMs)

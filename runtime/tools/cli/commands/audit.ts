@@ -46,6 +46,8 @@ async function audit(what: string | undefined, flags: Flags): Promise<void> {
   let count = 0
   for (const path of await pathsOf(flags))
     await withApi({ ...flags, path }, async api => {
+      // One record beyond the limit shows whether there are older ones. With `--erasures` the limit is infinite, so the
+      // pages have their default size.
       const page = (last: AuditView | undefined) =>
         api.audit({ ...filter, by, after: last?.id, limit: flags.erasures ? undefined : limit + 1 })
       for await (const record of pagesOf(page, limit + 1)) {

@@ -122,6 +122,7 @@ function run(type: string, operation: BatchOperation, flags: Flags): Promise<voi
 
 /** Prints which actors a batch would match. For a retry of failed actors, it prints how many would be resumed. */
 async function previewBatch(input: BatchInput, flags: Flags): Promise<void> {
+  // These are the conditions that the batch itself would use, with the defaults of its operation, which is `order`.
   const filter = { status: 'active' as const, ...selectionOf(queryOf(input), input.order) }
   await withApi(flags, async api => {
     const problem = await invalidFilterReason(api, filter)
@@ -137,6 +138,7 @@ async function previewBatch(input: BatchInput, flags: Flags): Promise<void> {
     }
     const matched = await api.count(filter)
     const first = (await pageOf({ limit: PREVIEWED_ACTORS })).map(({ address }) => address)
+    // A retry also resumes suspended actors. No filter tells them from quarantined ones, so both are counted together.
     const suspended = suspendedQueryOf(input)
     const quarantined = suspended && (await api.count(suspended))
     if (flags.json) return printJson({ matched, first, quarantined })
@@ -157,9 +159,11 @@ export async function runBatch(input: BatchInput, flags: Flags): Promise<void> {
     withApi(
       flags,
       async api => {
+        // A problem may belong to a built-in type, such as consumer groups, which is not among the program's types.
         if (!isBuiltInProblem(type, input.query.problem)) await assertKnownType(api, address, type)
         const problem = await invalidFilterReason(api, input.query)
         if (problem !== undefined) return problem
+        // The command id is fixed, so repeating the command with the same `--id` only follows the existing batch.
         await api.start({ address, input, id: BATCH_START_ID })
         if (!flags.json) printError(`batch ${id} continues if this command is stopped`)
         return followProgress(api, address, signal, flags)
@@ -167,6 +171,7 @@ export async function runBatch(input: BatchInput, flags: Flags): Promise<void> {
       signal,
     ),
   )
+  // A string is the reason why the filter was refused, and no batch was started.
   if (typeof ended === 'string') {
     process.exitCode = exitCodes.no
     return printError(ended)
@@ -201,6 +206,7 @@ async function followProgress(
       if (view !== undefined && !json && (view.context as BatchContext).matched > 0)
         printError(countsText(view))
     } catch (error) {
+      // The batch outlives a passing failure, such as a restart of the runtime, so the polling goes on too.
       if (!(error instanceof PerdureError) || !error.retryable) throw error
     }
     await new Promise(resolve => setTimeout(resolve, PROGRESS_MS))

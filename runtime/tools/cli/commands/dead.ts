@@ -81,6 +81,7 @@ function matches(letter: DeadLetterView, { type, event, error, since, before }: 
   if ((since !== undefined && letter.at < since) || (before !== undefined && letter.at >= before))
     return false
   if (error === undefined) return true
+  // The text may occur in the error as it is stored, with both code and name, or in the error as `list` prints it.
   const stored = `${letter.error.code ?? ''} ${letter.error.name}: ${explained(letter.error)}`
   return [stored, errorText(letter)].some(text => text.toLowerCase().includes(error.toLowerCase()))
 }
@@ -141,6 +142,7 @@ async function count(flags: SourceFlags & Filter): Promise<void> {
   const causes = new Map<string, { count: number; type: string; event: string; error: string }>()
   await withApi(flags, async api => {
     for await (const { address, event, error } of lettersOf(api, flags)) {
+      // The table shows the code of an error that has no class of its own. The JSON always has the name, for scripts.
       const cause = { type: idOf(address).type, event, error: flags.json ? error.name : nameOrCode(error) }
       const key = JSON.stringify(cause)
       causes.set(key, { count: (causes.get(key)?.count ?? 0) + 1, ...cause })
@@ -199,6 +201,7 @@ function actionSubcommand(name: string, description: string, how: LetterAction):
     .action(async (ids: readonly string[], flags: LetterActionFlags) => {
       const { all, type, event, error, since, before } = flags
       const isFiltered = [all, type, event, error, since, before].some(filter => filter !== undefined)
+      // Exactly one of the two must be given: filters or ids.
       if (isFiltered === ids.length > 0)
         command.error(
           'error: expected either ids of letters, or --all, --type, --event, --error, --since or --before',
@@ -221,6 +224,7 @@ async function applyToOne(
   { apply, done }: LetterAction,
 ): Promise<void> {
   const receipt = await apply(api, id, flags.reason)
+  // Only a retry reports `handled`. A `held` command is stored until its actor continues, so it may still be handled.
   const isUnhandled = 'handled' in receipt && !receipt.handled && !receipt.held
   if (isUnhandled) process.exitCode = exitCodes.no
   if (flags.json) printJson({ letter: id, ...receipt })

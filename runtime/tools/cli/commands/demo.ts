@@ -91,12 +91,14 @@ async function demo({ kill, orders, ...flags }: Flags): Promise<void> {
   const options = { ...flags, orders: orders ?? usual.orders, kills: kill ?? usual.kills }
   const program = fork(fileURLToPath(demoProgram), [JSON.stringify(options)])
   let failure: Error | undefined
+  // The program's only message is the error with which it fails.
   program.on('message', wireError => {
     failure = fromWireError(wireError) ?? Object.assign(new Error(), wireError)
   })
   // On Windows `kill` ends a process at once, and the console sends its signals to both.
   const interrupt = () => process.platform === 'win32' || program.kill('SIGINT')
   for (const name of STOP_SIGNALS) process.on(name, interrupt)
+  // That message may arrive after the exit, so the end of the channel is awaited too.
   const [[code, signal]] = await Promise.all([once(program, 'exit'), once(program, 'disconnect')])
   for (const name of STOP_SIGNALS) process.off(name, interrupt)
   if (failure !== undefined) throw failure

@@ -37,6 +37,7 @@ export function devCommand(): Command {
 }
 
 async function dev(module: string, _flags: object, command: Command): Promise<void> {
+  // All arguments after `dev` are passed on unparsed to `perdure run`.
   const given = command.parent?.args ?? []
   const args = given.slice(given.indexOf('dev') + 1)
   const files = new SourceWatch()
@@ -59,6 +60,8 @@ async function runOnce(args: readonly string[], files: SourceWatch, stop: AbortS
   let isStopping = false
   let isExiting = false
   child.on('message', message => (isExiting ||= Object(message).isExiting === true))
+  // After a kill, this resolves at once with the reason for a restart. A process that has exited by itself would only
+  // do so again, so then this waits for a change.
   const killed = ended.then(async ([code, signal]) => {
     if (signal !== null) return `the process was killed (${signal})`
     // Windows reports a kill as an exit with code 1. A process that exits by itself announces that in a message first.
@@ -69,6 +72,7 @@ async function runOnce(args: readonly string[], files: SourceWatch, stop: AbortS
     if (!isStopping) printError(`the process exited with code ${code}; it restarts when a file changes`)
     return changed
   })
+  // `why` is the reason for a restart, or undefined if the user has stopped the command.
   const why = await Promise.race([stopped.then(() => undefined), changed, killed])
   // Closing the channel stops the process. This works on every system, and also when this process is killed.
   isStopping = true
@@ -98,6 +102,9 @@ function spawnRuntime(args: readonly string[], files: SourceWatch): ChildProcess
   return child
 }
 
+/**
+ * Returns the paths in Node's report of loaded modules. Locations that are no files, such as `node:fs`, are dropped.
+ */
 function loadedFiles(message: unknown): string[] {
   const { 'watch:import': urls = [], 'watch:require': paths = [] } = message as Record<string, unknown[]>
   return [...urls, ...paths].flatMap(location => {

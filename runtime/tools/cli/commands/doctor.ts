@@ -70,7 +70,8 @@ async function ofCluster(flags: Flags): Promise<readonly Finding[]> {
     // would wait for it.
     const hasOwners = findings.some(({ about, verdict }) => about === 'shards' && verdict === 'good')
     if (!hasOwners) return findings
-    // The finding about versions is left out, because it compares with the definitions of only one member.
+    // Of the checks that a single runtime gets too, those of sources are always shown, and the others only if they find
+    // something. The finding about versions is left out, because it compares with the definitions of only one member.
     return [
       ...findings,
       ...(await ofActors(cluster.api)).filter(
@@ -78,6 +79,7 @@ async function ofCluster(flags: Flags): Promise<readonly Finding[]> {
       ),
     ]
   }).catch((error: unknown) => {
+    // If some of the cluster's streams are missing, connecting fails with `isGone`. That is a finding, not an error.
     if (!(error instanceof SetupError) || error.details.isGone !== true) throw error
     return lostStreamFindings(error.details.lost as readonly LostStream[])
   })
@@ -97,6 +99,8 @@ export async function ofClusterOrDirectory(flags: Flags, path: string): Promise<
     return await ofCluster(flags)
   } catch (error) {
     const isNamed = serversOf(flags) !== undefined
+    // No cluster is found if no server answers at the default address, or if the servers lack the cluster's streams. In
+    // the second case the error has the field 'it', which stands for a stream as a whole.
     const isAbsent =
       error instanceof UnavailableError
         ? !isNamed

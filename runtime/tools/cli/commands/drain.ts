@@ -34,6 +34,8 @@ async function drain(named: string | undefined, flags: Flags): Promise<void> {
   const result = await withCluster(flags, async cluster => {
     const { members } = await cluster.tables()
     const member = selectedMember(named, members, flags)
+    // One request waits only for a limited time. It is repeated for as long as other members are fetching histories
+    // from this one, which `fetched` lists by shard.
     for (;;) {
       const result = await drainMember(cluster, member)
       if (result.drained || !result.fetched?.length) return { member, ...result }
@@ -41,6 +43,8 @@ async function drain(named: string | undefined, flags: Flags): Promise<void> {
         printLine(`waiting for the histories of shards ${result.fetched.join(', ')} to be copied`)
     }
   })
+  // `histories` are the shards whose history has yet to reach their owner and standby. `lastCopies` are those among
+  // them whose history no other member has.
   const { member, drained, histories = [], lastCopies = [] } = result
   if (!drained) process.exitCode = exitCodes.no
   if (flags.json) return printJson({ member, drained, ...(histories.length > 0 && { histories }) })

@@ -40,6 +40,8 @@ async function history(actor: Address, flags: Flags): Promise<void> {
     flags.json ? printJson(entry) : printLine(entryLine(entry, terminalColumns()))
   await interruptible(signal =>
     withApi(flags, async api => {
+      // `last` is the number of the entry after which printing continues. It advances with each printed entry, whereas
+      // `flags.last` is a count.
       let last =
         flags.last === undefined
           ? flags.after
@@ -56,6 +58,7 @@ async function history(actor: Address, flags: Flags): Promise<void> {
         last = entry.seq
       }
       if (!flags.follow) return
+      // A change only tells that there are new entries, which are then read from the history.
       for await (const state of api.changes({ address: actor, after: last, signal })) {
         if (state.seq <= last) continue
         for await (const entry of past()) {

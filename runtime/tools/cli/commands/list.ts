@@ -115,9 +115,11 @@ async function printRows(
   asked: Input<'list'>,
   { limit = defaultRows, why = false }: Flags,
 ): Promise<void> {
+  // One row beyond the limit shows whether there are more.
   const rows = await all(listed(api, asked, { limit: limit + 1, why }))
   if (rows.length === 0) return printNone(api, asked)
   const shown = rows.slice(0, limit)
+  // A column that is `false` below is left out. The start time is shown only if a time sorts or filters the list.
   const isByAge = (asked.order ?? asked.olderThanMs ?? asked.newerThanMs) !== undefined
   printTable(
     shown,

@@ -167,6 +167,7 @@ function causeText({ name, message = '(various messages)', detail }: ProblemView
  * the end of the detail that it quotes.
  */
 function repeats(message: string, detail: string): boolean {
+  // `long` is what follows a prefix such as `Error: ` in a message that is long enough to have been cut.
   const long = /^\w+: (.{150,})/.exec(message)?.[1]
   return message.endsWith(`: ${detail}`) || (long !== undefined && detail.startsWith(long))
 }
@@ -199,10 +200,12 @@ async function showProblem(id: string, flags: Flags): Promise<void> {
 
 function problemText(problem: ProblemView): string {
   const { kind, type, activity, count, firstAt, lastAt, example } = problem
+  // A paused call always waits for an operator. Calls that have kept failing for `STUCK_MS` are unlikely to heal.
   const needsOperator = kind === 'paused' || (kind === 'retrying' && lastAt - firstAt >= STUCK_MS)
   return formatFields([
     [
       'kind',
+      // The kind `failed` also covers three problems of actors that are still running. Their `activity` tells which.
       isOfTasks(problem)
         ? 'failed task of a running workflow'
         : activity === SAGA_COMPENSATION
@@ -253,6 +256,7 @@ async function previewRetry(problem: string, flags: Flags): Promise<void> {
       'one whose members are all retried',
     )
   const summary = await withApi(flags, async api => {
+    // This call only throws `NotFound` for an unknown problem.
     await typeOfProblem(api, problem)
     return retrySummary(
       page => api.problemMembers({ id: problem, ...page }),
