@@ -19,8 +19,8 @@ export function orderState(value: unknown): string {
 }
 
 /**
- * Returns the name of the outermost state, such as `reviewing` for `{ reviewing: 'asking' }`. The exception is `{
- * compensating: 'unresolved' }`, which gives `unresolved`, since that order waits for an operator.
+ * Returns the name of the outermost state, such as `reviewing` for `{ reviewing: 'asking' }`. The exception is an order
+ * that waits for an operator: `{ compensating: 'unresolved' }` gives `unresolved`.
  */
 function outermost(value: unknown): string {
   if (typeof value !== 'object' || value === null) return String(value)

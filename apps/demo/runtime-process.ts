@@ -33,8 +33,8 @@ const runtime = await createRuntime({
   services: external.services,
   path: journalDirectory(directory),
   limits: {
-    // After a crash, the runtime steps as many commands as one commit can hold one by one, which is slow. No more than
-    // `inFlightMax` commands are ever in flight, so a low limit keeps the restarts short.
+    // After a kill, the runtime looks for a poison command among this many arrivals, which is slower than its normal
+    // work. No more than `inFlightMax` commands can have been in flight at the kill.
     commitCommandsMax: inFlightMax,
   },
   onFailed: fail,

@@ -43,7 +43,7 @@ export async function readFollowUp(client: Client, orderId: string): Promise<Ord
   const snapshot = await actor.getSnapshot()
   if (snapshot?.value !== 'cancelled' && snapshot?.value !== 'rejected')
     return { holds: [], lateShipments: [], mayChange: false }
-  // This actor remembers since when the service has been releasing uncharged payments. Older orders get no release.
+  // This actor remembers since when the service has been releasing uncharged payments.
   const releases = await client.actor(feed, releasesFeed).getSnapshot()
   return planFollowUp(snapshot, await readEnd(actor.history()), releases?.context.since)
 }

@@ -48,8 +48,8 @@ export async function eraseCustomer(client: Client, customer: string): Promise<E
     client.list(afterSale, { where: { customer } }),
   ])
     for await (const { key } of list) ids.add(key)
-  // The staff names a guest as `guest:<order id>`. Some shops send every guest with the customer id `allGuests`, and
-  // the queries above do not find such an order under the guest's name. So the order is read by its id.
+  // The staff names a guest as `guest:<order id>`. Some shops send every guest with the customer id 0 (`allGuests`),
+  // and the queries above do not find such an order under the guest's name. So the order is read by its id.
   const guestOrder = /^guest:(.+)/.exec(customer)?.[1]
   if (guestOrder && (await readOrderFile(client, guestOrder)).purchase?.customer === allGuests)
     ids.add(guestOrder)

@@ -67,7 +67,7 @@ export function fitCurves(
   const total = (isFraud: boolean): number =>
     samples.reduce((sum, sample) => sum + (sample.isFraud === isFraud ? sample.weight : 0), 0)
   const weights = new Float64Array(size)
-  // The fit begins with the bias at the overall log-odds of fraud, and ends when no weight moves by more than 0.01.
+  // The fit begins with the bias at the overall log-odds of fraud.
   weights[0] = Math.log(total(true) / total(false))
   for (let round = 0, moved = 1; round < 50 && moved > 0.01; round++) {
     const gradient = new Float64Array(size)

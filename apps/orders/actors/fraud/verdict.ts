@@ -28,8 +28,8 @@ export const underpaid: FraudVerdict = {
 
 /** The payment is missing, or over 1 % short. No model is asked about such a purchase. */
 export function isUnderpaid({ amount, listed }: Purchase): boolean {
-  // `listed` is the price of the items, and is undefined if the shop listed none. Whole cents are compared, so that
-  // binary fractions cannot tip the result.
+  // `listed` is the price of the items with their freight, and is undefined if the shop listed no items. Whole cents
+  // are compared, so that binary fractions cannot tip the result.
   return listed === undefined ? amount <= 0 : 100 * Math.round(amount * 100) < 99 * Math.round(listed * 100)
 }
 

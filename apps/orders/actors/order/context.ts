@@ -32,7 +32,7 @@ export interface OrderContext {
    * must be withheld or lowered, because of a chargeback or a refund that was made elsewhere.
    */
   readonly withheld?: number
-  /** What the after-sale actor has last told the order about refunds and chargebacks. Absent if there are none. */
+  /** What the after-sale actor has last told the order about refunds and chargebacks. Absent before its first ask. */
   readonly afterSale?: RefundSummary
   /** The after-sale actor has refunded the whole order before any shipment was handed over. */
   readonly isRefundedUnshipped?: boolean

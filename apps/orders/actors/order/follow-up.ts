@@ -55,8 +55,8 @@ export function latePurchases({ late }: OrderEnd): (Purchase & { readonly receiv
  */
 function planPlatformRefund({ purchase, facts, bookings }: OrderContext, end: OrderEnd): OrderFollowUp {
   const nothing = { holds: [], lateShipments: [], mayChange: false }
-  // `facts.CANCEL` is the time of the CANCEL that ended the order. If a CANCEL of the shop has that time, it is the
-  // one.
+  // `facts.CANCEL` is the time of the CANCEL that ended the order. If one of the shop's own CANCELs has that time, the
+  // shop has canceled the order.
   if (!purchase || purchase.intake?.isShadow || end.shopCancels.some(at => at === facts.CANCEL))
     return nothing
   const isPaid =

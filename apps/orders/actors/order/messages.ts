@@ -89,7 +89,7 @@ const reserveRefund = update((context, event) => {
   const { charges, isRefundedUnshipped: wasUnshipped = false } = context
   const left = subtractAmounts(charges, afterSaleRefundParts(event, charges))
   // `wanted` becomes the amount that is reserved: all that was asked for, or 0. The after-sale actor sees which it was
-  // from the total `refunded` in the order's answer.
+  // from `noted.refunded` in the order's answer.
   const canRefund = isFullyCharged(context) && !context.purchase?.intake?.isPaidElsewhere
   const wanted = canRefund && event.wanted <= sumAmounts(left) ? event.wanted : 0
   // A summary has `parts` only if its refunds did not take the newest charge first. The reservation then joins them.

@@ -121,7 +121,6 @@ export const orderMachine = orderSetup.createMachine({
           'cancelled',
           publish('CANCELLED', 'shop', ({ reason, unresolved }) => ({ reason, byHand: unresolved })),
         ),
-        // Sends the final amounts to the after-sale actor, which opens the cases that the cancellation has left.
         'handOverCases',
       ],
     },

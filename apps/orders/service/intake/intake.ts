@@ -25,7 +25,7 @@ export function readMessage(
   // Only the messages about refunds and chargebacks have an `id`.
   if ('id' in data) return readClaim(data, options)
   const { orderId, ts: at = receivedAt, ...fact } = data
-  // A shop may never report the handover to the carrier, so a delivery counts as that too.
+  // A shop need not report the handover to the carrier, so a delivery counts as that too.
   if (fact.type === 'DELIVERED') return { orderId, event: { ...fact, at, impliesHandover: true } }
   if (fact.type !== 'CANCEL') return { orderId, event: { ...fact, at } }
   const { shipment, ...cancel } = fact

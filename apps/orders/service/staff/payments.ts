@@ -39,7 +39,7 @@ export function paymentsTable(file: OrderFile, links: Links): Html | undefined {
 }
 
 function paymentRows({ orderId, order, afterSale, purchase }: OrderFile): Row[] {
-  // If the order was deleted, its after-sale actor still has a copy of the charges that the shop has kept.
+  // If the order was deleted, its after-sale actor still lists the charges in `sale.kept`.
   const charges = order?.context.charges ?? afterSale?.sale?.kept ?? []
   const releases = afterSale?.releases ?? []
   // If the purchase came after the order's end, its payments are known only from the releases.

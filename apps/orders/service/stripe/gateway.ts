@@ -88,7 +88,7 @@ export class StripeGateway {
   async release(request: ReleaseRequest): Promise<{ released: boolean }> {
     const intent = await this.#stripe.paymentIntents.retrieve(request.reference!)
     const mark = await this.#marks.check(request.orderId, intent)
-    // An intent without a mark is not changed. If the customer has paid it, the staff gets a case.
+    // An intent without a mark is not changed. If it has succeeded or is processing, the staff gets a case.
     if (mark === 'missing') await this.#notices.reportUnmarked(request.orderId, intent)
     if (mark !== 'own') return { released: false }
     if (intent.status === 'succeeded') return { released: await this.#payBack(intent, request) }
