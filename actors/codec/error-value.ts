@@ -453,7 +453,10 @@ function textOf(value: unknown): string | undefined {
   return value === null || hasLegacyValues() ? undefined : jsonOf(value)
 }
 
-/** Returns the JSON of a value without its credentials, which are recognized as strictly as in a client's error. */
+/**
+ * Returns the JSON of a value. Except by the legacy rules, it leaves out credentials, which are recognized as strictly
+ * as in a client's error.
+ */
 function jsonOf(value: unknown): string | undefined {
   const shown = (name: string, part: unknown) =>
     isWithheld(name, part, true) && !hasLegacyValues() ? undefined : part

@@ -35,7 +35,7 @@ export function keptUpTo<Item>(list: readonly Item[], length: number): readonly 
   return kept(list.slice(0, length), list, length)
 }
 
-/** Gives `list` the cached groups of `before`, except for the group with the index `changedAt`, and returns `list`. */
+/** Gives `list` the cached groups of `before`, except for the group of the item at `changedAt`, and returns `list`. */
 function kept<Item>(list: readonly Item[], before: readonly Item[], changedAt: number): readonly Item[] {
   if (list.length < KEPT_ITEMS_MIN) return list
   const groups = groupsByList.get(before)?.slice(0, Math.ceil(list.length / GROUP_ITEMS)) ?? []

@@ -116,7 +116,7 @@ export class OptionNames<Options> {
     const { others = 'warn', refused, ignored } = this.#rules
     const option = name.slice(0, NAME_CHARS_MAX)
     const unknownOption = `${this.#subject} has no option '${option}'`
-    // The caller has passed a signal in place of `{ signal }`, and `name` is one of the signal's own properties.
+    // The caller has passed a signal in place of `{ signal }`, and `name` is a property of the signal.
     if (options instanceof AbortSignal) return this.#notAnObject(options)
     const advice = adviceIn(ignored, name)
     if (advice === undefined) {

@@ -60,7 +60,7 @@ function hostsOf(headers: Headers): string[] {
 }
 
 function wasPreflighted(headers: Headers, hasDataType: boolean): boolean {
-  // Over plain HTTP a browser sends no `Sec-Fetch-Mode`, so the other headers decide.
+  // Over plain HTTP a browser sends `Sec-Fetch-Mode` only to localhost. Without it, the other headers decide.
   const { authorization, 'sec-fetch-mode': mode = 'cors' } = headers
   // Forms and `no-cors` requests are never preflighted: a header that suggests it comes from a proxy.
   if (mode !== 'cors') return false

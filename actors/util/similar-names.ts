@@ -16,8 +16,8 @@ export function nearestFirst(asked: string, names: Iterable<string>): string[] {
 function nameDistance(asked: string, given: string): number {
   const [written, name] = [asked.toLowerCase(), given.toLowerCase()]
   const last = name.slice(name.lastIndexOf('.') + 1)
-  // The half points rank a prefix after a distance of 0 and before one typing error, and a match of the last segment
-  // just after an equally good match of the whole name.
+  // The half points rank a prefix, which may be the whole name, before one typing error. They rank a mistyped last
+  // segment just after a whole name with as many errors.
   if (name.startsWith(written) || last.startsWith(written)) return 0.5
   return Math.min(distance(written, name), distance(written, last) + 0.5)
 }
