@@ -31,6 +31,7 @@ try {
  * stack.
  */
 function printFailure(error: unknown): number {
+  // Commander also throws after it has printed the help or the version.
   if (error instanceof CommanderError && error.exitCode === 0) return exitCodes.done
   const code = error instanceof CommanderError ? exitCodes.badInput : exitCodeOf(error)
   if (wantsJson(process.argv)) {

@@ -60,6 +60,7 @@ async function system(flags: SourceFlags): Promise<void> {
 }
 
 function fieldsOf({ at, position, commandsWaiting, activitiesRunning, load, cluster }: SystemView) {
+  // A sample that is more than two periods old is not the current load. Without a newer one, the rate is shown as 0.
   const last = load?.samples.findLast(sample => sample.at > at - 2 * load.periodMs)
   return [
     ['position', position],
@@ -77,6 +78,7 @@ function printSection<Item>(items: readonly Item[], columns: Columns<Item>): voi
   printTable(items, columns)
 }
 
+/** Says who runs a queue's activities. `isElsewhere` means that the runtime leaves them to workers. */
 function runsOn({ hasWorker, isElsewhere, workers = [] }: QueueView): string {
   if (hasWorker === true) return workers.join(', ') || 'workers'
   return isElsewhere ? 'nothing: no worker' : 'the runtime'

@@ -38,6 +38,7 @@ async function timeline(actor: Address, flags: Flags): Promise<void> {
   const { after, before, limit } = flags
   const found = await withApi(flags, api => api.timeline({ address: actor, after, before, limit }))
   if (flags.json) return printJson(found)
+  // The rows cover the entries from `after + 1` to `to`. The journal still has those from `firstSeq` to `lastSeq`.
   if (found.after >= found.firstSeq) printLine(`earlier entries: --before ${found.after + 1}`)
   else if (found.firstSeq > 1) printLine(`entries before ${found.firstSeq} are no longer kept`)
   const columns = fields('entry', 'time', 'took', 'kind', 'name', 'status', 'details')
@@ -76,6 +77,7 @@ function linesOf(row: TimelineRow): Record<string, string>[] {
 }
 
 function spanOf({ seq, endSeq, startedAt, endedAt }: TimelineRow | TimelineAttempt) {
+  // Something that began and ended in the same entry, such as an event, has no duration to show.
   const hasLength = startedAt !== undefined && endedAt !== undefined && seq !== endSeq
   return {
     entry: String(seq ?? endSeq ?? ''),
@@ -96,11 +98,13 @@ function took(ms: number): string {
   return `${Number((ms / size).toFixed(1))}${unit}`
 }
 
+/** Returns the text of a row's column `details`. `hasAttempts` says that its attempts are listed below it. */
 function detailsOf(row: TimelineRow, hasAttempts: boolean): string {
   const { kind, actor, caller, input, output, dueAt, endSeq } = row
   const { type: _, ...payload } = Object(input)
   // A suspension shows only the text of its error, because the stack would fill the line.
   if (kind === 'operation' && row.name === 'suspend') payload.error = errorText(payload)
+  // The column `name` already has the type of an event or an operation, so only its other fields are shown here.
   const isEvent = (kind === 'event' || kind === 'timer') && Object(input).type === row.name
   const shown =
     isEvent || kind === 'operation' ? (Object.keys(payload).length === 0 ? undefined : payload) : input
@@ -112,6 +116,7 @@ function detailsOf(row: TimelineRow, hasAttempts: boolean): string {
     output === undefined ? '' : `-> ${formatValue(output)}`,
     row.inferred ? '(inferred by changed code)' : '',
     dueAt === undefined || endSeq !== undefined ? '' : `due at ${formatTime(dueAt)}`,
+    // The error is not repeated if the line of the last attempt shows one.
     hasAttempts && row.attempts?.at(-1)?.error !== undefined ? '' : errorText(row),
   ]
   return parts.filter(Boolean).join(' ')

@@ -69,6 +69,8 @@ const JOURNAL_ADVICE: Partial<Record<SetupErrorCode, string>> = {
  */
 export async function directoryFindings(path: string, actors: string | undefined): Promise<Finding[]> {
   await assertNotHeldElsewhere(path)
+  // An embedded runtime keeps one journal in the directory, and a cluster's member keeps one for each shard. A
+  // directory with both is checked as both. One with neither counts as embedded, and fails for its missing journal.
   const isOfMember = shardsIn(path).length > 0 || existsSync(join(path, MEMBER_FILE))
   const isEmbedded = existsSync(join(path, 'journal.db')) || !isOfMember
   const bindings = actors === undefined ? undefined : await bindingsOf(actors)
@@ -91,7 +93,9 @@ export async function directoryFindings(path: string, actors: string | undefined
     // A member's shards are compared only with the definitions that the user has given. The member's own definitions
     // may lack a version during a rolling deploy.
     ...(isEmbedded || bindings === undefined ? [] : versionFindings(totalCounts(shards), types)),
+    // Several shards may refuse the definitions. Only the first refusal is reported.
     ...shards.flatMap(({ refusals }) => refusals).slice(0, 1),
+    // The first check is that of the embedded journal, and has an `integrity` only if the journal could be read.
     ...(isEmbedded && checks[0]?.integrity !== undefined
       ? await groupFindings(path, running !== undefined)
       : []),
@@ -111,6 +115,10 @@ async function liveFindings(path: string): Promise<Finding[]> {
   }
 }
 
+/**
+ * Reads the findings about consumer groups, sources and queued events from the journal. Those about sources are left
+ * out while a runtime is running, since `liveFindings` has them.
+ */
 async function groupFindings(path: string, isRunning: boolean): Promise<Finding[]> {
   const journal = openReadOnly(path)
   const system = storedSystem({
@@ -151,6 +159,7 @@ async function runtimeFinding(path: string): Promise<{ finding: Finding; running
 function withoutSocket(path: string): string {
   const pid = runningHolder(path)?.pid
   if (pid !== undefined) return `running, pid ${pid}, without a control socket`
+  // A runtime has this file for as long as it holds the directory, and leaves it behind when it is killed.
   return existsSync(join(path, 'holder.json'))
     ? 'not running on this machine; it was killed, or is running on another machine'
     : 'not running'
@@ -162,6 +171,7 @@ interface JournalCheck {
   readonly integrity?: JournalIntegrity
 }
 
+/** Checks one journal for damage. If it can be read, `more` is called while it is open, and adds further findings. */
 function checkJournal(about: string, path: string, more: (journal: Journal) => Finding[]): JournalCheck {
   try {
     const journal = openReadOnly(path)
@@ -175,6 +185,7 @@ function checkJournal(about: string, path: string, more: (journal: Journal) => F
     }
   } catch (error) {
     if (!(error instanceof SetupError) || error.code === 'JournalMissing') throw error
+    // An old journal is not damaged: the next runtime that starts on it migrates it.
     const verdict = error.code === 'JournalTooOld' ? STORED_NAME.warning : 'bad'
     return { findings: [{ about, verdict, found: error.message, advice: JOURNAL_ADVICE[error.code] }] }
   }
@@ -189,6 +200,7 @@ interface ShardCheck extends JournalCheck {
 function checkShard(shard: number, path: string, bindings: Bindings | undefined): ShardCheck {
   let counts: readonly ActorCount[] = []
   let refusals: readonly Finding[] = []
+  // The callback adds no findings. It only collects `counts` and `refusals`, which the caller combines over all shards.
   const check = checkJournal(`journal of shard ${shard}`, shardDirectory(shard, { path }), journal => {
     if (bindings === undefined) return []
     counts = journal.counts()
@@ -225,6 +237,7 @@ function recordFindings(journal: string, { damagedRecords }: JournalIntegrity): 
   ]
 }
 
+/** A member that cannot use its journal of a shard sets it aside: it renames the directory, and reads the log again. */
 function memberFindings(path: string): Finding[] {
   const aside = [...new Set(shardsSetAside(path))]
   const advice = 'the log has replaced them: delete shard-N.set-aside-… once you no longer need their history'
@@ -243,6 +256,7 @@ function memberFileFindings(path: string): Finding[] {
     const file = readMemberFile(path)
     const cluster = file?.cluster === undefined ? 'a cluster' : `'${file.name}' with id ${file.cluster}`
     const advice = "these are one member's copies: check the cluster with 'perdure doctor --nats …'"
+    // The member's file has a copy of the cluster's settings, so a pause can be reported without asking NATS.
     const copy = file?.settings?.[STORED_NAME.clusterPause] as { readonly pause?: Pause } | undefined
     return [
       { about, verdict: 'note', found: `a member of ${cluster}`, advice },
@@ -293,12 +307,14 @@ function actorFigures(journal: Journal): ActorFigures {
     return { count, first: first.map(({ address }) => address) }
   }
   const [letter] = failedLetters(journal, undefined, 1)
+  // The journal computes the problems in slices, so that a runtime can work in between. Here all slices run at once.
   const slices = journal.problems(undefined)
   let slice = slices.next()
   while (!slice.done) slice = slices.next()
   return {
     problems: slice.value.problems,
     deadLetters: letter && {
+      // Events that wait for room in their actor are stored among the dead letters too, but have not failed.
       count: journal.countDeadLetters() - new QueuedLetters(journal).size,
       oldest: formatTime(letter.at),
     },

@@ -24,6 +24,7 @@ export function duration(text: string): number {
 
 /** Parses an ISO 8601 time, or a duration that means so long ago, to milliseconds since 1970. A time without a zone is UTC, as in tables. */
 export function pastTime(text: string): number {
+  // Numbers with units, such as `2h` or `1h 30m`, are a duration. Anything else must be a day with an optional time.
   if (/^([\d.]+ ?[a-z]+ ?)+$/.test(text)) return new SystemClock().now() - duration(text)
   const [, day, time = '00:00', zone = 'Z'] =
     /^(\d{4}-\d\d-\d\d)(?:[T ]([\d:.]+) ?(Z|[+-][\d:]+)?)?$/i.exec(text) ?? []

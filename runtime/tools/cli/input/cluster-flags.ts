@@ -36,8 +36,8 @@ export function clusterNameOption(): Option {
 }
 
 /**
- * The option `--cluster-name` for a member. It has no default value, because a member that names no cluster is checked
- * more strictly.
+ * The option `--cluster-name` for a member. It has no default value, because the runtime must know whether a name was
+ * given: a new member that names no cluster is refused if it has no actor type in common with the running members.
  */
 export function memberClusterNameOption(): Option {
   return new Option('--cluster-name <name>', 'name of the cluster (default: "perdure")')

@@ -48,6 +48,7 @@ export async function definitionsOf(module: string): Promise<readonly Definition
  */
 export async function exportedHooks(module: string): Promise<Hooks> {
   const exported = await load(module)
+  // A CommonJS module may have its exports only under `default`. A named export takes precedence.
   const { services, aroundActivity, onActorError }: typeof exported = {
     ...(exported.default as object),
     ...exported,
@@ -65,6 +66,7 @@ export async function exportedHooks(module: string): Promise<Hooks> {
 export async function exportedOutbox(module: string): Promise<Outbox | undefined> {
   const exported = await load(module)
   const outbox = (await (exported.outbox ?? Object(exported.default).outbox)) as Outbox | undefined
+  // Only a real outbox has the symbol `outboxStore`.
   return outbox?.[outboxStore] && outbox
 }
 

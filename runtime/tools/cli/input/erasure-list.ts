@@ -20,6 +20,7 @@ import { address } from './arguments.js'
  */
 export function readErasureList(file: string, now: number): ErasureList {
   const list = new Map<string, AuditRecord>()
+  // A line that only names an actor has no time, so the actor counts as erased `now`.
   const ofActor = (root: Address) => {
     assertErasable(root)
     return erasureRecord(root, { via: 'cli' }, now)
@@ -31,6 +32,7 @@ export function readErasureList(file: string, now: number): ErasureList {
       const line = text.trim()
       if (line === '') continue
       const record = line.startsWith('{') ? recordOf(JSON.parse(line)) : ofActor(address(line))
+      // `record.actor` is the hash of the address, so both kinds of line have the same key for one actor.
       if (record.at >= (list.get(record.actor)?.at ?? record.at)) list.set(record.actor, record)
     }
   } catch (error) {

@@ -17,8 +17,10 @@ export async function whyUnhandled(api: Api, actor: Address, event: string): Pro
   const events = await eventsOf(api, actor)
   if (events === undefined) return plain
   if (!Object.hasOwn(events, event)) return noSuchEvent(actor, event, Object.keys(events))
+  // `states` are the states that handle the event. An empty list means that every state handles it.
   const states = events[event]!
   const view = await api.get({ address: actor })
+  // An actor that has ended has no active states, so even an event that every state handles gets the `plain` answer.
   const active = view?.status === 'active' ? statePaths(view.value) : []
   if (active.some(state => states.length === 0 || states.includes(state)))
     return `a guard has refused ${event}, or its transition does nothing`
@@ -63,6 +65,10 @@ export async function unknownFilter(
   return ofState ?? (tag === undefined ? undefined : unknownState(api, type, `#${tag}`))
 }
 
+/**
+ * Explains that no actor can be in `state`, which is a path such as `a.b` or a tag such as `#late`. Returns undefined
+ * if some actor can, or if the states of a type are not known, as for a workflow.
+ */
 async function unknownState(api: Api, type: string | undefined, state: string): Promise<string | undefined> {
   const types = (await typesOf(api)).filter(candidate => type === undefined || candidate.type === type)
   const names = new Set<string>()
@@ -84,6 +90,7 @@ async function typesOf(api: Api): Promise<readonly TypeView[]> {
   return (await api.describe()).types
 }
 
+/** Lists the first few names, those most similar to `asked` first. `asked` is empty if there is no name to correct. */
 function nearestNames(asked: string, names: readonly string[]): string {
   const shown = nearestFirst(asked, names).slice(0, SUGGESTIONS_MAX)
   const more = names.length - shown.length

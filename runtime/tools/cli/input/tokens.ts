@@ -77,6 +77,8 @@ function authorizing(tokens: readonly Token[]): AccessOptions['authorize'] {
     const given = digestOf(/^Bearer +(\S+)$/i.exec(headers.authorization ?? '')?.[1] ?? '')
     // All digests have the same length, and all are compared, so the time taken says nothing about a secret.
     const [token] = tokens.filter(({ digest }) => timingSafeEqual(digest, given))
+    // The hook returns undefined for an unknown caller (401), false for a missing role (403), and else the caller's
+    // name.
     return token === undefined ? undefined : token.roles.includes(role) && token.name
   }
 }

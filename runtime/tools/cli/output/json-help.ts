@@ -7,6 +7,7 @@ export type Shell = 'sh' | 'PowerShell' | 'cmd'
 /** The shell that started this process, as far as environment variables show it. */
 export function shellOf(env: NodeJS.ProcessEnv, platform: NodeJS.Platform): Shell {
   if (platform !== 'win32') return env.PSModulePath === undefined ? 'sh' : 'PowerShell'
+  // On Windows, a POSIX shell such as Git Bash sets one of these variables.
   if (env.SHELL !== undefined || env.MSYSTEM !== undefined) return 'sh'
   // Only cmd exports its prompt.
   return env.PROMPT === undefined ? 'PowerShell' : 'cmd'
@@ -43,6 +44,7 @@ function repairedJson(text: string): RepairedJson | undefined {
   const isCurly = text.search(CURLY_DOUBLE) >= 0 || text.search(CURLY_SINGLE) >= 0
   const straight = text.replace(CURLY_DOUBLE, '"').replace(CURLY_SINGLE, "'")
   const bare = straight.replace(/^'([\s\S]*)'$/, '$1')
+  // Each pair is a possible repair and the mistake that it undoes. The first repair that gives valid JSON wins.
   const causes: readonly (readonly [string, string])[] = [
     [
       bare,
@@ -58,12 +60,14 @@ function repairedJson(text: string): RepairedJson | undefined {
 
 /** Restores the quotes in `{by:ann,n:1}`. */
 function withQuotes(text: string): string {
+  // A word is whatever stands between JSON's punctuation. It gets quotes unless it is a number, a boolean or null.
   return text.replace(/[^\s{}[\],:"][^{}[\],:"]*/g, word => {
     const trimmed = word.trimEnd()
     return /^(true|false|null|-?\d[\d.eE+-]*)$/.test(trimmed) ? word : JSON.stringify(trimmed)
   })
 }
 
+/** Only an object or an array counts, since `withQuotes` turns any single word into a valid JSON string. */
 function isJson(text: string): boolean {
   try {
     const value: unknown = JSON.parse(text)

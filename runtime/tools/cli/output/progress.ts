@@ -41,6 +41,7 @@ export function withProgress<Result>(
   const startedAt = clock.elapsed()
   let printedAt = startedAt
   let describeStep = describe
+  // Prints the current step, unless a line was printed within the last `ms` milliseconds.
   const printAfter = (ms: number, suffix = ''): void => {
     if (isQuiet || clock.elapsed() - printedAt < ms) return
     printedAt = clock.elapsed()
@@ -52,6 +53,7 @@ export function withProgress<Result>(
   })
   return work((step, done, total) => {
     describeStep = () => formatStep(step, done, total)
+    // A step with a count is printed up to once a second. One without has less to tell, and is printed less often.
     printAfter(done === undefined ? SILENCE_MS_MAX : TERMINAL_MS)
   }).finally(stop)
 }

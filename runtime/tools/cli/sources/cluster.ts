@@ -30,6 +30,10 @@ export function clusterOf(flags: ClusterFlags) {
   return name === undefined ? options : { ...options, name }
 }
 
+/**
+ * Connects to the cluster. One that `backup --retire` has retired is refused, except with `mayBeRetired`, which is for
+ * the commands that complete or undo a retirement.
+ */
 export async function connectTo(
   flags: ClusterFlags,
   { mayBeRetired = false } = {},

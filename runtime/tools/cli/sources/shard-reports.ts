@@ -63,6 +63,7 @@ function reportOf(row: ShardRow, copies: ReadonlyMap<string, LocalShard>, tail: 
   // The standby may have answered later than the owner.
   const lag =
     position === undefined || standby === undefined ? undefined : Math.max(0, position - standby.position)
+  // A fault of the owner's copy comes before one of the standby's. `noSpace` says why commits cannot be stored.
   const problem =
     own?.error ??
     own?.noSpace ??

@@ -136,6 +136,7 @@ export function withClusterAsMember<Result>(
 export function asThisUser(api: Api): Api {
   const attributed = forwardingApi((name, input) => {
     const { role } = verbOf(name)
+    // Verbs of these two roles change something, and record their caller. Reads and the verbs of workers do not.
     const isRecorded = role === 'act' || role === 'operate'
     const request = isRecorded
       ? { ...input, caller: input.caller ?? { name: userName(), via: 'cli' } }
@@ -206,6 +207,7 @@ export async function withCommandId<Result>(
   try {
     return await work(id)
   } catch (error) {
+    // A message that already names the id needs no addition.
     if (!isOutcomeUnknown(error) || error.message.includes(id)) throw error
     const { code, retryable, actorId, details, message } = error
     throw new PerdureError(code, `${message}: --id ${id}`, {

@@ -48,6 +48,7 @@ export class ApiError extends Error {
  */
 export async function send(name: VerbName, input: object, signal?: AbortSignal): Promise<Response> {
   const { method, target, body } = writeRequest(name, input as Record<string, unknown>)
+  // `writeRequest` asks for the events of a stream in MessagePack, which the page does not read.
   return request(target.replace('encoding=msgpack', 'encoding=json'), {
     method,
     signal,
@@ -62,6 +63,7 @@ function request(
   secret = token.peek(),
 ): Promise<Response> {
   const sentAt = Date.now()
+  // A body that may have tags, such as `{"$date":…}`, needs its own media type, or they would be read as plain data.
   const type = String(body).includes('"$') ? TAGGED_JSON : 'application/json'
   return fetch(apiUrl(target), {
     method,
@@ -126,10 +128,13 @@ export async function call<Name extends Callable>(
   const { http, mayBeMissing, isRead, isLong } = verbOf(name)
   const msMax = isLong ? undefined : isRead ? READ_MS_MAX : WRITE_MS_MAX
   const { response, body } = await received(own => send(name, input, own), msMax, signal)
+  // Every response of the API has `ok`. A verb's result is the field that `http.reply` names, or else all other fields.
   const { ok, ...fields } = body
   if (ok === true) return http.reply === undefined ? fields : fields[http.reply]
   if (ok !== false) throw foreignResponse(response)
   const failure: Failure = fields.error
+  // Some verbs return undefined for a thing that does not exist, which HTTP sends as `NotFound`. For a request with an
+  // address, a `NotFound` without an `actorId` means an unknown type or route instead, and remains an error.
   const isMissing = failure.code === 'NotFound' && (failure.actorId !== undefined || !('address' in input))
   if (mayBeMissing && isMissing) return undefined as Output<Name>
   throw new ApiError(response.status, failure)

@@ -27,6 +27,7 @@ export function adjustClock({ headers }: Response, sentAt: number): void {
   const [least, most] = [date - Date.now(), date - sentAt]
   const fits = (offset: number) => least - TOLERANCE_MS <= offset && offset <= most + TOLERANCE_MS
   if (fits(offsetMs)) return
+  // The browser's own clock is preferred if it fits. Otherwise half a second makes up for the header's whole seconds.
   offsetMs = fits(0) ? 0 : least + 500
   now.value = serverTime()
 }

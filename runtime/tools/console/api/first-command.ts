@@ -14,6 +14,7 @@ export function useStartOf(
     const [first] = await call('history', { address, limit: 1 }, signal)
     if (first === undefined) return undefined
     const { command } = first
+    // An actor is started by a command `start`, or by an event that carries a `start` and became its first entry.
     const start =
       command.kind === 'start'
         ? command

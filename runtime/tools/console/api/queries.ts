@@ -66,8 +66,10 @@ export function useLoaded<Data>(
 ): Query<Data> {
   const options = client.defaultQueryOptions({
     queryKey: key,
+    // The result is wrapped because it may be undefined, which the library does not accept as data.
     queryFn: async context => ({ value: await load(context.signal) }),
     enabled,
+    // After a temporary error, even a query that is otherwise not repeated is tried again. `false` ends the repeats.
     refetchInterval: ({ state }) =>
       isTemporary(state.error)
         ? EVERY_MS
@@ -83,9 +85,12 @@ export function useLoaded<Data>(
   // The last error is kept here, because the library forgets the error of a query without data while it tries again.
   const [failed] = useState<{ hash?: string; error?: Error }>({})
   const { data, error, isPlaceholderData } = result
+  // With `keepsPrevious`, `data` may be a placeholder: the result of the previous key. The kept error is replaced when
+  // there is a new one, and cleared when this key has its own data or the key changes.
   const hasOwnData = data !== undefined && !isPlaceholderData
   if (error !== null || hasOwnData || failed.hash !== options.queryHash)
     Object.assign(failed, { hash: options.queryHash, error: error ?? undefined })
+  // A placeholder is shown only until the request for the new key fails.
   const isLoaded = hasOwnData || (data !== undefined && failed.error === undefined)
   return {
     data: isLoaded ? data?.value : undefined,

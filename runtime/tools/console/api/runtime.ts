@@ -40,6 +40,7 @@ export function useOwnTypes(): readonly string[] | undefined {
 export function useProblems(): Query<ProblemsReply> {
   const { data, error } = useCaller()
   const load = async (abort: AbortSignal): Promise<ProblemsReply> => {
+    // A caller who is limited to some `types` may not ask for all problems at once, so each type is asked for.
     if (data?.types === undefined) return call('problems', {}, abort)
     const replies = await Promise.all(
       data.types
@@ -72,6 +73,7 @@ export function useCaller(scope: Record<string, string> = {}): Query<CallerView>
 
 /** Returns the actor or type that the current view is about. The hook `authorize` may grant a role for those alone. */
 function currentScope(): Record<string, string> {
+  // The path is `/actors/TYPE/KEY` or `/types/TYPE`. Other views may name a type in their parameter `type`.
   const [, inPath, key] = /^\/(?:actors|types)\/([^/]+)(?:\/([^/]+))?/.exec(path.value) ?? []
   try {
     const type = inPath === undefined ? parameters.value.get('type') : decodeURIComponent(inPath)

@@ -24,6 +24,7 @@ interface Started {
   readonly expected?: number
 }
 
+/** The batches that were started from this page. Each is shown until the user dismisses it. */
 const started = signal<readonly Started[]>([])
 
 /** Returns a function that starts one batch, however often it is called after a lost response. */
@@ -38,6 +39,7 @@ export function batchStarter(): (
     const key = JSON.stringify(input)
     const address = addresses.get(key) ?? addressOf(BATCH_TYPE, newId())
     addresses.set(key, address)
+    // All clients start a batch with this command id. A repeat for the same address is then a harmless duplicate.
     await call('start', { address, input, id: 'batch', reason: reason || undefined })
     started.value = [
       ...started.value.filter(batch => batch.address !== address),
@@ -75,6 +77,8 @@ function BatchProgress({ batch: { address, title, expected } }: { batch: Started
     failure,
   } = Object(view?.context) as Partial<StoredCounts>
   const handled = applied + skipped + failed
+  // A batch finds its actors page by page, so `matched` grows while it runs, and `expected` is the better total at
+  // first.
   const total = isOver && view?.status === 'done' ? handled : Math.max(expected ?? 0, matched)
   const lastFailure = error?.message ?? Object(view?.error).message ?? failure
   const tone: Tone = !isOver ? 'info' : view?.status === 'done' && failed === 0 ? 'success' : 'warning'

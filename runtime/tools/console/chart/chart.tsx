@@ -46,12 +46,14 @@ export function Chart({ chart, label, active = [], trail = [], counts, href }: C
   const marks: Marks = {
     ...useMemo(() => trailOf(graph, trail), [graph, JSON.stringify(trail)]),
     active: boxesAt(graph, active),
+    // A state without any actors, not even failed ones, is drawn as if it had no count.
     countOf: ({ state: { path } }) =>
       hasCounts && Object.hasOwn(counts, path) && (counts[path]?.count || counts[path]?.failed)
         ? counts[path]
         : undefined,
     href,
   }
+  // A machine without states, and a chart whose layout has failed, are shown as a list.
   const canDraw = isDrawable && layout.error === undefined
   const zoomBy = (factor: number) => () => setZoom(Math.min(3, Math.max(0.2, zoom * factor)))
   return (
@@ -131,6 +133,7 @@ function Viewport({ graph, layout, marks, label, zoom }: ViewportProps) {
     const [left, top] = [(rect.x + rect.width / 2) * scale, (rect.y + rect.height / 2) * scale]
     const isInView = (rect.x + rect.width) * scale < clientWidth
     frame.current!.scrollTo(isInView ? 0 : left - clientWidth / 2, top - clientHeight / 2)
+    // `width > 0` repeats this once the frame has been measured, but not with each later resize.
   }, [layout, current, zoom, width > 0])
   return (
     <section ref={frame} class="chart-viewport" tabIndex={0} aria-label={`${label}, scrollable`}>

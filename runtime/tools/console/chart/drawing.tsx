@@ -39,6 +39,10 @@ interface DrawingProps {
   readonly label: string
 }
 
+/**
+ * SVG paints later elements over earlier ones. So the order is: states with children, the arrows to their initial
+ * states, the other arrows, their labels, and last the states without children.
+ */
 export function Drawing({ graph, layout, marks, scale, label }: DrawingProps) {
   const { width, height, rects, routes } = layout
   const isTaken = (arrow: Arrow) => arrow.links.some(link => marks.taken.has(link))
@@ -91,6 +95,7 @@ function State({ box, rect, marks }: { box: Box; rect: Rect; marks: Marks }) {
   const isActive = marks.active.has(box)
   const link = count === undefined ? undefined : marks.href?.(state.path)
   const name = [state.path, isActive && 'active', count && countText(count)].filter(Boolean).join(', ')
+  // A line that is only `→ target` has no room for its events. The tooltip adds them.
   const details = box.lines.map(({ text, link }) =>
     text[0] === '→' ? `${labelsOf(link!).join(', ')} ${text}` : text,
   )
@@ -142,6 +147,7 @@ function problemText({ retrying, failed }: StateCount): string {
     .join(', ')
 }
 
+/** Formats the time since `at` in whole seconds, and as at least one, with that many `units`: `3m` or `3m 20s`. */
 export function ageOf(at: number, units: 1 | 2 = 1): string {
   return formatDuration(Math.max(1_000, Math.round((now.value - at) / 1_000) * 1_000), units)
 }
@@ -258,6 +264,8 @@ const CORNER = 8
 function Route({ points }: { points: readonly ElkPoint[] }) {
   const [from, end] = points.slice(-2)
   if (from === undefined || end === undefined) return null
+  // Returns the point on the way from `a` to `b` at which a corner's curve begins or ends: `CORNER` pixels from `a`,
+  // but at most halfway.
   const toward = (a: ElkPoint, b: ElkPoint) => {
     const part = Math.min(0.5, CORNER / Math.hypot(b.x - a.x, b.y - a.y))
     return `${a.x + (b.x - a.x) * part} ${a.y + (b.y - a.y) * part}`

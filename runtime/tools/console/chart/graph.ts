@@ -62,6 +62,7 @@ export function graphOf(chart: ChartState): Graph {
     arrows.push({ id: `a${arrows.length}`, source, target, labels, links: own })
   const write = (link: Link, text: string) => link.source.lines.push({ text, link })
   for (const [target, incoming] of groupBy(links, link => link.target)) {
+    // A link from a state to itself, to an ancestor or to a descendant is written as a line, and never drawn.
     const isNested = ({ source }: Link) => contains(source, target) || contains(target, source)
     const others = incoming.filter(link => !isNested(link))
     for (const link of incoming.filter(isNested))
@@ -71,6 +72,8 @@ export function graphOf(chart: ChartState): Graph {
       continue
     }
     for (const link of others) write(link, `→ ${target.state.key}`)
+    // Many states lead to this target, so it gets a single arrow. The sources are grouped by the outermost state around
+    // them that does not contain the target, and the arrow begins at the state with the largest group.
     const groups = [...groupBy(others, link => outermostWithout(link.source, target))]
     const [source, own] = groups.reduce((most, group) => (group[1].length >= most[1].length ? group : most))
     draw(source, target, own.length > 1 ? [`from ${own.length} states`] : labelsOf(own[0]!), own)
@@ -78,6 +81,10 @@ export function graphOf(chart: ChartState): Graph {
   return { root, boxes, links, arrows }
 }
 
+/**
+ * Returns the lines for a state's invocations and for its transitions without a target. Of those transitions, all that
+ * an event causes share one line, and each delay has its own.
+ */
 function ownLines({ invokes, transitions }: ChartState): Line[] {
   const internal = transitions.filter(transition => transition.targets.length === 0)
   const causes = (isDelayed: boolean) => [
@@ -111,6 +118,7 @@ export function labelsOf({ transitions }: Link): string[] {
 /** Returns the label of a transition, such as `PAY [isValid]`, `after 5m` or `[isLate]`. */
 export function labelOf(transition: ChartTransition): string {
   const { event, guard } = transition
+  // A guard without a name is called `inline`. An empty `event` marks an eventless (`always`) transition.
   const condition = guard === undefined ? '' : `[${guard === 'inline' ? '…' : guard}]`
   return event === '' && condition !== '' ? condition : `${causeOf(transition)} ${condition}`.trimEnd()
 }
@@ -164,6 +172,7 @@ export function trailOf(graph: Graph, steps: readonly (readonly string[])[]): Tr
   const outgoing = groupBy(graph.links, link => link.source)
   const seen = new Set<string>()
   for (const [index, paths] of steps.entries()) {
+    // An actor in a loop repeats the same change of states, which needs to be examined only once.
     const pair = JSON.stringify([steps[index - 1], paths])
     if (seen.has(pair)) continue
     seen.add(pair)
@@ -184,8 +193,11 @@ const TRANSIENT_STATES_MAX = 4
  * transition, a step can pass through further states only by eventless transitions.
  */
 function waysBetween(before: Set<Box>, after: Set<Box>, outgoing: Map<Box, Link[]>): Link[][] {
+  // This is a breadth-first search, in which each round makes the `ways` one link longer. A state is `reached` only
+  // once, by its shortest ways. If there are several of those, the step is ambiguous and all are dropped.
   const found: Link[][] = []
   const reached = new Set(before)
+  // A link can have been taken only if its source is no longer active, or if its target lies within its source.
   const leaves = ({ source, target }: Link) => !after.has(source) || contains(source, target)
   let ways = [...before].flatMap(box => (outgoing.get(box) ?? []).filter(leaves).map(link => [link]))
   for (let hops = 0; hops <= TRANSIENT_STATES_MAX; hops++) {

@@ -81,6 +81,7 @@ export function headerHeight(box: Box): number {
   return SIZES.title + (lines === 0 ? 0 : lines * SIZES.line + 2)
 }
 
+/** Describes a box and its children for elkjs. With `hasCounts`, each title leaves room for the number of actors. */
 function nodeOf(box: Box, hasCounts: boolean): ElkNode {
   const { id, state, children, parent } = box
   if (state.type === 'history') return { id, width: SIZES.history, height: SIZES.history }
@@ -121,6 +122,7 @@ function edgesOf({ boxes, arrows }: Graph): ElkExtendedEdge[] {
       width: Math.max(...labels.map(text => widthOf(text, 'small'))) + 8,
       height: labels.length * SIZES.line + 2,
     }
+    // elkjs places only labels that have a text. Any text will do, since the size is given.
     const label = { ...size, text: arrow.id, layoutOptions: { 'elk.edgeLabels.inline': 'true' } }
     return { id: arrow.id, sources: [arrow.source.id], targets: [arrow.target.id], labels: [label] }
   })
@@ -172,10 +174,13 @@ function request(graph: ElkNode): Promise<ElkNode> {
     const fail = () => reject(new Error('its layout failed'))
     worker.onerror = event => {
       event.preventDefault()
+      // An `ErrorEvent` means that the worker has thrown, and a plain event that its script was not loaded. The latter
+      // gets the status 503, so that the query takes it as temporary and tries again.
       if (event instanceof ErrorEvent) fail()
       else reject(new ApiError(503, { code: 'Unavailable', message: 'its layout program cannot be loaded' }))
     }
     worker.onmessage = ({ data }) => {
+      // The answer to `register` has neither field, and is ignored.
       if (data.error !== undefined) fail()
       else if (data.data !== undefined) resolve(data.data)
     }

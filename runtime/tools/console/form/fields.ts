@@ -59,11 +59,13 @@ export function formOf(schema: JsonSchema | undefined, isJson: boolean): Field {
 function kindOf(schema: Schema, depth: number): Field['kind'] {
   const { type, properties, additionalProperties: others, allOf, anyOf, oneOf } = schema
   const { [TAG_KEYWORD]: tag, format } = schema
+  // JSON Schema has no type for a `Date` or a `bigint`, so Perdure marks their schemas with `TAG_KEYWORD`.
   if (tag === 'date' || tag === 'bigint') return tag
   if (type === 'string') return format === 'date-time' ? 'time' : format === 'date' ? 'day' : 'text'
   if (type === 'number' || type === 'integer') return 'number'
   if (type !== 'object' || properties === undefined || (allOf ?? anyOf ?? oneOf) !== undefined) return 'json'
   const count = Object.keys(properties).length
+  // An object is entered as JSON if it lies too deep, has too many fields, or allows only fields that it does not name.
   return depth >= DEPTH_MAX || count > FIELDS_MAX || (count === 0 && others) ? 'json' : 'object'
 }
 
@@ -75,11 +77,13 @@ function plainSchema(given: unknown, root: Schema): { schema: Schema; isNullable
     return { ...(name === undefined ? {} : root.$defs?.[name]), ...own }
   }
   const { anyOf, ...schema } = resolved(given)
+  // Alternatives are written as `anyOf`, or as a list of types such as `['string', 'null']`.
   const types = Array.isArray(schema.type) ? schema.type.map(type => ({ type })) : undefined
   const alternatives = (anyOf ?? types ?? []).map(resolved)
   const others = alternatives.filter(alternative => alternative.type !== 'null')
   const isNullable = others.length < alternatives.length
   if (others.length === 1) return { schema: { ...schema, ...others[0] }, isNullable }
+  // Alternatives that are all constants become an `enum`, which is shown as a list to choose from.
   const isChoice = others.length > 1 && others.every(alternative => 'const' in alternative)
   return {
     schema: isChoice
@@ -89,6 +93,7 @@ function plainSchema(given: unknown, root: Schema): { schema: Schema; isNullable
   }
 }
 
+/** Escapes a key as one step of a JSON Pointer in a URL's fragment, which is how the validator writes locations. */
 function pointerTo(key: string): string {
   return encodeURI(key.toWellFormed().replaceAll('~', '~0').replaceAll('/', '~1'))
 }
@@ -100,10 +105,12 @@ export function textsOf(field: Field, value: unknown): Texts {
     const own = (name: string) => (Object.hasOwn(Object(value), name) ? Object(value)[name] : undefined)
     return Object.assign({}, ...fields.map(field => textsOf(field, own(keyOf(field)))))
   }
+  // A missing value leaves the field empty, except that a required choice with a single option is filled in.
   if (value === undefined)
     return kind === 'choice' && isRequired && choices.length === 1 ? textsOf(field, choices[0]) : {}
   if (kind === 'json') return { [id]: JSON.stringify(value, null, 2) }
   if (value === null && kind !== 'choice') return {}
+  // Strings, dates and bigints are shown without quotes or tags. The text of a choice is always its JSON.
   const plain = Object(value).$date ?? Object(value).$bigint ?? value
   return { [id]: kind !== 'choice' && typeof plain === 'string' ? plain : JSON.stringify(value) }
 }
@@ -131,6 +138,7 @@ export function canHold(form: Field, value: unknown): boolean {
     typeof part === 'object' && part !== null
       ? whole !== undefined && Object.entries(part).every(([key, item]) => isIn(item, Object(whole)[key]))
       : part === undefined || part === whole
+  // The value is written into the fields and read back, without a check against the schema. All of it must survive.
   return isIn(value, read(form, textsOf(form, value), undefined).value)
 }
 
@@ -150,6 +158,7 @@ export function read(form: Field, texts: Texts, schema: JsonSchema | undefined):
     field.kind === 'object' ? field.fields.every(isEmpty) : (texts[field.id] ?? '').trim() === ''
   const readField = (field: Field): unknown => {
     const { id, kind, isRequired, isNullable } = field
+    // An empty optional field is left out. An empty required field becomes null if the schema allows that.
     if (isEmpty(field) && (!isRequired || isNullable)) return isRequired ? null : undefined
     if (kind === 'object')
       return Object.fromEntries(
@@ -188,6 +197,7 @@ function schemaErrors(schema: JsonSchema | undefined, value: unknown): OutputUni
     const details = errors.filter(error => !SUMMARIES.has(error.keyword))
     // The validator also reports a field with a wrong value as an additional one.
     const own = details.filter(detail => detail.keyword !== 'additionalProperties')
+    // The most specific of the three lists that is not empty is used, with errors of `format` first.
     const found = [own, details, errors].find(list => list.length > 0) ?? []
     return found.toSorted((a, b) => Number(b.keyword === 'format') - Number(a.keyword === 'format'))
   } catch {
@@ -201,6 +211,7 @@ function innermost(field: Field, location: string): Field {
 }
 
 function messageOf({ keyword, error, instanceLocation }: OutputUnit, { id, kind, schema }: Field): string {
+  // `limit` is what the violated keyword demands: 3 for `minimum: 3`, or `'integer'` for `type: 'integer'`.
   const limit = schema[keyword]
   const messages: Record<string, string> = {
     minimum: `Enter at least ${limit}.`,
@@ -214,6 +225,7 @@ function messageOf({ keyword, error, instanceLocation }: OutputUnit, { id, kind,
     ...(limit === 'integer' && { type: 'Enter an integer.' }),
   }
   if (kind !== 'json' && limit !== undefined && keyword in messages) return messages[keyword]!
+  // Otherwise the validator's own message is shown, after the path of the faulty part within the field, if any.
   const within = decodeURI(instanceLocation.slice(id.length + 1)).replaceAll('/', '.')
   return `${within === '' ? '' : `${within}: `}${error.replace(/^Instance/, 'The value')}`
 }

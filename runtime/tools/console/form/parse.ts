@@ -33,6 +33,7 @@ export function parseJson(text: string): unknown {
   } catch (error) {
     throw new Error(`This is not JSON: ${(error as Error).message}`)
   }
+  // `JSON.parse` rounds silently, so the numbers are checked in the text. Digits within strings must not count.
   const withoutStrings = text.replace(/\\./g, '').replace(/"[^"]*"/g, '')
   const rounded = withoutStrings.match(/-?\d[\d.e+-]*/gi)?.find(isRounded)
   if (rounded === undefined) return value
@@ -48,6 +49,7 @@ export function parseJson(text: string): unknown {
 function isRounded(text: string): boolean {
   const number = Number(text)
   if (!Number.isFinite(number)) return true
+  // The pattern finds an exponent. `[^x]` excludes hexadecimal input such as `0x1e…`, in which `e` is a digit.
   if (Math.abs(number) <= Number.MAX_SAFE_INTEGER || /^[^x]*e/i.test(text)) return false
   const [whole = '', fraction = '0'] = text.split('.')
   return BigInt(whole) !== BigInt(number) || Number(fraction) !== 0

@@ -51,8 +51,10 @@ function Form({ schema, initial, submitLabel, onSubmit, onCancel, children }: Sc
     const first = canHold(forms.fields, initial) ? forms.fields : forms.json
     return { form: first, texts: textsOf(first, initial) }
   })
+  // Problems are shown only once `isChecked` is set, by the first attempt to submit or by a refused switch of editors.
   const [isChecked, setIsChecked] = useState(false)
   const action = useAction(async (given: unknown) => {
+    // The form may be filled from a response in which the server has hidden some values as `[redacted]`.
     if (hasRedacted(initial) && hasRedacted(given))
       throw new Error('replace each [redacted] with its value, or that text would be sent in its place')
     await onSubmit(given)
@@ -73,6 +75,7 @@ function Form({ schema, initial, submitLabel, onSubmit, onCancel, children }: Sc
     else void action.run(value)
   }
   const other = form === forms.json ? forms.fields : forms.json
+  // A text that cannot be parsed would be lost in the other editor, so its problem is shown instead of switching.
   const toggle = () =>
     isMalformed ? setIsChecked(true) : setDraft({ form: other, texts: textsOf(other, value) })
   return (
@@ -198,6 +201,8 @@ function Control({
   }
   if (kind === 'day') return <input {...shared} type="date" />
   if (kind === 'date' || kind === 'time') {
+    // An initial value has a time zone, which this input cannot show, so it is converted to the zone that the user has
+    // chosen. Milliseconds that are zero are then dropped, and so are the seconds if they are zero too.
     const shown = hasZone(shared.value) ? wallTime(Date.parse(shared.value)) : shared.value
     return <input {...shared} type="datetime-local" step="any" value={shown.replace(/(:00)?\.000$/, '')} />
   }

@@ -14,6 +14,10 @@ import { Failed, Notice } from '../ui/states.js'
 import { useRefusedLinks, WithOwnType } from './own-types.js'
 import { Account, SignIn } from './sign-in.js'
 
+/**
+ * The links of the navigation. `paths` matches the views for which a link is marked as current. Schedules and batches
+ * are actors too, but their pages belong to their own sections and not to Find.
+ */
 const SECTIONS: readonly { label: string; icon: IconName; link: string; paths: RegExp }[] = [
   { label: 'Problems', icon: 'alert', link: href.problems(), paths: /^\/problems/ },
   {
@@ -141,6 +145,7 @@ function ProblemCount() {
   const { problems = [], queues = [] } = useProblems().data ?? {}
   const count = [...problems, ...queues].reduce((sum, item) => sum + item.count, 0)
   if (count === 0) return null
+  // The badge is red only if some actor needs more than its next retry. Queues without a worker do not make it red.
   const tone = problems.every(({ kind }) => kind === 'retrying') ? 'warning' : 'danger'
   return <Badge tone={tone}>{count.toLocaleString('en-US', { notation: 'compact' })}</Badge>
 }

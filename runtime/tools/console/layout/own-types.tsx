@@ -26,6 +26,8 @@ export function WithOwnType({ children }: { children: ComponentChildren }) {
     if (isOfAll && first !== undefined && (problems.isLoaded || problems.error))
       setParameters({ [name]: problems.data?.problems[0]?.type ?? first })
   })
+  // `first` is undefined for a caller who may see all types. For others the view would be refused, so it is held back
+  // until the effect has put a type into the link, and also while the caller is not known yet.
   return isOfAll && (first !== undefined || !(caller.isLoaded || caller.error)) ? <Loading /> : children
 }
 

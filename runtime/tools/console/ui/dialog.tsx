@@ -32,6 +32,7 @@ export function Dialog({ title, onClose, children }: DialogProps) {
       ref={element}
       class="dialog"
       aria-labelledby={id}
+      // The clean-up above also causes this event, but only after the element is removed. That event is ignored.
       onClose={event => event.currentTarget.isConnected && onClose()}
     >
       <div class="stack">
@@ -112,6 +113,7 @@ export interface Confirmation {
   readonly done?: string
 }
 
+/** The confirmation that is open, if any. It is closed when the user goes to another view. */
 const asked = signal<Confirmation | undefined>(undefined)
 addEventListener('hashchange', () => {
   asked.value = undefined
@@ -147,6 +149,7 @@ const toasts = signal<readonly { readonly text: string; readonly tone: Tone }[]>
 
 export function toast(text: string, tone: Tone = 'success'): void {
   const added = { text, tone }
+  // At most three toasts are shown at once.
   toasts.value = [...toasts.value.slice(-2), added]
   setTimeout(() => {
     toasts.value = toasts.value.filter(other => other !== added)

@@ -18,6 +18,7 @@ function storage(): Storage | undefined {
 const { dataset } = document.documentElement
 dataset.theme = storage()?.getItem(THEME_KEY) ?? 'system'
 
+/** Switches between following the system's theme and the opposite of that theme. */
 export function switchTheme(): void {
   const [system, other] = matchMedia('(prefers-color-scheme: dark)').matches
     ? ['dark', 'light']

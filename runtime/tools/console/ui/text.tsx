@@ -73,6 +73,7 @@ const UNITS = [
 export function formatDuration(ms: number, units: 1 | 2 = 2): string {
   if (ms < 1_000) return `${Math.round(ms)}ms`
   if (ms < 10_000 && units === 2) return `${Number((ms / 1_000).toFixed(1))}s`
+  // The largest unit that fits comes first. `rest` is the remainder in the next smaller unit, and is left out if 0.
   const at = UNITS.findIndex(([, size]) => ms >= size)
   const [[name, size], next] = [UNITS[at]!, UNITS[at + 1]]
   const rest = next === undefined || units === 1 ? 0 : Math.floor((ms % size) / next[1])
@@ -105,6 +106,7 @@ export { now }
  */
 export function Ago({ at }: { at: number }) {
   if (isUtc.value) return <Time at={at}>{formatTime(at)}</Time>
+  // Reading `now` renders this again each second. `now` may lag behind `serverTime()`, so the later of the two counts.
   const ms = Math.max(now.value, serverTime()) - at
   const length = formatDuration(Math.abs(ms), 1)
   return <Time at={at}>{Math.abs(ms) < 2_000 ? 'just now' : ms > 0 ? `${length} ago` : `in ${length}`}</Time>

@@ -14,6 +14,7 @@ const CHARS_SHOWN = 500
 
 /** A value as a tree. `depth` levels are open at first; closed levels are not rendered. */
 export function Json({ value, depth = 2 }: { value: unknown; depth?: number }) {
+  // The fields of an outermost object are shown directly, without a line that opens and closes them.
   const isFlat = isBranch(value) && !Array.isArray(value) && depth > 0
   return (
     <div class="json">
@@ -59,6 +60,7 @@ function Node({ name, value, depth }: { name?: string; value: unknown; depth: nu
 
 function Fields({ value, depth }: { value: object; depth: number }) {
   const [shown, setShown] = useState(FIELDS_SHOWN)
+  // In tagged JSON, a key of the user's that begins with `$` has a second `$`, which is not shown.
   const entries = Object.entries(value)
   return (
     <div class="json-fields">
@@ -87,6 +89,7 @@ function Shortened({ text }: { text: string }) {
   )
 }
 
+/** Returns whether a value is shown as a tree. An empty object or array, and a tagged value such as a date, are not. */
 function isBranch(value: unknown): value is object {
   return typeof value === 'object' && value !== null && Object.keys(value).length > 0 && !taggedText(value)
 }
@@ -119,6 +122,7 @@ function taggedText(value: unknown): string | undefined {
 
 /** An error with its causes, details and stack. */
 export function ErrorDetails({ error, stack }: { error: ErrorValue; stack?: string | undefined }) {
+  // The lines before a stack's first frame repeat the message that `Cause` shows, so they are cut off below.
   const trace = stack ?? (error as { stack?: string }).stack
   return (
     <div class="error-details">
@@ -137,6 +141,8 @@ export function ErrorDetails({ error, stack }: { error: ErrorValue; stack?: stri
 
 /** A line of a stack. The beginning of a long path is not drawn, but is in the line's title and is copied with it. */
 function Frame({ line }: { line: string }) {
+  // In `at pay (/srv/shop/src/pay.js:3:7)`, `call` is `at pay (`, `folder` is `/srv/shop/`, and `file` is the rest. All
+  // three are undefined for a line without an absolute path.
   const [, call, folder, file] =
     /^ {4}(at (?:.*\()?)((?:file:|\/|\w:\\).*[\\/])([^\\/]+[\\/][^\\/]+)$/.exec(line) ?? []
   return (

@@ -50,6 +50,7 @@ export function ActorView({ address }: { address: string }) {
 
 function isAddress(text: string): boolean {
   try {
+    // `addressText` is called only because it throws for invalid percent-encoding.
     return /^[^/]+(\/[^/]+)+$/.test(text) && addressText(text) !== ''
   } catch {
     return false
@@ -64,6 +65,7 @@ function useDefinition({ id: address, version, pending }: Actor): DefinitionView
   const describe = (signal: AbortSignal) =>
     call('definition', { type: typeOf(address), ofActor: address }, signal)
   const { data, refetch } = useLoaded([`definition ${version} ${address}`], describe, { everyMs: 30_000 })
+  // The chart of a workflow has a child for each known step. `missing` is a pending step that is not among them.
   const steps = data?.kind === 'workflow' ? data.chart?.children : undefined
   const missing = pending?.find(({ src }) => steps?.every(({ key }) => key !== src))?.src
   useEffect(() => {
@@ -74,12 +76,14 @@ function useDefinition({ id: address, version, pending }: Actor): DefinitionView
 
 function Existing({ actor }: { actor: Actor }) {
   const { id: address, status, quarantine } = actor
+  // `seq` is the entry that the link selects. Without one, the view shows the actor's current state.
   const given = Number(parameters.value.get('seq'))
   const seq = Number.isSafeInteger(given) && given >= 1 ? Math.min(given, actor.seq) : undefined
   const agent = agentIn(actor)
   const loaded = useTimeline(address, actor.seq, seq)
   const all = loaded.timeline?.rows
   const rows = useMemo(() => underOwnStates((agent ? all?.filter(isShownOfAgent) : all) ?? []), [all])
+  // `selected` is an index into `rows`, or -1 if no row is selected.
   const selected = seq === undefined ? -1 : indexAt(rows, seq, parameters.value.get('row') ?? undefined)
   const definition = useDefinition(actor)
   const [draft, setDraft] = useState<Draft>()
@@ -164,6 +168,7 @@ function StateCard({ actor, rows, depth }: Shown & { depth: number }) {
 function ChartCard({ actor, chart, rows, seq }: Shown & { chart: ChartState; seq: number | undefined }) {
   const then = usePast(actor.id, seq).data
   const trail = useMemo(() => trailOf(rows, seq ?? Number.POSITIVE_INFINITY), [rows, seq])
+  // `then` is the state after the selected entry. While that is not available, the timeline's last states stand in.
   const active = seq === undefined || then ? statePaths((then ?? actor).value) : trail.at(-1)
   return (
     <Card title={seq === undefined ? 'Chart' : `Chart after entry ${formatCount(seq)}`} isFlush>

@@ -40,6 +40,10 @@ interface WaitingCall {
   readonly error?: string
 }
 
+/**
+ * Older messages are archived in pages, each of which is a child of the agent. `pieces` are a user's messages and
+ * single steps of answers. `previous` is the id of the child with the next older page.
+ */
 interface Page {
   readonly pieces: readonly UIMessage[]
   readonly previous?: string
@@ -63,6 +67,7 @@ export function isShownOfAgent({ kind, name }: TimelineRow): boolean {
     : !(kind === 'child' && /^messages(-\d+-\d+)?$/.test(name))
 }
 
+/** Returns a list, or an empty one if it is absent or if redaction has replaced it with a string. */
 function listOf<Item>(value: readonly Item[] | undefined): readonly Item[] {
   return Array.isArray(value) ? value : []
 }
@@ -172,6 +177,7 @@ export function Approvals({
 
 /** The tokens of the whole conversation, and the models of its latest messages. */
 export function Usage({ agent: { usage, messages } }: { agent: Agent }) {
+  // The part that begins a step of an answer has a `record` with the model. A redacted model is a string.
   const models = listOf(messages)
     .flatMap(({ parts }) => listOf(parts))
     .flatMap(part => Object(part).record?.model ?? [])
@@ -205,6 +211,7 @@ async function pagesOf(address: string, newest: string | undefined, count: numbe
 }
 
 export function Conversation({ actor, agent }: { actor: ActorView; agent: Agent }) {
+  // `count` is the number of archived pages that the user has asked for. At first, only the state's messages are shown.
   const [count, setCount] = useState(0)
   const newestPage = agent.archive?.newestPage
   const earlier = useLoaded(
@@ -222,6 +229,7 @@ export function Conversation({ actor, agent }: { actor: ActorView; agent: Agent 
     ...listOf(agent.queued).map(({ message }) => message),
   ]
   const log = useRef<HTMLDivElement>(null)
+  // The log scrolls to each new message, unless the user has scrolled more than a few pixels up from its end.
   const isAtEnd = useRef(true)
   useLayoutEffect(() => {
     if (isAtEnd.current) log.current!.scrollTop = log.current!.scrollHeight
@@ -333,6 +341,7 @@ function Composer({ actor }: { actor: ActorView }) {
   const [text, setText] = useState('')
   const commands = useCommands()
   const action = useAction(useSend(actor.id))
+  // An agent's tags are the types of the events that it accepts in its current state.
   const takes = (type: string) => actor.tags.includes(type)
   const submit = async (event: Event) => {
     event.preventDefault()

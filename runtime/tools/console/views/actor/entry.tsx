@@ -197,6 +197,8 @@ function RowHeading({ row }: { row: TimelineRow }) {
 
 function RowDetails({ address, row, seq }: { address: string; row: TimelineRow; seq: number }) {
   const { key, kind, name, attempts = [], error, isShortened } = row
+  // A page of the timeline that was too large lacks the values of its `isShortened` rows. A request for the one entry
+  // with which the row began has its input.
   const load = (signal: AbortSignal) =>
     call('timeline', { address, after: (row.seq ?? seq) - 1, limit: 1 }, signal)
   const whole = useLoaded([`row ${row.seq ?? seq} ${address}`], load, {
@@ -204,7 +206,10 @@ function RowDetails({ address, row, seq }: { address: string; row: TimelineRow; 
     enabled: isShortened === true,
   })
   const given = row.input ?? whole.data?.rows.find(row => row.key === key)?.input
+  // For an event or an operation, `inputOf` removes `type`. What remains differs from `given`, and is titled Fields.
   const input = inputOf({ kind, name, input: given })
+  // A step's attempts are listed only if they add something to its row. If the last one has an error, or there are
+  // several, the list shows the errors in place of the section Error.
   return (
     <>
       {error !== undefined && attempts.at(-1)?.error === undefined && attempts.length <= 1 && (
@@ -283,6 +288,8 @@ function Command({ address, seq }: { address: string; seq: number }) {
 }
 
 function Changes({ before, after, isAgent }: { before: ActorView; after: ActorView; isAgent: boolean }) {
+  // Picks the parts of a view that are compared. Of the active states, it keeps only those that `other` lacks, so that
+  // parallel states which have not changed are left out.
   const comparable = ({ value, status, version, context }: ActorView, other: ActorView) => {
     const { messages, waiting, usage, error } = Object(context)
     const shared = statePaths(other.value)
@@ -305,8 +312,10 @@ function Changes({ before, after, isAgent }: { before: ActorView; after: ActorVi
 }
 
 function Change({ change }: { change: Difference }) {
+  // A date is compared as `{ $date }`, and that key is not shown as a part of the path.
   const path = change.path.filter(key => key !== '$date')
   const short = (value: unknown) => {
+    // Strings at the top level, such as the state and the status, are shown without quotes.
     const text = path.length === 1 && typeof value === 'string' ? value : valueText(value)
     return <Text>{text.length > VALUE_CHARS_SHOWN ? `${text.slice(0, VALUE_CHARS_SHOWN)}…` : text}</Text>
   }
