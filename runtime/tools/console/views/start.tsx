@@ -74,7 +74,8 @@ function StartLikeDialog({ address, onClose }: { address: string; onClose(): voi
 /**
  * Returns what of an actor's stored input can fill the form. The history has the input as the schema returned it, so
  * converted fields are left out: the schema would convert them a second time.
- * @param converted the names of the converted fields, where '' stands for the whole input
+ * @param converted the names of the converted fields, where '' stands for the whole input. If the runtime cannot tell,
+ * the whole input counts as converted.
  */
 function reusable(
   start: { readonly input: unknown } | undefined,
@@ -84,6 +85,7 @@ function reusable(
   if (converted.length === 0) return { initial: start.input }
   if (converted.includes(''))
     return { note: 'Its history has the input only as the schema returned it, so the form is empty.' }
+  // The history's JSON writes a field such as `$id` as `$$id`, while `converted` has the field's real name.
   const kept = Object.entries(Object(start.input)).filter(
     ([field]) => !converted.includes(field.replace(/^\$\$/, '$')),
   )

@@ -65,6 +65,10 @@ export function UpgradeOfBatch({ query, count }: { query: Input<'list'>; count: 
   )
 }
 
+/**
+ * Warns of the activities that an upgrade would run again: `repeats` are those that surely would, and `mayRepeat` those
+ * for which that is not known yet.
+ */
 function Repeats({ previews }: { previews: readonly UpgradePreview[] }) {
   const lines = (field: 'repeats' | 'mayRepeat', verb: string) => {
     const names = previews.flatMap(preview => preview[field])

@@ -30,6 +30,7 @@ export function useWhyEach(actors: readonly ListedView[]): ReadonlyMap<string, W
     { addresses },
     { enabled: addresses.length > 0, everyMs: LIST_EVERY_MS, keepsPrevious: true },
   )
+  // While a new list loads, `data` is still that of the previous list, so it is narrowed to the present actors.
   return new Map(
     error === undefined ? data.filter(({ id }) => addresses.includes(id)).map(wait => [wait.id, wait]) : [],
   )
@@ -45,6 +46,7 @@ export function WhyLine({ actor: { id } }: { actor: ActorView }) {
         title={<Text>{error === undefined ? '…' : `Why it waits is not known. ${messageOf(error)}`}</Text>}
       />
     )
+  // `actor` is where the reason lies: this actor, one of its children, or an actor that it waits for.
   const { kind, actor, isPartial } = why
   const title = (
     <>

@@ -32,12 +32,14 @@ export class Crashes {
     for (const send of this.#unanswered) send()
   }
 
+  /** Submits a command, and keeps it in `#unanswered` until it has a reply, so that a crash can send it again. */
   #resending(submit: () => Promise<AppliedCommand>): Promise<AppliedCommand> {
     return new Promise((resolve, reject) => {
       let latest: Promise<AppliedCommand>
       const send = () => {
         const sent = submit()
         const finish = () => {
+          // The command was sent again after a crash, so the outcome of this earlier submission is ignored.
           if (sent !== latest) return
           this.#unanswered.delete(send)
           sent.then(resolve, reject)
@@ -57,6 +59,8 @@ export class Crashes {
     for (const entry of entries) {
       const { address, seq } = entry
       const last = host.read(address)
+      // A commit can have several entries of one actor. The state after the last of them is the actor's present state,
+      // and the earlier states are rebuilt from the journal.
       const isLast = last === undefined || last.record.seq === seq
       const instance = isLast ? last : instanceAt(address, seq, journal, bindings, service.limits)
       if (instance !== undefined)

@@ -66,6 +66,8 @@ export class Outages {
     this.#callCounts.set(`${actor}:${activity}`, number)
     const call = { actor, activity, number, position: trace.position, messagesBefore: this.#messages.size }
     this.#calls.push(call)
+    // An outage's label ends with the number of messages that the call outlasts. With any other label or none, `outage`
+    // gets a label that does not match, so nothing is withheld.
     const count = Number(label?.split(':').at(-1))
     const outage = outageOf(call, count)
     if (!points.reach(outage) || this.#isClosed) return false
@@ -79,6 +81,7 @@ export class Outages {
    * an outage, it may find its actor still active.
    */
   #countIfMessage(command: Command): void {
+    // A command with a `sender` comes from an actor, and not from the scenario.
     if (this.#isClosed || command.sender !== undefined) return
     if (command.kind !== 'message' && endRequestIn(command) === undefined) return
     this.#messages.add(`${command.target} ${command.commandId}`)
@@ -107,6 +110,7 @@ export class Outages {
  */
 function activityEndedBy(command: Command, read: ReadRecord): string | undefined {
   if (command.kind !== 'result' || isBuiltIn(command.target)) return undefined
+  // After an error that may be retried, the call may not be over.
   if (command.outcome.status === 'error' && command.outcome.retry) return undefined
   const invocations = read(command.target)?.invocations ?? []
   const task = currentTask(invocations, command.token)

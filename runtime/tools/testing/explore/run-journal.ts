@@ -20,6 +20,7 @@ export class RunJournal {
   }
 
   open(directory: string, open: () => Journal): Journal {
+    // A run begins with a copy of an empty journal. Only the first run of the process creates that journal.
     if (this.#isNew) {
       const file = journalFiles(directory).journal
       if (emptyFile === undefined) open().close()
@@ -27,6 +28,7 @@ export class RunJournal {
       writeFileSync(file, emptyFile)
       this.#isNew = false
     }
+    // During a crash, `close` does nothing, and the restarted runtime gets the same open journal back.
     const journal = (this.#isCrashing && this.#journal) || open()
     this.#journal = journal
     return withOverrides(journal, {

@@ -151,6 +151,7 @@ export class BinaryCache {
       } catch (error) {
         if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error
       }
+      // The lock file exists. If its owner has died, it is removed, and the next round tries again.
       if (!(await this.#isLocked())) await rm(this.#lock, { force: true })
       else if (Date.now() > until)
         throw new UnavailableError(`${this.#lock}: another process has held it for ${lockMsMax} ms`)
@@ -163,6 +164,7 @@ export class BinaryCache {
     const text = await readFile(this.#lock, 'utf8').catch(() => '')
     if (text === '') return true
     try {
+      // Signal 0 only tests whether the process exists. `EPERM` means that it does, but belongs to another user.
       process.kill(Number(text), 0)
       return true
     } catch (error) {

@@ -48,6 +48,8 @@ export async function launchNatsServer(options: ServerOptions): Promise<NatsServ
     await server.start()
     if (await server.listens()) return server
     const output = await server.logs()
+    // Another process may have taken a free port before the server bound it. New ports are then tried, unless the
+    // caller has chosen the port.
     const taken = output.includes('address already in use') && options.port === undefined
     if (taken && tries < portTriesMax) continue
     await server.stop()
@@ -278,6 +280,7 @@ function quoted(text: string): string {
   return JSON.stringify(text)
 }
 
+/** `freePort` searches the `COUNT` ports that begin with this one. */
 const FIRST = 15_000
 const COUNT = 17_000
 /**

@@ -15,6 +15,7 @@ export function InspectLink({ address }: { address: string }) {
   if (inspectUrl === undefined) return null
   const url = new URL(`stately?${new URLSearchParams({ actor: rootOf(address) })}`, inspectUrl)
   if (LOOPBACK.includes(url.hostname) && !LOOPBACK.includes(location.hostname)) return null
+  // An inspector that listens on all addresses is reached under the host name of this page.
   if (ANY_ADDRESS.includes(url.hostname)) url.hostname = location.hostname
   return (
     <a class="button" href={url.href} target="_blank" rel="noreferrer">

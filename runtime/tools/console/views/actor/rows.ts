@@ -44,6 +44,7 @@ export const OUTCOMES: Readonly<
  * green.
  */
 export function outcomeOf({ kind, status, isExpected }: TimelineRow): { label: string; tone: Tone } {
+  // The actor has no code for this event, but its definition allows that, so the row is no warning.
   if (isExpected) return { label: 'Recorded', tone: 'neutral' }
   const isWork = kind === 'activity' || kind === 'ask' || kind === 'actor' || kind === 'child'
   if (isWork || kind === 'end' || (status !== 'done' && status !== 'running')) return OUTCOMES[status]
@@ -59,6 +60,7 @@ export function outcomeOf({ kind, status, isExpected }: TimelineRow): { label: s
  * lose their numbers.
  */
 export function timerName(event: string): string {
+  // A workflow's timers are named like `sleep.2`, and those of a machine like `xstate.after.3600000.order.unpaid`.
   const step = /^(sleep|receive)(\.\d+)?$/.exec(event)?.[1]
   if (step !== undefined) return step === 'sleep' ? step : 'receive timeout'
   const delay = /^xstate\.after\.([^.]+)\./.exec(event)?.[1]
@@ -74,6 +76,7 @@ export function nameOf({ kind, name, task }: TimelineRow): string {
 /** The fields of an event or operation without its type, or the input of a step. Undefined if there is nothing. */
 export function inputOf({ kind, name, input }: Pick<TimelineRow, 'kind' | 'name' | 'input'>): unknown {
   const { type, ...fields } = Object(input)
+  // The `type` of an event or operation only repeats the row's name. Any other input keeps all its fields.
   if (type !== name && kind !== 'operation') return input
   return Object.keys(fields).length > 0 ? fields : undefined
 }
@@ -83,7 +86,9 @@ const SUMMARY_CHARS_MAX = 120
 /** One line beside the bars: the error, the reason, the result, or the fields of an event. */
 export function summaryOf(row: TimelineRow): string {
   const { kind, error, output, input, caller } = row
+  // An operation, or an end without an output such as a termination, shows the reason that was given for it.
   const isReason = kind === 'operation' || (kind === 'end' && output === undefined)
+  // A null value is shown as nothing, like a missing one.
   const value = (kind === 'event' ? inputOf(row) : resultOf(row)) ?? undefined
   const what = isReason ? (Object(input).reason ?? caller?.reason) : fieldsText(value)
   const who =
@@ -103,6 +108,7 @@ function fieldsText(value: unknown): string {
   if (value === undefined) return ''
   const text = valueText(value)
   if (!text.startsWith('{')) return text
+  // A nested array or object is shortened to its brackets.
   const brief = (field: unknown) =>
     typeof field === 'string' ? field : valueText(field).replace(/^([[{]).+([\]}])$/s, '$1…$2')
   return Object.entries(value as object)
@@ -123,7 +129,11 @@ export function callerText({ name, via }: NonNullable<TimelineRow['caller']>): s
   return name === undefined ? CHANNELS[via] : `by ${name} ${CHANNELS[via]}`
 }
 
-/** The entry that a click on the row selects: where a state begins, and the last outcome of anything else. */
+/**
+ * Returns the entry that a click on the row selects. For a state, a wait, or a timer that has not fired, that is the
+ * entry with which it began. For any other row it is the entry of the last outcome.
+ * @param fallback the entry to select if the row has none within the loaded part of the history
+ */
 export function entryOf({ kind, seq, endSeq, attempts, status }: TimelineRow, fallback: number): number {
   if (kind === 'state' || kind === 'wait' || (kind === 'timer' && status !== 'done')) return seq ?? fallback
   return endSeq ?? attempts?.findLast(attempt => attempt.endSeq !== undefined)?.endSeq ?? seq ?? fallback
@@ -138,6 +148,8 @@ export function indexAt(rows: readonly TimelineRow[], entry: number, key: string
     return rows.findLastIndex(
       row => row.key === key && (row.seq ?? 0) <= entry && entry <= (row.endSeq ?? Number.POSITIVE_INFINITY),
     )
+  // An entry that brought an event or an operation has a row of its own, with this key. Any other entry selects the
+  // step or timer that it ended, or for which it began or ended an attempt.
   const arrival = rows.findIndex(row => row.key === `entry.${entry}`)
   if (arrival !== -1) return arrival
   return rows.findIndex(
@@ -148,8 +160,14 @@ export function indexAt(rows: readonly TimelineRow[], entry: number, key: string
   )
 }
 
-/** Moves the steps of parallel states under the state with which they began. A step that began later keeps its place and its `invokedIn`. */
+/**
+ * Moves the steps of parallel states under the state with which they began. In parallel states, `invokedIn` names the
+ * state that has a step, and a moved row no longer needs it. A step that began later than its state keeps its place and
+ * its `invokedIn`.
+ */
 export function underOwnStates(rows: readonly TimelineRow[]): TimelineRow[] {
+  // A group is a row followed by the rows that were moved under it. `byState` finds a state's group by the entry at
+  // which the state began and its path, as in `7 open.paying`.
   const groups: TimelineRow[][] = []
   const byState = new Map<string, TimelineRow[]>()
   for (const row of rows) {
@@ -196,14 +214,19 @@ const TICK_GAP_PERCENT = 22
  */
 export function scaleOf(times: readonly number[], isLinear: boolean): Scale {
   const points = [...new Set(times)].sort((a, b) => a - b)
+  // `offsets` has the distance of each time from the start of the axis. `percentOf` knows only these times, and does
+  // not interpolate between them.
   const offsets = new Map<number, number>()
   let length = 0
   for (const [index, at] of points.entries()) {
     const gap = at - (points[index - 1] ?? at)
+    // Adding 10 gives even the shortest gap a length of at least 1.
     if (gap > 0) length += isLinear ? gap : Math.log10(10 + gap) ** 1.3
     offsets.set(at, length)
   }
   const percentOf = (at: number) => (100 * (offsets.get(at) ?? 0)) / (length || 1)
+  // A time gets a tick if its label has room after the previous tick and before the end of the axis, and if that label,
+  // the duration since the first tick, differs from the previous one.
   const ticks: number[] = []
   for (const at of points) {
     const fits = ticks.length === 0 || percentOf(at) - percentOf(ticks.at(-1)!) >= TICK_GAP_PERCENT

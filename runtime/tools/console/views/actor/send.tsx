@@ -24,6 +24,7 @@ export function takenEvents(actor: ActorView, definition: DefinitionView | undef
 /** The event types of the transitions of a machine's present state, also those that cannot be sent. */
 export function eventsOfState(actor: ActorView, chart: ChartState | undefined): readonly string[] {
   const leaves = statePaths(actor.value)
+  // A state is active if it is the root, whose path is empty, or an active leaf, or an ancestor of such a leaf.
   const takenIn = ({ path, transitions, children }: ChartState): string[] =>
     path === '' || leaves.some(leaf => `${leaf}.`.startsWith(`${path}.`))
       ? [...children.flatMap(takenIn), ...transitions.map(({ event }) => event)]
@@ -51,6 +52,7 @@ interface SendProps {
 
 export function SendDialog({ actor, definition, draft, commands, onClose }: SendProps) {
   const [type, setType] = useState(draft.type ?? '')
+  // `actor` is refreshed while the dialog is open, and `seen` stays the actor for which it was opened.
   const [seen] = useState(actor)
   const list = useId()
   const events = definition?.events ?? []

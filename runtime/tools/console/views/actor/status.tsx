@@ -80,6 +80,7 @@ export function Status({ actor, rows, events, onSend, summary, children: first }
   const isUrgent = ({ state, error }: PendingView) => Number(state === 'parked' || error !== undefined)
   // Only a few steps are shown, so those with a problem come first.
   const steps = pending.toSorted((a, b) => isUrgent(b) - isUrgent(a))
+  // A timer without `dueAt` has fired, but its transition has failed. Such timers come first.
   const soonest = timers.toSorted((a, b) => (a.dueAt ?? 0) - (b.dueAt ?? 0))
   const hidden = Math.max(0, steps.length - LINES_SHOWN) + Math.max(0, timers.length - LINES_SHOWN)
   return (
@@ -200,6 +201,7 @@ function Step({ actor, step }: { actor: ActorView; step: PendingView }) {
   const heartbeat = actor.heartbeats?.find(
     heartbeat => heartbeat.id === id && heartbeat.task === task,
   )?.details
+  // A step that asks or has started another actor gets its result from that actor, so it has no button "Settle".
   const waitsForActor = step.actor !== undefined
   // A parked step has a result that the actor could not apply. Unless the actor is suspended or quarantined, the
   // operator deals with that result as a dead letter, instead of settling the step.

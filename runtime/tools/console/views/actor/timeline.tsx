@@ -27,6 +27,7 @@ import { isOpen, type LoadedTimeline } from './use-timeline.js'
 const ROW_PIXELS = 36
 /** The newest attempts of a row that get a bar. */
 const BARS_MAX = 40
+/** A row's summary is shown only if this much of the track is free on one side of its bar. */
 const SUMMARY_PERCENT_MIN = 20
 
 interface Selection {
@@ -41,6 +42,7 @@ export function TimelineCard({ loaded, ...selection }: { loaded: LoadedTimeline 
   const [isLinear, setLinear] = useState(false)
   if (timeline === undefined)
     return <Card title="Timeline">{error === undefined ? <Loading /> : <Failed error={error} />}</Card>
+  // The loaded entries are those from `after + 1` to `to`. `firstSeq` is the oldest entry that the journal still has.
   const { after, to, firstSeq, incomplete } = timeline
   const scaleChoice = (
     <label
@@ -125,6 +127,7 @@ function useVirtualRows(list: RefObject<HTMLDivElement>, rows: readonly Timeline
   }
   const [virtualizer] = useState(() => new Virtualizer<HTMLDivElement, Element>(options))
   virtualizer.setOptions(options)
+  // The library has no adapter for Preact, so these two effects make the calls that an adapter would make.
   useLayoutEffect(() => virtualizer._didMount(), [])
   useLayoutEffect(() => virtualizer._willUpdate())
   const before = useRef<readonly TimelineRow[]>([])
@@ -132,13 +135,14 @@ function useVirtualRows(list: RefObject<HTMLDivElement>, rows: readonly Timeline
     const element = list.current!
     const old = before.current
     before.current = rows
+    // The anchor is the first old row whose beginning is loaded. A row without `seq` gets one when earlier entries are
+    // loaded, so it could not be found again.
     const anchor = old.findIndex(({ seq }) => seq !== undefined)
     const moved =
       rows.findIndex(({ key, seq }) => key === old[anchor]?.key && seq === old[anchor]?.seq) - anchor
     const wasAtEnd = element.scrollTop + element.clientHeight >= (old.length - 1) * ROW_PIXELS
-    // `moved` is how far the first old row has moved down. If earlier rows were added, the list scrolls to show the
-    // last three of them. If the rows are new or were replaced, or the user was following the end, it scrolls to the
-    // end.
+    // `moved` is how far the anchor has moved down. If earlier rows were added, the list scrolls to show the last three
+    // of them. If the rows are new or were replaced, or the user was following the end, it scrolls to the end.
     if (moved > 0 && anchor !== -1) element.scrollTop = Math.max(0, moved - 3) * ROW_PIXELS
     else if (moved < 0 || anchor === -1 || (wasAtEnd && selected === -1))
       element.scrollTop = element.scrollHeight
@@ -147,11 +151,13 @@ function useVirtualRows(list: RefObject<HTMLDivElement>, rows: readonly Timeline
     if (selected === -1) return
     const element = list.current!
     const top = selected * ROW_PIXELS
+    // Scrolls just as far as is needed to bring the selected row into view.
     element.scrollTop = Math.min(top, Math.max(element.scrollTop, top + ROW_PIXELS - element.clientHeight))
   }, [rows[selected]?.key, rows[selected]?.endSeq ?? rows[selected]?.seq])
   return virtualizer
 }
 
+/** By how many rows each key moves the selection. */
 const STEPS: Readonly<Record<string, number>> = {
   ArrowUp: -1,
   ArrowDown: 1,
@@ -166,6 +172,8 @@ function Rows(props: { after: number; isLinear: boolean; isLive: boolean } & Sel
   const list = useRef<HTMLDivElement>(null)
   const id = useId()
   const items = useVirtualRows(list, rows, selected).getVirtualItems()
+  // The axis spans only the rendered rows, so it changes as the list scrolls. It reaches to the present if one of them
+  // is still open and the newest entry is loaded (`isLive`).
   const shown = items.flatMap(({ index }) => rows[index] ?? [])
   const times = shown
     .flatMap(row => [row, ...(row.attempts?.slice(-BARS_MAX) ?? [])])
@@ -178,6 +186,7 @@ function Rows(props: { after: number; isLinear: boolean; isLive: boolean } & Sel
     const step = STEPS[event.key]
     if (step === undefined) return
     event.preventDefault()
+    // Without a selection, a key that moves up begins below the last row, and one that moves down above the first.
     const from = selected !== -1 ? selected : step < 0 ? rows.length : -1
     select(rows[Math.max(0, Math.min(rows.length - 1, from + step))]!)
   }
@@ -209,6 +218,7 @@ function Rows(props: { after: number; isLinear: boolean; isLive: boolean } & Sel
               data-kind={rows[index]!.kind}
               data-tone={outcomeOf(rows[index]!).tone}
               style={{ top: `${start}px`, height: `${ROW_PIXELS}px` }}
+              // The bar of an attempt has its entry in `data-seq`. A click elsewhere selects the row's own entry.
               onClick={({ target }) =>
                 select(rows[index]!, Number((target as HTMLElement).dataset.seq) || undefined)
               }
@@ -242,6 +252,8 @@ function Row({ row, scale, end }: { row: TimelineRow; scale: Scale; end: number 
   const { kind, attempts } = row
   const count = attempts?.at(-1)?.attempt ?? 0
   const { label } = outcomeOf(row)
+  // The state `order.open.paying` is shown as `paying`, with the note "in open". A step of a parallel state gets that
+  // state as its note.
   const dot = kind === 'state' ? row.name.lastIndexOf('.') : -1
   const within = dot === -1 ? row.invokedIn : row.name.split('.').at(-2)
   return (
@@ -269,10 +281,12 @@ function Row({ row, scale, end }: { row: TimelineRow; scale: Scale; end: number 
 /** Draws a row's bars, and puts its summary on the side of the bars that has more space. */
 function Track({ row, scale, end }: { row: TimelineRow; scale: Scale; end: number }) {
   const { kind, attempts, seq, endSeq } = row
+  // A row that began and ended with the same entry is drawn as a point.
   const isInstant = (seq !== undefined && seq === endSeq) || kind === 'end'
   const edgesOf = (span: TimelineRow | TimelineAttempt) => {
     const right = scale.percentOf(span.endedAt ?? end)
     if (span.startedAt !== undefined) return [scale.percentOf(span.startedAt), right] as const
+    // The span's beginning is not known. Its bar starts at the left edge while it is open, and otherwise has no width.
     return [isOpen(span) ? 0 : right, right] as const
   }
   const place = ([left, right]: readonly [number, number]) => ({

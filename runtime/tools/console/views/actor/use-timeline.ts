@@ -24,6 +24,7 @@ export interface LoadedTimeline {
   openEnd(): void
 }
 
+/** Which entries to load. An empty window stands for the newest entries. */
 type Window = Omit<Input<'timeline'>, 'address'>
 type Join = (loaded: Timeline) => Timeline
 
@@ -34,8 +35,11 @@ type Join = (loaded: Timeline) => Timeline
  */
 export function useTimeline(address: string, lastSeq: number, selected: number | undefined): LoadedTimeline {
   const [state, setState] = useState<{ timeline?: Timeline; error?: Error; isPending?: boolean }>({})
+  // The arguments as `update` last saw them, so that it can tell what has changed.
   const seen = useRef({ lastSeq, selected: undefined as number | undefined })
   const { timeline, error, isPending = false } = state
+  // By default the new window replaces the loaded part. `wanted` is an entry that the window must contain, and is
+  // infinite if there is none.
   const load = (window: Window, join: Join = loaded => loaded, wanted = Number.POSITIVE_INFINITY) => {
     setState({ ...state, isPending: true })
     call('timeline', { address, ...window })
@@ -57,17 +61,22 @@ export function useTimeline(address: string, lastSeq: number, selected: number |
   const update = () => {
     // An actor that was erased and started again counts from 1.
     const isNew = timeline === undefined || lastSeq < seen.current.lastSeq
+    // Only a new selection decides what is loaded, so that the user can move away from the selected entry afterwards.
     const wanted = isNew || selected !== seen.current.selected ? selected : undefined
     seen.current = { lastSeq, selected }
+    // An entry is near if it is loaded, or will be once the loaded part has caught up with the actor.
     const isNear = (seq: number) =>
       !isNew && seq > timeline.after && seq <= (hasLater ? timeline.to : lastSeq)
     // An entry outside the loaded part was selected, so a window around that entry replaces the loaded part.
     if (wanted !== undefined && !isNear(wanted)) return load({ before: wanted + 50 }, undefined, wanted)
     if (isNew) return load({})
     if (hasLater || lastSeq <= timeline.to) return
+    // The actor has new entries. They are appended, unless they are too many or the timeline has grown too long.
     if (lastSeq - timeline.to > BEHIND_ENTRIES_MAX / 2 || timeline.rows.length > ROWS_MAX) load({})
     else loadLater(BEHIND_ENTRIES_MAX)
   }
+  // After an error, `lastSeq` is left out of the dependencies. Otherwise each new entry of a busy actor would restart
+  // the timer, and the retry would never come.
   useEffect(() => {
     if (isPending) return undefined
     if (error === undefined) return update()
@@ -100,6 +109,7 @@ function joined(earlier: Timeline, later: Timeline): Timeline {
   const rows = [...earlier.rows]
   const open = new Map(rows.flatMap((row, index) => (isOpen(row) ? [[row.key, index] as const] : [])))
   for (const row of later.rows) {
+    // A row without `seq` began before its window, so it continues the open row that has its key.
     const index = row.seq === undefined ? open.get(row.key) : undefined
     if (index === undefined) rows.push(row)
     else {
@@ -116,14 +126,18 @@ function joined(earlier: Timeline, later: Timeline): Timeline {
   return { ...later, after: earlier.after, rows, incomplete: earlier.incomplete ?? later.incomplete }
 }
 
+/** Merges the two parts of a row that spans two windows. */
 function continued(first: TimelineRow, rest: TimelineRow): TimelineRow {
   const attempts = [...(first.attempts ?? [])]
   for (const attempt of rest.attempts ?? []) {
     const last = attempts.at(-1)
+    // An attempt that was running at the end of the first window appears again in the second, without its beginning.
     const isSame = last?.status === 'running' && last.attempt === attempt.attempt && attempt.seq === undefined
     if (isSame) attempts[attempts.length - 1] = { ...last, ...attempt }
     else attempts.push(attempt)
   }
+  // The later part describes the present, so its fields win, and it clears an earlier `error` or `dueAt`. But a window
+  // that has not seen the row begin may only guess its kind and name, and may lack its input.
   const { seq, kind, name, input } = first
   return {
     ...first,

@@ -60,6 +60,7 @@ const COLUMNS: readonly Column<AuditRecord>[] = [
   },
   {
     title: 'Actor',
+    // The record of an erased actor keeps only the type, and has no address.
     cell: ({ address, type, seq }) =>
       address === WHOLE_RUNTIME ? (
         <span class="muted">the runtime</span>

@@ -59,6 +59,7 @@ const COLUMNS: readonly Column<ListedView>[] = [
 export function BatchesView() {
   const after = parameters.value.get('after') ?? undefined
   const query = useQuery('list', { type: BATCH_TYPE, order: 'newest', after, limit: PAGE_ROWS + 1 })
+  // One row more than a page is requested. If that row exists, there is a next page, which begins after `last`.
   const last = query.data?.[PAGE_ROWS] && query.data[PAGE_ROWS - 1]
   return (
     <View title="Batches" description="Operations on all actors that match a search, newest first.">
@@ -115,7 +116,9 @@ function Purpose({ address }: { address: string }) {
   const { data, error } = useStartOf(address)
   if (Object(error).status === 403) return <Text>You may not see this batch.</Text>
   const { query, order: operation } = Object(data?.input) as Partial<BatchInput>
+  // The input is not loaded yet, or the history no longer has it.
   if (typeof operation !== 'object') return null
+  // An operation is an object with one field, which names it, as in `{ cancel: 'the reason' }`.
   const verb = 'send' in operation ? `send ${operation.send.type} to` : Object.keys(operation).join()
   return <Text>{`${verb.charAt(0).toUpperCase()}${verb.slice(1)} actors of ${query?.type}`}</Text>
 }
@@ -128,6 +131,7 @@ export function BatchView({ address }: { address: string }) {
   )
 }
 
+/** The page of one batch. A batch is an actor, so it is paused by a quarantine, and resumed by a release. */
 function Batch({ actor }: { actor: ActorView }) {
   const { id: address, status, quarantine, at } = actor
   const counts = countsOf(actor)
@@ -162,6 +166,7 @@ function Batch({ actor }: { actor: ActorView }) {
           Paused: <Text>{quarantine.reason}</Text>
         </Notice>
       )}
+      {/* The notice above already shows the quarantine, as a pause. */}
       <Interruption actor={{ ...actor, quarantine: undefined }} />
       <Figures
         figures={COUNTS.map(([name, label]) => ({

@@ -14,7 +14,8 @@ export function AttributeHint({ type }: { type: string | undefined }) {
   const all = useTypeNames()
   const types = type === undefined ? all : [type]
   const text = parameters.value.get('q') ?? ''
-  // The runtime may cut the list of all names, so those in the search are also looked up.
+  // The prefix `undefined` asks for all names. The runtime may cut that list, so each name in the search is also looked
+  // up as a prefix of its own.
   const prefixes = [undefined, ...new Set(wordsOf(text).flatMap(({ attribute }) => attribute ?? []))]
   const load = (signal: AbortSignal) =>
     Promise.all(
@@ -26,6 +27,7 @@ export function AttributeHint({ type }: { type: string | undefined }) {
     everyMs: 10_000,
     enabled: types.length > 0,
   }).data
+  // A list that has reached the limit may lack names, so no attribute can be called unknown.
   if (found === undefined || found.some(({ attributes }) => attributes.length >= NAMES_MAX)) return null
   const names = [...new Set(found.flatMap(({ attributes }) => attributes))]
   const unknown = wordsOf(text).find(({ attribute }) => attribute !== undefined && !names.includes(attribute))

@@ -43,7 +43,7 @@ const OPERATIONS = {
   },
 }
 
-/** The operations that a failed actor takes. */
+/** The operations that a failed actor takes, each with the sentence that describes its effect on such an actor. */
 const ON_FAILED: Partial<Record<Operation, string>> = {
   retry: KINDS.failed.effect,
   terminate: 'Each is dismissed from Problems, and can no longer be retried.',
@@ -74,6 +74,7 @@ export function BatchDialog({ filter, firstType, onClose }: BatchDialogProps) {
     type,
     status: filter.status ?? 'active',
     ...(operation === 'retry' && !isFailed && !filter.quarantined && { retrying: true }),
+    // With `withChildren`, an actor also counts as retrying if one of its children is.
     ...((operation === 'retry' || filter.retrying) && { withChildren: true }),
   }
   return (
@@ -107,11 +108,13 @@ interface BatchFormProps extends Omit<FormProps, 'run'> {
 }
 
 function BatchForm({ query, operation, count, onClose }: BatchFormProps) {
+  // The form keeps one starter, so that submitting it again after a lost response does not start a second batch.
   const [start] = useState(batchStarter)
   const { type, status } = query
   const harmless: Harmless = useSignal()
   const onFailed = status === 'error' ? ON_FAILED[operation] : undefined
   const effect = onFailed ?? OPERATIONS[operation].effect
+  // `kind` is the word for the actors that the operation needs, as in "3 retrying actors".
   const kind = onFailed ? 'failed' : operation === 'retry' && !query.quarantined ? 'retrying' : 'active'
   const run = async (chosen: BatchOperation, reason?: string) => {
     const what = 'send' in chosen ? `Send ${chosen.send.type} to` : verbOf(operation)
@@ -123,6 +126,7 @@ function BatchForm({ query, operation, count, onClose }: BatchFormProps) {
     )
     onClose()
   }
+  // An actor that has ended takes no operation, apart from those in `ON_FAILED`.
   if (count === 0 || (status !== 'active' && !onFailed))
     return (
       <>

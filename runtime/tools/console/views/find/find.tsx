@@ -31,12 +31,14 @@ const ORDERS = [
   ['key', 'By key'],
 ] as const
 
+/** Changes parameters of the link, and returns to the first page. */
 const choose = (changes: Parameters<typeof setParameters>[0]) =>
   setParameters({ ...changes, after: undefined })
 
 export function FindView() {
   const types = useTypeNames()
   const { filter, problem } = searchOf(parameters.value, types)
+  // With `batchOn`, a type, the dialog runs a batch on that type. As `{}`, it is the dialog that starts an actor.
   const [dialog, setDialog] = useState<{ readonly batchOn?: string }>()
   const close = () => setDialog(undefined)
   return (
@@ -76,6 +78,7 @@ function Filters({ filter }: { filter: Filter }) {
   const stored =
     useQuery('states', { type: type!, withTags: true }, { enabled: type !== undefined, everyMs: 10_000 })
       .data ?? []
+  // The names come from the type's code and from its stored actors. Both lists give a tag as `#tag`, among the states.
   const names = [...(described?.states ?? []), ...stored.map(group => group.state)]
   const states = names.filter(name => !name.startsWith('#'))
   // Unlike a state, a tag often means the same in several types.
@@ -145,6 +148,7 @@ function Filters({ filter }: { filter: Filter }) {
 
 interface FoundProps {
   readonly filter: Filter
+  /** What is wrong with the text of the search box, if anything. */
   readonly problem: string | undefined
   onBatch(type: string): void
 }
@@ -162,7 +166,8 @@ function useRetryingNote({ retrying, type, ...others }: Filter): string {
 }
 
 function Found({ filter, problem, onBatch }: FoundProps) {
-  // The actors of a problem are listed by key, and have their own count and batch.
+  // The link's parameter `problem` is the id of a group in the view Problems. The actors of such a group are listed by
+  // key, and have their own count and batch.
   const group = parameters.value.get('problem') ?? undefined
   const note = useRetryingNote(group === undefined ? filter : {})
   const order =
@@ -172,6 +177,7 @@ function Found({ filter, problem, onBatch }: FoundProps) {
   const after = parameters.value.get('after') ?? undefined
   const page = {
     ...filter,
+    // The list also shows an actor as retrying if one of its children is.
     withChildren: true,
     problem: group,
     order: order === 'key' ? undefined : order,
@@ -179,6 +185,7 @@ function Found({ filter, problem, onBatch }: FoundProps) {
     limit: PAGE_ROWS + 1,
   }
   const query = useQuery('list', page, { keepsPrevious: true })
+  // A count by type, status and version alone is cheap, so only other counts stop at `COUNT_MAX`.
   const isPlain = Object.entries(filter).every(
     ([name, value]) => value === undefined || /^(type|status|version)$/.test(name),
   )
@@ -190,7 +197,9 @@ function Found({ filter, problem, onBatch }: FoundProps) {
   const found = query.data ?? []
   const selection = useSelection(found, JSON.stringify(page))
   const last = found.length > PAGE_ROWS ? found[PAGE_ROWS - 1] : undefined
+  // A batch is offered for the type of the first actor that is not built in, as schedules and batches are.
   const first = found.find(({ id }) => !isBuiltIn(id))
+  // The next page begins after the last actor's address and, in an order by time, the time by which it is sorted.
   const next = ({ id, startedAt, enteredAt }: ListedView) =>
     order === 'key' ? id : `${id},${order === 'longest' ? enteredAt : startedAt}`
   const title =

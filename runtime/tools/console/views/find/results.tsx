@@ -21,6 +21,8 @@ export function Results({ actors, selection }: { actors: readonly ListedView[]; 
   const failing = actors.filter(actor => actor.retrying || actor.status === 'error').slice(0, ERRORS_MAX)
   const names = [...new Set(actors.flatMap(({ attributes = {} }) => Object.keys(attributes)))]
   const whys = useWhyEach(actors)
+  // Each attribute gets a column if the actors are of one type and have few attributes. Otherwise they share one
+  // column.
   const hasColumns = isOneType && names.length <= ATTRIBUTE_COLUMNS_MAX
   const hasVersions = new Set(actors.map(({ version }) => version)).size > 1
   const columns: (Column<ListedView> | false)[] = [
@@ -42,6 +44,7 @@ export function Results({ actors, selection }: { actors: readonly ListedView[]; 
       title: 'State',
       cell: actor => (
         <div class="find-state">
+          {/* The state of an ended workflow only repeats its status. */}
           {actor.value !== actor.status && <Text>{stateText(actor.value)}</Text>}
           {actor.status === 'active' && <Why why={whys.get(actor.id)} />}
           {failing.includes(actor) && <Reason address={actor.id} why={whys.get(actor.id)} />}
@@ -135,6 +138,7 @@ function Why({ why }: { why: WhyView | undefined }) {
   return <span class="find-why small muted">{why && <Text>{whyText(why)}</Text>}</span>
 }
 
+/** Shows the error of a retrying or failed actor, unless the sentence on why it waits already contains that error. */
 function Reason({ address, why }: { address: string; why: WhyView | undefined }) {
   const { data } = useQuery('get', { address }, { everyMs: 10_000 })
   const { name, message } = Object(data?.pending?.find(work => work.error)?.error ?? data?.error)

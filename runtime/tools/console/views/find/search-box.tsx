@@ -26,14 +26,17 @@ interface Completion {
  * @param types those whose keys and attributes are offered
  */
 export function SearchBox({ types }: { types: readonly string[] }) {
+  // `text` is what the box shows, and `applied` is the search in the link, which follows once the typing pauses.
   const applied = parameters.value.get('q') ?? ''
   const [text, setText] = useState(applied)
   const [isOpen, setOpen] = useState(false)
+  // The index of the highlighted completion, or -1 if none is highlighted.
   const [active, setActive] = useState(-1)
   const typing = useRef<number>()
   const id = useId()
   const sent = useRef(applied)
-  // Only a link or the browser's history replaces what is being typed.
+  // `sent` is the text that this box last wrote to the link. Any other text comes from a link or the browser's history,
+  // and only such a text replaces what is being typed.
   useEffect(() => {
     if (applied !== sent.current) setText(applied)
     sent.current = applied
@@ -62,6 +65,7 @@ export function SearchBox({ types }: { types: readonly string[] }) {
   }
   const choose = ({ text: completed, address }: Completion) => {
     if (address !== undefined) return navigate(href.actor(address))
+    // After an attribute's name, such as `customer=`, the list stays open to offer its values.
     const isComplete = !completed.endsWith('=')
     change(`${text.slice(0, lastWord(text).start)}${completed}${isComplete ? ' ' : ''}`, 0)
     setOpen(!isComplete)
@@ -72,6 +76,7 @@ export function SearchBox({ types }: { types: readonly string[] }) {
       event.preventDefault()
       setOpen(true)
       setActive(
+        // The highlight wraps around. Without a highlight, ArrowDown goes to the first item and ArrowUp to the last.
         shown.length === 0 ? -1 : (Math.max(active, step < 0 ? 0 : -1) + step + shown.length) % shown.length,
       )
     } else if (event.key === 'Enter' && shown[active] !== undefined) choose(shown[active])
@@ -176,6 +181,7 @@ async function completionsOf(
       .filter(name => name.startsWith(prefix))
       .map(name => ({ text: `${name}=`, kind: 'attribute' }))
     if (prefix === '') return attributes
+    // A key may be typed with its type, as in `order/o-1`.
     const [{ keys }, ...values] = await Promise.all([
       suggest(type, {
         prefix: word.text.startsWith(`${type}/`) ? prefix.slice(type.length + 1) : prefix,
@@ -194,6 +200,7 @@ async function completionsOf(
       ...keys.map(key => ({ text: key, kind: type, address: addressOf(type, key) })),
     ]
   }
+  // Several types may offer the same attribute or value, which is shown only once.
   const all = (await Promise.all(types.slice(0, TYPES_MAX).map(ofType))).flat()
   return [
     ...new Map(all.map(suggestion => [suggestion.address ?? suggestion.text, suggestion])).values(),

@@ -25,7 +25,11 @@ export const AGES: ReadonlyMap<string, { readonly text: string; readonly filter:
   ['idle-1d', { text: 'Unchanged for a day', filter: { idleMs: 24 * HOUR_MS } }],
 ])
 
-/** Words are separated by spaces, except within double quotes and around a sign. */
+/**
+ * Matches a condition such as `total > 100` or `name="Ann Lee"`, a text in double quotes, or any other word. Words are
+ * separated by spaces, except within double quotes and around a sign. The closing quote may be missing, since the user
+ * may still be typing.
+ */
 const WORD = /[^\s"<>=]+\s*(?:[<>]=?|=)\s*(?:"[^"]*"?|[^\s"]*)|"[^"]*"?|\S+/g
 
 export interface Word {
@@ -65,6 +69,7 @@ export function searchOf(parameters: URLSearchParams, types: readonly string[]):
     if (attribute === undefined && prefix !== undefined)
       problem = `'${value}' is a second key. Put a key or a value with spaces in double quotes.`
     else if (attribute === undefined) {
+      // In `order/o-1`, `order` is taken as the type unless another type is chosen already.
       const named = types.find(
         candidate => text.startsWith(`${candidate}/`) && (type ?? candidate) === candidate,
       )
@@ -74,6 +79,7 @@ export function searchOf(parameters: URLSearchParams, types: readonly string[]):
       problem = `Add a value after '${text.trim()}', or put it in double quotes if it is a key.`
     else
       try {
+        // A quote that is still open is closed first.
         where = withCondition(text.replace(/^([^"]*"[^"]*)$/, '$1"'), where)
       } catch (error) {
         problem = (error as Error).message

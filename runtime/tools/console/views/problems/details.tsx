@@ -37,6 +37,7 @@ export function ProblemDetails({ problem }: { problem: ProblemView }) {
       </div>
       <div class="stack">
         <Members problem={problem} />
+        {/* A message that a source could not route is a dead letter of no actor, so Find has nothing to list. */}
         {`${problem.type}/` !== SOURCE_PREFIX && (
           <p>
             <a href={href.find({ type: problem.type, problem: problem.id })}>Open in Find</a>
@@ -54,6 +55,7 @@ export function ProblemDetails({ problem }: { problem: ProblemView }) {
   )
 }
 
+/** Shows what a dead letter holds: its event, or else its input, or else the whole command. */
 function Letter({ id }: { id: string }) {
   const { data } = useQuery('deadLetter', { id }, { everyMs: false, keepsPrevious: true })
   const { event, input } = Object(data?.command)
@@ -63,6 +65,7 @@ function Letter({ id }: { id: string }) {
 }
 
 function Members({ problem: { id, type, kind, count, example } }: { problem: ProblemView }) {
+  // For each page before the present one, the position of its last member. "Previous" removes the last position.
   const [positions, setPositions] = useState<readonly string[]>([])
   const query = useQuery(
     'problemMembers',
@@ -171,6 +174,7 @@ function Members({ problem: { id, type, kind, count, example } }: { problem: Pro
                   isSmall
                   disabled={members.length <= PAGE_ROWS}
                   onClick={() =>
+                    // While a page loads, `members` is still the previous page, so a click is ignored.
                     query.isPrevious || setPositions([...positions, positionOf(members[PAGE_ROWS - 1]!)])
                   }
                 >

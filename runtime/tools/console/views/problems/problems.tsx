@@ -45,6 +45,7 @@ export function ProblemsView() {
                 errors. {group.stuck && <FailStuckEvents group={group} />}
               </Notice>
             ))}
+            {/* An empty list would say "No problems", so it is left out while one of the warnings above is shown. */}
             {((queues ?? consumerGroups ?? sources) === undefined || problems.length > 0) && (
               <Groups problems={problems} />
             )}
@@ -96,6 +97,7 @@ function Groups({ problems }: { problems: readonly ProblemView[] }) {
   const shown = problems
     .filter(problem => kind === null || problem.kind === kind)
     .sort((a, b) => places.get(a.id)! - places.get(b.id)!)
+  // The first group is open by default. Closing a group sets `open` to `none`, which is the id of no group.
   const open = parameters.value.get('open') ?? shown[0]?.id
   if (shown.length === 0)
     return (

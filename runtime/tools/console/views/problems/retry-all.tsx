@@ -45,6 +45,7 @@ export function RetryEffect({
 }
 
 export function RetryAll({ problem }: { problem: ProblemView }) {
+  // A batch is an actor of this type, so a caller who is limited to other types may not start one.
   const isBatch = useOwnTypes()?.includes('perdure:batch') ?? true
   if (isOfDoubleClicks(problem)) return null
   return (
@@ -54,6 +55,10 @@ export function RetryAll({ problem }: { problem: ProblemView }) {
   )
 }
 
+/**
+ * Whether the problem consists of events that a machine has ignored as double clicks. Retrying a true double click
+ * would make it take effect twice, so there is no "Retry all" for them.
+ */
 function isOfDoubleClicks({ kind, name }: ProblemView): boolean {
   return kind === 'deadLetter' && name === DOUBLE_CLICK
 }

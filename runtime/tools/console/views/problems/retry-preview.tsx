@@ -15,6 +15,10 @@ const REASONS_MAX = 5
 /** How often the preview of an open group is repeated. It covers fewer actors than a dialog's, which is made once. */
 const SAMPLE_MS = 30_000
 
+/**
+ * The names of the steps that the operator has marked as harmless. A retry normally leaves an actor that ran further
+ * steps after its failure, and a harmless step does not count as such a step.
+ */
 export type Harmless = Signal<readonly string[] | undefined>
 
 interface PreviewProps {

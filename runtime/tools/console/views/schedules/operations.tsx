@@ -52,6 +52,10 @@ interface Props {
   readonly isPaused: boolean
 }
 
+/**
+ * Shows the buttons of a schedule. Each of them sends the schedule an event. A button's `verb` is not called: it only
+ * names a verb that needs the same role, so that the button is disabled for a user without that role.
+ */
 export function ScheduleOperations({ address, plan, isPaused }: Props) {
   const { key } = idOf(address)
   const { type, pattern, ...options } = plan

@@ -37,6 +37,7 @@ export function SchedulesView() {
   )
 }
 
+/** Lists the schedules from the response of `system`, which has a `position` only if all shards have responded. */
 function AllSchedules() {
   return (
     <Loaded query={useQuery('system', {}, { everyMs: 3_000 })}>

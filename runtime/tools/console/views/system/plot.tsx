@@ -40,6 +40,7 @@ export function Plot(props: PlotProps) {
     const element = frame.current!
     const own = new library.data(optionsOf(props, element), data, element)
     plot.current = own
+    // When the theme changes, the plot is drawn again in the new colors. It keeps its paths, and recomputes its axes.
     const redraw = () => own.redraw(false, true)
     const resized = new ResizeObserver(() => own.setSize({ width: element.clientWidth, height: HEIGHT }))
     const themed = new MutationObserver(redraw)
@@ -79,6 +80,7 @@ function optionsOf({ series, format }: PlotProps, element: HTMLElement): UPlot.O
     height: HEIGHT,
     padding: [10, 16, 0, 0],
     cursor: { y: false, drag: { x: false }, points: { size: 6 } },
+    // uPlot's series 0 is the time, so its indexes are one ahead of those in `series`.
     legend: { markers: { width: 0, fill: (_, index) => `var(${series[index - 1]!.color})` } },
     scales: {
       x: {
@@ -95,6 +97,7 @@ function optionsOf({ series, format }: PlotProps, element: HTMLElement): UPlot.O
         size: 28,
         space: 70,
         grid: { show: false },
+        // The ticks are one, two or five minutes apart, and their labels leave out the seconds.
         incrs: [60, 120, 300],
         values: (_, ticks) => ticks.map(tick => formatClock(tick * 1_000).slice(0, 5)),
       },

@@ -38,6 +38,7 @@ export function SystemView() {
             {system.load && <Load system={system} load={system.load} />}
             {system.cluster && <Cluster {...system.cluster} />}
             {system.queues && <Queues queues={system.queues} />}
+            {/* The response has a `position` only if all shards have responded. */}
             <Schedules schedules={system.schedules} isComplete={system.position !== undefined} />
             {system.sources && <Sources sources={system.sources} />}
             <Groups groups={system.groups} isComplete={system.position !== undefined} />
@@ -53,6 +54,8 @@ const digits = new Intl.NumberFormat('en-US', { maximumSignificantDigits: 3 })
 const formatLatency = (ms: number) => (ms < 1_000 ? `${digits.format(ms)}ms` : formatDuration(ms))
 
 function Load({ system, load: { since, periodMs, samples } }: { system: System; load: LoadView }) {
+  // `samples` leaves out the periods without a commit. `starts` lists all completed periods, so that such a period gets
+  // a rate of 0 and a gap in the latencies.
   const [first, end] = [Math.floor(since / periodMs), Math.floor(system.at / periodMs)]
   const starts = Array.from({ length: Math.max(0, end - first) }, (_, index) => (first + index) * periodMs)
   const byStart = new Map(samples.map(sample => [sample.at, sample]))
@@ -175,6 +178,7 @@ function findingRow({ about, verdict, found, advice }: Finding, index: number) {
         : <Text>{found}</Text>
         {advice !== undefined && verdict !== 'good' && (
           <div class="muted">
+            {/* The advice quotes commands, as in 'perdure run'. The split puts them at the odd indexes. */}
             {advice.split(/'(perdure [^']*)'/).map((part, at) =>
               at % 2 === 0 ? (
                 <Text key={at}>{part}</Text>

@@ -97,6 +97,7 @@ const QUEUE_COLUMNS: readonly Column<QueueView>[] = [
 const WORKERS_NAMED = 4
 
 function runsOn({ hasWorker, isElsewhere, waiting, leased, workers = [] }: QueueView) {
+  // `leased` counts the attempts that workers are running. `isElsewhere` means that only workers may run the activity.
   if (hasWorker === true || leased > 0)
     return (
       <>
@@ -252,6 +253,7 @@ const BEHIND_MS = 10_000
 function GroupLag({ lag }: GroupView) {
   if (lag === undefined) return <span class="muted">Not known</span>
   const { unread, isPartial, oldestAt } = lag
+  // No unread event was found. With `isPartial` the counting stopped early, so there may still be some.
   if (oldestAt === undefined)
     return isPartial ? <span class="muted">Counting…</span> : <Badge tone="success">Up to date</Badge>
   return (
@@ -376,6 +378,7 @@ export function Cluster({
 }
 
 function shardItem({ shard, owner, standby, position, commandsWaiting = 0 }: ShardView) {
+  // `position` is the number of the shard's entries. It is missing if the shard's owner has not reported it.
   const tone = owner === undefined ? 'danger' : position === undefined ? 'warning' : undefined
   const figures = position === undefined ? 'no figures' : plural(position, 'entry', 'entries')
   return (

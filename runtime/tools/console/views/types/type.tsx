@@ -22,6 +22,7 @@ interface Scope {
 
 export function TypeView({ type }: { type: string }) {
   const version = parameters.value.get('version') ?? undefined
+  // With `child`, the view shows the definition of one of the type's children. A child's child is named as `a/b`.
   const ofChild = parameters.value.get('child') ?? undefined
   const scope = { type, version }
   // The definition is polled, because a deploy changes it.
@@ -124,10 +125,13 @@ function Root({ definition, scope, versions, counts }: RootProps) {
       ? { count: count - (failed ?? 0), failed }
       : { count: active, oldestAt, retrying, failed },
   ])
+  // A state links to its active actors, if it has any. Otherwise a final state links to all actors in it, and any other
+  // state to the actors that have failed there.
   const linkOf = (state: string) =>
     !states.data?.some(group => group.state === state && group.active > 0)
       ? href.find({ ...scope, state, status: finals.has(state) ? undefined : 'error' })
       : href.find({ ...scope, state, status: 'active', order: 'longest' })
+  // The chart is that of one version, but without a chosen version its counts include the actors of the others.
   const isMixed =
     scope.version === undefined &&
     counts.some(count => count.status === 'active' && count.version !== version)
@@ -178,6 +182,7 @@ function statesIn(state: ChartState): ChartState[] {
 
 type StateRow = Output<'states'>[number]
 
+/** What a workflow or an agent waits for in each of its built-in states. */
 const MEANINGS: Partial<Record<DefinitionView['kind'], ReadonlyMap<string, string>>> = {
   workflow: new Map([
     ['receive', 'an event'],
@@ -288,6 +293,7 @@ function Versions({
   )
   const columns = [
     { title: 'Version', cell },
+    // The column of the last status, `stopped`, is left out.
     ...statusColumns<Row>(({ version }) => ({ type, version })).slice(0, 3),
   ]
   return (
@@ -389,9 +395,11 @@ function fieldsOf(schema: DefinitionView['input']): string {
 
 function howItRuns({ kind, isEach, attempts, attemptMs, queue, actorType }: SourceView): string {
   const parts = [
+    // The kinds `ask` and `start` have an `actorType`, and read as "asks stock" or "starts invoice".
     kind === 'child' ? 'as a child' : actorType !== undefined && `${kind}s ${actorType}`,
     attempts !== undefined && (attempts === 1 ? '1 attempt' : `up to ${formatCount(attempts)} attempts`),
     attemptMs !== undefined && `timeout ${formatDuration(attemptMs)}`,
+    // The queue is `*` if a function of the input names it.
     queue !== undefined && (queue === '*' ? 'on a queue' : `on queue ${queue}`),
     isEach === true && 'for each item',
   ]
