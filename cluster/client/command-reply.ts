@@ -88,7 +88,7 @@ export class CommandReply implements FeedListener, StoreListener, OwnershipListe
     return this.#feed.subject
   }
 
-  /** Returns the feed for a copy after the first. All those copies share one feed. */
+  /** Returns the feed for a copy after the first. Those copies share one feed for as long as it stays open. */
   #laterFeed(): Feed {
     const { requests } = this.#deps
     const listener = { next: (reply: Uint8Array) => this.#take(reply, false), lost: () => this.lost() }

@@ -113,8 +113,8 @@ export class Redials {
   /** Returns the server to dial next. The NATS library calls it before each dial. */
   chooseFrom(listed: readonly Server[]): Server | null {
     const pool = this.#withoutHidden(listed)
-    // The library asks again only if the last dial has failed. If there was none, the connected server has just been
-    // lost. Either server moves to the end of the dial order.
+    // If this round has had a dial, that dial has failed, or the library would not ask again. Otherwise the connected
+    // server has just been lost. The failed or lost server moves to the end of the dial order.
     const failed = this.#dialedInRound.at(-1)
     this.#noteUsed(failed === undefined ? this.#connectedAddresses() : this.#addressesOf(failed))
     const left = pool.filter(({ listen }) => !this.#dialedInRound.some(dialed => dialed.listen === listen))

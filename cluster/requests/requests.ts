@@ -71,7 +71,7 @@ export class Requests {
   readonly #deps: RequestsDeps
   /**
    * The open requests, by the slot number in their tokens. This is an array because a `Map` that changes so often would
-   * leave garbage that lives long.
+   * leave garbage that lives long (see actors/util/listeners.ts).
    */
   readonly #waiting: (PendingRequest | undefined)[] = []
   readonly #freeSlots: number[] = []

@@ -143,7 +143,7 @@ export async function isLogShortOfSpace(
   const { config, state } = log
   const inStream = config.max_bytes > 0 ? config.max_bytes - state.bytes : Number.POSITIVE_INFINITY
   const inAccount = ((account.bytesMax ?? Number.POSITIVE_INFINITY) - account.bytes) / config.num_replicas
-  // Both numbers are the bytes still free. The log has a third of its space when the free rest is twice its size.
+  // Both numbers are free bytes. The log has used a third of its space when the free bytes are twice its size.
   return 2 * state.bytes > Math.min(inStream, inAccount)
 }
 

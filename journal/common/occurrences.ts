@@ -24,9 +24,8 @@ import type { StoredDeadLetter } from '#actors/ports/journal.js'
 import { itemsOf } from '#actors/util/shared-list.js'
 
 /**
- * Where the failures of an actor are looked up, in this order. Entries are newest first.
- * An **occurrence** is one actor or dead letter within a problem. Its `letter` is the dead letter's id, or empty for an
- * actor. Its `seq` is the entry that has the error, or 0 if no such entry is known.
+ * Where the failures of an actor are looked up, in this order. Entries are newest first. An **occurrence** is one actor
+ * or dead letter within a problem (actors/model/problem.ts).
  */
 export interface Past {
   recent(): Iterable<JournalEntry>

@@ -243,7 +243,7 @@ export class Compaction {
     if (around === undefined) return rewrite()
     await prepare()
     await Promise.allSettled(readingThreads(this.#deps.files.directory))
-    // The hook is the user's code, and may call its argument twice, or after it has returned. `once` rewrites the file
+    // A hook that the user has written may call its argument twice, or after it has returned. `once` starts the rewrite
     // at most once, and only while the hook runs.
     let rewritten: Promise<void> | undefined
     let isOver = false

@@ -24,7 +24,7 @@ export function conditionsOf({ options, examples }: Source): readonly Condition[
  * marks and REVIEW_AFTER_FRAUD.
  */
 export function applySettings(source: Source, example: Example, modelDecision: Score['decision']): Ruling {
-  // An order whose payments were less than its price was rejected by a fixed rule, whatever the model and settings.
+  // The service rejects an underpaid order by a fixed rule, whatever the model and the settings say.
   if (example.recorded?.rule === 'underpaid') return { decision: 'reject', isLarge: false, matches: [] }
 
   const isLarge = example.amount >= (source.options.reviewFromAmount ?? Number.POSITIVE_INFINITY)
