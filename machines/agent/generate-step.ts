@@ -122,8 +122,8 @@ async function generated(
   )
   const awaitsApproval = step.content.some(part => part.type === 'tool-approval-request' && !part.isAutomatic)
   if (ownCalls.length > 0 || awaitsProvider || awaitsApproval) return { step, isLast: false }
-  // The SDK parses the output only under this condition, and reading `result.output` throws otherwise. A response that
-  // was cut off is parsed too, if it has some text.
+  // `generateText` parses the output only under this condition, and reading its `output` throws otherwise. A response
+  // that was cut off is parsed too, if it has some text. A streamed response is treated in the same way here.
   const hasOutput =
     settings.output !== undefined &&
     (finishReason === 'stop' || (finishReason !== 'tool-calls' && text !== ''))

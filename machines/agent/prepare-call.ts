@@ -63,8 +63,7 @@ export async function prepareCall(
   // The cached messages were made from the history. If the window has moved before the first step, they are out of
   // date.
   const isStale = steps.length === 0 && cached?.messages !== undefined && cached.windowStart !== windowStart
-  // An answer's first model call never uses the cache. A failed answer that is resumed keeps its id, and may have other
-  // call options.
+  // The first attempt of an answer's first model call runs `prepareCall` even if the cache has this answer's id.
   const isFirstCall = steps.length === 0 && call.attempt === 1 && repeat === undefined
   const isMiss = cached?.answerId !== answerId || isStale || isFirstCall
   if (cached === undefined || isMiss) {

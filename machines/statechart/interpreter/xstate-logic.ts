@@ -30,7 +30,8 @@ export class ReferenceLogic extends Executor<OpenSnapshot> {
 
   protected transition(state: OpenSnapshot, event: ActorEvent, context: StepContext): Step<OpenSnapshot> {
     const next = this.#compute(state, context, scope => this.machine.transition(state as never, event, scope))
-    // XState keeps the same array if the active states have not changed. That array is in document order already.
+    // XState keeps the same array if neither the active states nor their history have changed. That array is in
+    // document order already.
     if (next._nodes !== state._nodes) normalizeConfiguration(next)
     return this.stepTo(next, state, context)
   }
