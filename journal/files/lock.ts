@@ -85,8 +85,8 @@ export function lockDirectory(files: JournalFiles, holder: Holder): DirectoryLoc
     holderText: text,
     release(isClean) {
       clearInterval(touching)
-      // If this holder found the file of a killed one and did not get to run cleanly, a file stays, so that the next
-      // holder learns of the kill. A file that names another holder by now stays too.
+      // If the previous holder was killed and `isClean` is false, as after a failed open, `holder.json` stays, so that
+      // the next holder learns of the kill. It also stays if it names another holder by now.
       if ((isClean || !wasKilled) && holderText(files) === text) rmSync(files.holder, { force: true })
       lock.close()
     },

@@ -124,7 +124,7 @@ export class ReplicaGuard {
     // An empty or incomplete replica cannot be restored, so there is nothing to download and compare.
     if (state !== 'complete' || (!isRestored && this.#hasWrittenAll(files))) return
     // A restored directory may give up the replica's later commits, unless the restore has left the file `keepReplica`.
-    // It does so when it restores from a replica without `--replace-replica`.
+    // A restore from a replica writes that file unless it is given `--replace-replica`.
     this.mayBeStale = !isRestored || existsSync(this.#files.keepReplica)
     // The download goes into Litestream's local folder. If this process is killed meanwhile, an erasure or Litestream's
     // next start removes the copy.

@@ -217,7 +217,8 @@ export class AnswerChunks {
     if (stage === RESULT) return []
     const open = calls.find(call => call.toolCallId === toolCallId)
     const hasResult = state.startsWith('output-')
-    // The page runs the tools whose runner is `event`. Such a call is due once it is ready, and only one page gets it.
+    // The page runs the tools whose runner is `event`. Such a call is due once it is ready, unless this stream has
+    // already sent it, or a page had got it before this stream began.
     const isForPage = open?.runner === 'event'
     const isDue = isForPage && open.state === 'ready' && !this.#handedOver.has(toolCallId)
     const chunks: UIMessageChunk[] = []

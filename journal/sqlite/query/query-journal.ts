@@ -44,7 +44,8 @@ export async function queryJournal<Row = Record<string, unknown>>(
 }
 
 /**
- * Runs the query in a child process. If no process can be started, or the query fails there, a thread runs it instead.
+ * Runs the query in a child process. If no process can be started, or the process reports a failure, a thread runs the
+ * query instead. If the process dies without a result, this function throws.
  */
 async function run(job: SqlJob, signal: AbortSignal | undefined): Promise<SqlResult> {
   const result = await inChildProcess<SqlResult>(

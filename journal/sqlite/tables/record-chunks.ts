@@ -13,7 +13,10 @@ import { CHUNKED_MARK, chunksNamedIn, isChunkedIn } from './schema.js'
 export const CHUNKED_BYTES_MIN = 64 * 1024
 const CHUNK_BYTES_MIN = 4 * 1024
 const CHUNK_BYTES_MAX = 32 * 1024
-/** A hash whose top 12 bits are zero marks a boundary, which happens about once in 4,096 bytes. */
+/**
+ * Once a chunk has its minimum size, a rolling hash whose top 12 bits are zero marks its end. That happens about once
+ * in 4,096 bytes.
+ */
 const BOUNDARY_SHIFT = 32 - 12
 /** The rolling hash depends on that many bytes. */
 const WINDOW_BYTES = 32

@@ -96,7 +96,8 @@ export class Backfill {
   /** Returns the number of the last row. */
   #addActors(after: number): number {
     const { summaries } = this.#rows
-    // Only an actor that has failed, or has pending work, can have a problem (`mayFail`).
+    // Problems are derived only for an actor that has failed or has pending work (`mayFail`). The problem of a failed
+    // background task was written together with the actor's row, so it needs no backfill.
     const sql = `SELECT no, kind, address, status, at, status = 'error' OR ${STORED_NAME.hasWork} = 1 AS mayFail,
         EXISTS (SELECT 1 FROM actor_time WHERE no = actor.no) AS hasTimes
       FROM actor WHERE no > ? ORDER BY no LIMIT 1`

@@ -30,7 +30,7 @@ interface Pass {
 }
 
 export class SegmentCleaner {
-  /** The removals of all commits up to this number are applied to segments. -1: the queues have not been read yet. */
+  /** The removals of all commits up to this number are applied to segments. It is -1 until that is first known. */
   cleanedUpTo = -1
   readonly #db: Connection
   readonly #store: CommitStore
