@@ -50,7 +50,7 @@ export class FailedTasks {
     this.#failures.set(task, { name, message, at, ...defined({ code }) })
     this.#open.set(this.#count++, { task, error })
     // If the owner is part of another task, this error may fail that task too. So the outer task takes over the event
-    // types, and a waiting call of such a type then makes the outer task's owner fail in turn.
+    // types. If the outer task does fail, a waiting call of such a type can make its owner fail in turn.
     for (const type of task.types) task.owner.task?.types.add(type)
   }
 
@@ -65,8 +65,8 @@ export class FailedTasks {
    */
   next(): number | undefined {
     for (const [number, { task }] of this.#open) {
-      // A caller waits if its call is in the mailbox and has a type that the task served, or if the task owes it a
-      // reply.
+      // A caller waits if the task owes it a reply. A call in the mailbox counts too if the task has waited for its
+      // type, but only while the task's error can still fail the owner.
       const isCalled = mayFailOwner(task) && this.#waits.hasCallOf(task.types)
       if (isCalled || this.#callsOf(task).length > 0) return number
       const mayGetCaller = task.types.size > 0 || this.#waits.isUnanswered(task.begunFor)

@@ -22,7 +22,8 @@ export function drawnConfig(machine: AnyStateMachine): object {
 /** Returns a state value in which a workflow's inline steps are replaced by the one state that stands for them. */
 export function drawnValue(machine: AnyStateMachine | undefined, value: unknown): unknown {
   if (machine === undefined || drawnAs(machine).kind !== 'workflow') return value
-  // A workflow's value is the name of its pending step, or an object with a key for each name if it waits for several.
+  // The value of an active workflow is the name of its pending step, or an object with a key for each name if it waits
+  // for several. The value of a workflow that has ended is its status.
   const names = typeof value === 'string' ? [value] : Object.keys(Object(value))
   const isDrawn = (name: string): boolean =>
     Object.hasOwn(machine.states, name) || Object.hasOwn(STOPPED, name)

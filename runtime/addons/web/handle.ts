@@ -298,8 +298,8 @@ export class FetchHandle {
       return (await this.#read({ path: this.#path, query: { atSeq } }, deadline)).actor as ActorView
     } catch (error) {
       const { code, actorId, details } = Object(error) as PerdureError
-      // Only a missing actor gives undefined. An unknown type, or an entry that is pruned or not reached yet, is
-      // `NotFound` too, but has `details`.
+      // A missing actor gives undefined. The errors for an unknown type, a pruned history and an entry that is not
+      // reached yet are `NotFound` too, but they have `details`, and are thrown.
       if (code === 'NotFound' && actorId !== undefined && details === undefined) return undefined
       throw error
     }

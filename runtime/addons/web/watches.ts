@@ -141,8 +141,8 @@ export class Watches {
           const watch = watches[json.index as number]
           if (watch === undefined) continue
           this.#receive(watch, json)
-          // An item without `live` has an error. The server itself retries a retryable one, unless the item has
-          // `retry`. In the other cases the watch is refused, and the first refused watch schedules the next stream.
+          // An item with `live: false` has an error. The watch counts as refused if that error is not retryable, or if
+          // the item asks for another stream with `retry`. The first refused watch schedules the next stream.
           if (json.live) failures = 0
           else if ((json.retry || !Object(json.error).retryable) && refused.add(watch).size === 1)
             void openLater()
