@@ -154,7 +154,7 @@ export async function* changesFromFeeds(
 ): AsyncGenerator<ActorView> {
   const changed = new Wakeup()
   const views: ActorView[] = []
-  // The next feed continues after the state with this `seq` and `at`. A cursor of 0 means that there is no actor yet.
+  // The next feed continues after the state with this `seq` and `at`. While there is no actor, the cursor is 0.
   let cursor = after
   let at: number | undefined
   let failure: { readonly error: unknown } | undefined

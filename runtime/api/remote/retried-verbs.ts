@@ -74,7 +74,7 @@ function resumed(deps: RetryingDeps, name: VerbName, input: StreamInput): AsyncI
 
   async function* read(): AsyncGenerator<object> {
     // During an outage, the actor may be removed and another may get its address. `seen` is a state of the actor that
-    // this reader follows. Before the stream is opened again, that state must still be in the history.
+    // this reader follows. Before the stream is opened again, `assertSameActor` uses it to detect such a replacement.
     let seen: SeenState | undefined = await start
     const seq = seen?.seq ?? 0
     let cursor: unknown = after ?? (address && (idField === 'seq' ? seq : String(seq)))

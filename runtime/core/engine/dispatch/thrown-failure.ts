@@ -17,8 +17,8 @@ export function failureOf(
 ): Failure {
   const causes = causesOf(thrown)
   const retryAfterMs = causes.map(cause => toMs(read(cause, 'retryAfterMs'))).find(isWait)
-  // `'Error'` in `nonRetryable` matches only the thrown error itself, and only if that is its name. `isNamed` skips
-  // that name, since it also looks at the causes. The stored error cannot tell, since it may carry the name of its
+  // `'Error'` in `nonRetryable` matches only if the thrown error itself has that name. `isNamed` skips that name, since
+  // it is called for the causes too. The name is read from `thrown`, since the stored error may carry the name of its
   // class instead.
   const isPlainError = nonRetryable.includes('Error') && read(Object(thrown), 'name') === 'Error'
   return {
