@@ -6,6 +6,7 @@ import { limits } from '#actors/limits/limits.js'
 import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
 import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
 import { connect, createRuntime } from '#runtime/index.js'
+import { createTestRuntime } from '#runtime/tools/testing/index.js'
 import { perdure } from '#test/scenarios/cli/terminal.js'
 import { assertOnlyBobIsLeft, giveUpEvents, lettersOf, SECRET_KEY } from '#test/support/given-up-events.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
@@ -112,4 +113,20 @@ test('letters that were retried all at once', async t => {
   assert.equal((await group.status()).pending, 2)
   await runtime.actor(person, 'ann').erase()
   assert.deepEqual(filesWith(path, 'secret-'), [])
+})
+
+test('the reason for giving up an event whose type no consumer lists any more', async () => {
+  await using runtime = await createTestRuntime({ actors: [person], logger })
+  const withoutNotes = { events: ['another type' as 'noted'] }
+  const group = await runtime.consumerGroup('mailer', person, withoutNotes)
+  // A deploy adds the type, and is rolled back.
+  await runtime.consumerGroup('mailer', person, { events: [...withoutNotes.events, 'noted'] })
+  group.consume(() => {})
+  await runtime.actor(person, SECRET_KEY).send({ type: 'NOTE', text: 'secret-note' })
+  await runtime.advance('20m')
+  const [letter] = await lettersOf(runtime)
+  assert.match(letter!.error.message, /secret-key has no consumer/)
+
+  await runtime.actor(person, SECRET_KEY).erase()
+  assert.deepEqual(filesWith(runtime.directory, 'secret-'), [])
 })
