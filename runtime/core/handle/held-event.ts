@@ -22,7 +22,7 @@ export async function awaitHeldEvent(
   held: AppliedCommand,
   deadline: Deadline,
 ): Promise<AppliedCommand> {
-  // An actor that has ended takes no step that could be awaited, so the caller gets the result with `held`.
+  // If the actor has already ended, the caller does not wait, and gets the result which says that the event is held.
   if (outlineOf(held).status !== 'active') return held
   const { commandId, duplicate, created, durability } = held
   const awaiting = { what: 'the wait for a held event', commandId }

@@ -123,15 +123,15 @@ async function changedInHistory(
   const { seq, invocations, children } = record
   const first = firstToReplay(record, seq, history)
   if (first > seq) return undefined
-  // A call that is still running in the rebuilt state has given the actor no result, so it may have changed.
+  // A call that is still running in the rebuilt state has given the actor no result, so it is allowed to differ.
   const withoutResults = new Set([...invocations, ...children].map(({ epoch }) => epoch))
   for (const { epoch } of partlyDone) withoutResults.delete(epoch)
   const hasResults = ({ epoch }: { readonly epoch: number }) => !withoutResults.has(epoch)
   const calls = new ChangedCalls(history.storeId)
   for await (const step of stepsBetween(record, first, seq, history)) {
     calls.add(step)
-    // Only a workflow has a `reader`. Its children have no key to compare, so each finished child that began in a step
-    // with other effects counts as changed.
+    // Workflows and agents have a `reader`. Their children have no key to compare, so each finished child that began in
+    // a step with other effects counts as changed.
     if (binding.logic.reader === undefined || !step.hasOtherEffects) continue
     const begun = itemsOf(step.after?.record.children ?? []).filter(
       ({ epoch }) => epoch > (step.before?.record.epoch ?? 0),

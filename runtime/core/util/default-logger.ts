@@ -81,7 +81,7 @@ function pinoLogger(): HostLogger | undefined {
 
 /**
  * A hook that makes the arguments of an application's log call safe for pino. The first argument is either the message
- * or an object of fields. An error that is logged without a message lends its own.
+ * or an object of fields. If an error is logged without a message, the line gets the error's message.
  */
 function logAnyValue(
   this: Pino.Logger,

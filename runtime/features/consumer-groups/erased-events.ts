@@ -26,7 +26,8 @@ export function eraseEvents(erased: readonly Address[], commit: ErasingCommit, j
     return publisher === undefined ? actors.includes(event.actor as number) : roots.has(publisher)
   }
   for (const group of [...groupsIn(journal)]) {
-    // A group that is itself erased needs nothing. `rewrite` returns false for a group that has no such events.
+    // A group that is itself erased needs nothing. `rewrite` returns false if the group is known never to have read the
+    // types of those actors.
     if (roots.has(group) || !commit.rewrite(noChangeOf(group), before => withoutEvents(before, roots)))
       continue
     commit.dropLetters(

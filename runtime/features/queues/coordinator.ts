@@ -415,8 +415,7 @@ export class Coordinator {
         grants,
       })
       leased = tasks
-      // The workers that held leases in the previous reply count as connected until now, even if those leases have
-      // ended.
+      // The workers that held leases in the previous reply count as seen just now, even if those leases have ended.
       this.#noteLeases(view)
       view.reply = reply
       this.#turns.update(view.number, reply, this.#deps.clock.elapsed())

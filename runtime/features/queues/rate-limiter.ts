@@ -23,23 +23,23 @@ export class RateLimiter {
     const intervalMs = 1_000 / perSecond
     const window = Math.ceil(perSecond)
     const first = this.#starts.at(-window) ?? Number.NEGATIVE_INFINITY
-    // A start must be one interval after the last was due, and a whole window of intervals after the start that is
-    // `window` starts back.
+    // The first bound spaces the starts evenly. The second is the sliding window, which limits the starts that make up
+    // for missed ones.
     return Math.max(this.#dueAt + intervalMs, first + window * intervalMs)
   }
 
   /** Records a start at `now`. */
   take(perSecond: number, now: number): void {
     const dueAt = this.#dueAt + 1_000 / perSecond
-    // A late start counts as if it had been on time, by at most `CATCH_UP_MS`, so that the next starts may follow
-    // sooner.
+    // A late start is dated back to when it was due, but by at most `CATCH_UP_MS`, so that the next starts may follow
+    // sooner. A start that is more than `IDLE_MS` late is not dated back.
     this.#dueAt = now - dueAt > IDLE_MS ? now : Math.max(dueAt, now - CATCH_UP_MS)
     const window = Math.ceil(perSecond)
     this.idleAt = now + (window * 1_000) / perSecond
     const isLong = this.#starts.push(now) > 2 * window
     if (isLong) this.#starts.splice(0, this.#starts.length - window)
-    // A rate that is never reached would keep a whole window of old starts, so the older half is dropped once it is
-    // that old.
+    // A rate that is never reached would keep a whole window of old starts. So the older half is dropped once it is
+    // more than twice `IDLE_MS` old.
     else if (now - this.#starts[this.#starts.length >> 1]! > 2 * IDLE_MS)
       this.#starts.splice(0, this.#starts.length >> 1)
   }
