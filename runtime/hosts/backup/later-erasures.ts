@@ -76,7 +76,7 @@ export class LaterErasures {
 
   *keptCommands(commands: Iterable<SavedCommand>): Generator<SavedCommand> {
     for (const saved of commands) {
-      // Such a command is dropped. If another actor waits for its result, that actor gets an error in its place.
+      // A command about an erased actor is dropped. If another actor waits for its result, that actor gets an error.
       const command = this.#isOfErased(saved.command) ? refusalOfErased(saved.command) : saved.command
       if (command !== undefined && !this.#isErased(command.target)) yield { ...saved, command }
     }

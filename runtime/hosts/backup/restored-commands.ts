@@ -65,7 +65,7 @@ export async function applyRestoredCommands(
   }
   await commit()
   rmSync(journalFiles(directory).commands)
-  // Timers were held back until now, since these commands may be older than they are.
+  // Timers were held back until now, since these commands may have been sent before the timers were due.
   host.catchUp.remove('backup')
 }
 

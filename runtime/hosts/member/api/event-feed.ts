@@ -82,8 +82,8 @@ export class EventFeed {
   /** Whether the actor that the subscriber has followed was removed, and a new actor has begun at its address. */
   #isReplaced(): boolean {
     const [first] = this.#deps.service.journal.entries(this.#address, 0, 1)
-    // The first entry is another actor's if it was committed after the last read, although its seq is 1 or has been
-    // sent.
+    // A first entry that was committed after the last read belongs to a new actor if its seq is 1, or is a seq that the
+    // subscriber has already received.
     return first !== undefined && first.seq <= Math.max(1, this.#after) && first.position > this.#position
   }
 

@@ -109,8 +109,8 @@ export class Feed {
     const { address, after = 0, at } = this.#request
     if (typeof at !== 'number' || after === 0 || now === undefined || now.at <= at) return false
     const [first] = this.#deps.service.journal.entries(address, 0, 1)
-    // `at` is the time of the subscriber's last state. An entry that is not after it in seq, but later in time, is
-    // another actor's.
+    // `after` and `at` are the seq and the time of the subscriber's last state. An entry with a later time, but without
+    // a higher seq, belongs to a new actor.
     return first !== undefined && first.seq <= after && first.at > at
   }
 

@@ -34,7 +34,7 @@ async function quotaFindings({ client }: CheckedCluster, { bytes, bytesMax }: St
         `beyond it, new blobs are refused: raise ${option}, or delete actors`,
       ),
     ]
-  // There is no quota. If the stream has a size limit of its own, uploads cannot fill the servers all the same.
+  // There is no quota, but a size limit on the stream also keeps uploads from filling the servers.
   if (bytesMax !== undefined) return []
   return [
     {

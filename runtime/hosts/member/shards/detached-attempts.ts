@@ -50,7 +50,7 @@ export class DetachedAttempts {
   readonly #deps: DetachedAttemptsDeps
   readonly #runners = new Set<DetachedRunner>()
   readonly #sending = new Set<Promise<void>>()
-  /** Set by `interrupt`, from when on the attempts are being ended. `#isOver` is set once nothing more is sent. */
+  /** `#isStopping` is set once `interrupt` begins to end the attempts, and `#isOver` once nothing more is sent. */
   #isStopping = false
   #isOver = false
 

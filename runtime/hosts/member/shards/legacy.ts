@@ -24,11 +24,11 @@ interface Deps {
 /**
  * Returns the time at which a group changes from the stream to the journals. It is the earliest time from which the
  * journals have all events, and from which a group that last read the stream at `readAt` has seen none.
- * @param formatSince since when the cluster writes its present format. If that is unknown, the result is infinity, and
- *   the group begins at the journals' ends.
+ * @param formatSince since when the cluster writes its present format. If that is unknown, the result is infinity,
+ *   which is later than every commit.
  */
 export function cutTime(readAt: number, formatSince: number | undefined, { clock, limits }: Deps): number {
-  // Retention may have removed the entries that are older than `HOLD_MS`. The change stays an hour clear of those.
+  // The group holds back retention only for `HOLD_MS`, so older entries may be gone. The hour is a margin.
   const held = clock.now() - HOLD_MS + HOUR_MS
   return Math.max(readAt + 2 * limits.clockSkewMsMax, formatSince ?? Number.POSITIVE_INFINITY, held)
 }

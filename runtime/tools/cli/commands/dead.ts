@@ -142,7 +142,7 @@ async function count(flags: SourceFlags & Filter): Promise<void> {
   const causes = new Map<string, { count: number; type: string; event: string; error: string }>()
   await withApi(flags, async api => {
     for await (const { address, event, error } of lettersOf(api, flags)) {
-      // The table shows the code of an error that has no class of its own. The JSON always has the name, for scripts.
+      // The table shows the code of an error that has no class of its own. The JSON always has the name.
       const cause = { type: idOf(address).type, event, error: flags.json ? error.name : nameOrCode(error) }
       const key = JSON.stringify(cause)
       causes.set(key, { count: (causes.get(key)?.count ?? 0) + 1, ...cause })

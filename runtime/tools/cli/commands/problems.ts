@@ -200,7 +200,7 @@ async function showProblem(id: string, flags: Flags): Promise<void> {
 
 function problemText(problem: ProblemView): string {
   const { kind, type, activity, count, firstAt, lastAt, example } = problem
-  // A paused call always waits for an operator. Calls that have kept failing for `STUCK_MS` are unlikely to heal.
+  // A paused call always waits for an operator. Calls that have kept failing for `STUCK_MS` count as stuck.
   const needsOperator = kind === 'paused' || (kind === 'retrying' && lastAt - firstAt >= STUCK_MS)
   return formatFields([
     [
@@ -256,7 +256,7 @@ async function previewRetry(problem: string, flags: Flags): Promise<void> {
       'one whose members are all retried',
     )
   const summary = await withApi(flags, async api => {
-    // This call only throws `NotFound` for an unknown problem.
+    // The result is not needed. The call throws `NotFound` if the problem is unknown.
     await typeOfProblem(api, problem)
     return retrySummary(
       page => api.problemMembers({ id: problem, ...page }),
