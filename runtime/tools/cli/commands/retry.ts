@@ -31,8 +31,8 @@ export function retryCommand(): Command {
 async function retry(actor: Address, flags: RetryFlags & { readonly reason?: string }): Promise<void> {
   const request = { address: actor, reason: flags.reason }
   await withApi(flags, async api => {
-    // A plain retry continues a retrying or suspended actor. For an actor that has failed it only reports `hasFailed`,
-    // and a second request with `resume` is needed.
+    // A plain retry continues a retrying or suspended actor. If the actor or one of its compensations has failed, the
+    // reply has `hasFailed`, and a second request with `resume` is needed.
     const first = await api.retry(request)
     const resumed = first.hasFailed === true
     const { begun } = resumed

@@ -136,7 +136,6 @@ export function withClusterAsMember<Result>(
 export function asThisUser(api: Api): Api {
   const attributed = forwardingApi((name, input) => {
     const { role } = verbOf(name)
-    // Verbs of these two roles change something, and record their caller. Reads and the verbs of workers do not.
     const isRecorded = role === 'act' || role === 'operate'
     const request = isRecorded
       ? { ...input, caller: input.caller ?? { name: userName(), via: 'cli' } }

@@ -95,7 +95,7 @@ function State({ box, rect, marks }: { box: Box; rect: Rect; marks: Marks }) {
   const isActive = marks.active.has(box)
   const link = count === undefined ? undefined : marks.href?.(state.path)
   const name = [state.path, isActive && 'active', count && countText(count)].filter(Boolean).join(', ')
-  // A line that is only `→ target` has no room for its events. The tooltip adds them.
+  // A line that is only `→ target` does not name its events, so the tooltip adds them.
   const details = box.lines.map(({ text, link }) =>
     text[0] === '→' ? `${labelsOf(link!).join(', ')} ${text}` : text,
   )

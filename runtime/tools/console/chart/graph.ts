@@ -197,7 +197,7 @@ function waysBetween(before: Set<Box>, after: Set<Box>, outgoing: Map<Box, Link[
   // once, by its shortest ways. If there are several of those, the step is ambiguous and all are dropped.
   const found: Link[][] = []
   const reached = new Set(before)
-  // A link can have been taken only if its source is no longer active, or if its target lies within its source.
+  // A link from a state that is still active counts as not taken, unless its target lies within that state.
   const leaves = ({ source, target }: Link) => !after.has(source) || contains(source, target)
   let ways = [...before].flatMap(box => (outgoing.get(box) ?? []).filter(leaves).map(link => [link]))
   for (let hops = 0; hops <= TRANSIENT_STATES_MAX; hops++) {

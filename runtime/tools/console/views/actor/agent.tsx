@@ -341,7 +341,7 @@ function Composer({ actor }: { actor: ActorView }) {
   const [text, setText] = useState('')
   const commands = useCommands()
   const action = useAction(useSend(actor.id))
-  // An agent's tags are the types of the events that it accepts in its current state.
+  // An agent's tags include the types of the events that it accepts in its current state.
   const takes = (type: string) => actor.tags.includes(type)
   const submit = async (event: Event) => {
     event.preventDefault()

@@ -60,7 +60,7 @@ const COLUMNS: readonly Column<AuditRecord>[] = [
   },
   {
     title: 'Actor',
-    // The record of an erased actor keeps only the type, and has no address.
+    // The record of an erased actor has the actor's type, but no address.
     cell: ({ address, type, seq }) =>
       address === WHOLE_RUNTIME ? (
         <span class="muted">the runtime</span>

@@ -126,7 +126,7 @@ function BatchForm({ query, operation, count, onClose }: BatchFormProps) {
     )
     onClose()
   }
-  // An actor that has ended takes no operation, apart from those in `ON_FAILED`.
+  // An actor that has ended takes no operation, except that a failed actor takes those in `ON_FAILED`.
   if (count === 0 || (status !== 'active' && !onFailed))
     return (
       <>

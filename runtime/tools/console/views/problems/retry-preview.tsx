@@ -16,8 +16,8 @@ const REASONS_MAX = 5
 const SAMPLE_MS = 30_000
 
 /**
- * The names of the steps that the operator has marked as harmless. A retry normally leaves an actor that ran further
- * steps after its failure, and a harmless step does not count as such a step.
+ * The names of the steps that the operator has marked as harmless. A retry does not resume an actor that ran further
+ * steps after its failure, unless those steps are marked as harmless.
  */
 export type Harmless = Signal<readonly string[] | undefined>
 
