@@ -3,6 +3,7 @@
  * result is kept in memory, and `prepareCall` runs again in a process that does not have it.
  */
 import { asSchema, InvalidArgumentError, type ModelMessage } from 'ai'
+import { encode } from '#actors/codec/codec.js'
 import type { ActivityCall } from '#actors/model/logic.js'
 import { isWorkflowState, readWorkflowState } from '../workflow/stored-workflow.js'
 import { callerOf } from './call-ids.js'
@@ -13,7 +14,10 @@ import { type AgentData, actorOf } from './state.js'
 import { DEFAULT_STOP } from './stop-conditions.js'
 import type { AgentScope } from './types.js'
 
-/** The maximum number of cached answers. An answer that waits for a person stays until newer ones push it out. */
+/**
+ * The maximum number of cached answers. An answer that waits for a person, or that has ended without a model's result,
+ * such as by a timeout, stays until newer ones push it out.
+ */
 const CACHED_MAX = 1_000
 
 export interface PreparedCall {
@@ -28,6 +32,8 @@ export interface PreparedCall {
 interface Cached extends PreparedCall {
   readonly answerId: string
   readonly windowStart: number
+  /** The answer's own call options. They are compared as bytes, because equal Blobs are different objects. */
+  readonly encodedOptions: Uint8Array
 }
 
 /** In place of call options that the calling agent had, but no longer stores. */
@@ -65,15 +71,19 @@ export async function prepareCall(
   const isStale = steps.length === 0 && cached?.messages !== undefined && cached.windowStart !== windowStart
   // The first attempt of an answer's first model call runs `prepareCall` even if the cache has this answer's id.
   const isFirstCall = steps.length === 0 && call.attempt === 1 && repeat === undefined
-  const isMiss = cached?.answerId !== answerId || isStale || isFirstCall
+  // A failed answer keeps its id when it is resumed, but the message that resumes it may bring other options.
+  const encodedOptions = encode(history.answer.options)
+  const isCached =
+    cached?.answerId === answerId && Buffer.compare(cached.encodedOptions, encodedOptions) === 0
+  const isMiss = !isCached || isStale || isFirstCall
   if (cached === undefined || isMiss) {
     const { options = inheritedOptions(call) } = history.answer
     await history.convert(given.tools)
-    cached = { ...(await run(given, call, history, options)), answerId, windowStart }
+    cached = { ...(await run(given, call, history, options)), answerId, windowStart, encodedOptions }
   }
   const { settings } = cached
   // The replaced messages have been stored with the first step, so they are dropped from the cache.
-  if (steps.length > 0) cached = { settings, answerId, windowStart }
+  if (steps.length > 0) cached = { settings, answerId, windowStart, encodedOptions }
   // Move the entry to the end of the map, so that the least recently used entry is the first.
   cache.delete(actor)
   cache.set(actor, cached)

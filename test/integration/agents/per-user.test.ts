@@ -1,9 +1,9 @@
 /** Settings that depend on the user: call options, the actor's key, a message's metadata, and services. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Output, type OutputInterface, type ToolSet, tool } from 'ai'
+import { Output, type OutputInterface, type ToolSet, tool, type UIMessage } from 'ai'
 import { z } from 'zod'
-import { callsTools, modelAt, says, startModelServer } from '#examples/agents/model-server.js'
+import { callsTools, hangs, modelAt, says, startModelServer } from '#examples/agents/model-server.js'
 import {
   type AgentSettings,
   chatMessages,
@@ -14,6 +14,7 @@ import {
 import { createTestRuntime } from '#runtime/tools/testing/index.js'
 import { ChatPage } from '#test/support/chat-page.js'
 import { ownServices } from '#test/support/own-services.js'
+import { until } from '#test/support/until.js'
 
 test('prepareCall chooses model, instructions and tools once for each answer', async () => {
   await using server = await startModelServer([callsTools(['who', {}]), says('Ann'), says('Hi')])
@@ -77,6 +78,28 @@ test('prepareCall chooses model, instructions and tools once for each answer', a
   )
 })
 
+test('an answer that is resumed after timeout.totalMs uses the new options', async () => {
+  await using server = await startModelServer([callsTools(['look', {}]), hangs, says('Done')])
+  let looks = 0
+  const clerk = defineAgent({
+    type: 'clerk',
+    model: modelAt(server.url),
+    tools: { look: tool({ inputSchema: z.object({}), execute: () => ++looks }) },
+    timeout: { totalMs: 10_000 },
+    callOptionsSchema: z.object({ plan: z.string() }),
+    prepareCall: ({ options, ...settings }) => ({ ...settings, model: modelAt(server.url, options.plan) }),
+  })
+  await using runtime = await createTestRuntime({ actors: [clerk] })
+  const chat = runtime.actor(clerk, 'ann')
+  const message: UIMessage = { id: 'question', role: 'user', parts: [{ type: 'text', text: 'Go' }] }
+  await chat.send({ type: 'MESSAGE', message, options: { plan: 'slow' } })
+  await until(() => server.requests[1])
+  await runtime.advance('10s')
+  await chat.waitFor(({ context }) => context.error?.code === 'Timeout')
+  await chat.ask({ type: 'MESSAGE', message, options: { plan: 'fast' } }, { until: 'idle' })
+  assert.deepEqual([server.requests.map(({ body }) => body.model), looks], [['slow', 'slow', 'fast'], 1])
+})
+
 test('settings keep the types that they have in ToolLoopAgent', () => {
   const pay = tool({ inputSchema: z.object({ cents: z.number() }), execute: () => 'paid' })
   const lookUp = tool({
@@ -121,4 +144,25 @@ test('the prompt that prepareCall returns stays for the answer, and tools get it
     server.prompts[1]!.map(one => one.content),
     ['In Norwegian: Go', null, 'In Norwegian: Go'],
   )
+})
+
+test('call options may hold a Blob, and prepareCall still runs once', async () => {
+  await using server = await startModelServer([callsTools(['look', {}]), says('Done')])
+  const sizes: number[] = []
+  const clerk = defineAgent({
+    type: 'clerk',
+    model: modelAt(server.url),
+    tools: { look: tool({ inputSchema: z.object({}), execute: () => 1 }) },
+    callOptionsSchema: z.object({ file: z.instanceof(Blob) }),
+    prepareCall: ({ options, ...settings }) => {
+      sizes.push(options.file.size)
+      return settings
+    },
+  })
+  await using runtime = await createTestRuntime({ actors: [clerk] })
+  const options = { file: new Blob(['x'.repeat(100_000)]) }
+  const { snapshot } = await runtime
+    .actor(clerk, 'a')
+    .ask({ type: 'MESSAGE', message: 'Go', options }, { until: 'idle' })
+  assert.deepEqual([snapshot.context.error, sizes, server.requests.length], [undefined, [100_000], 2])
 })
