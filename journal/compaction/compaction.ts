@@ -227,9 +227,13 @@ export class Compaction {
   }
 
   /**
-   * Calls `prepare` and then `finish`, which rewrites the file, while no other thread or program uses the journal. With
-   * an `around` hook, `prepare` also runs once before the hook. That run is the long one, and replication continues
-   * during it.
+   * Calls `prepare` one or more times, and then `finish` once, at a moment when no thread reads the journal. `finish`
+   * rewrites or replaces the file. For a vacuum, `prepare` does nothing. For a copy, its first call makes the copy, and
+   * each later call only adds the commits that came since.
+   *
+   * Without an `around` hook, `#afterReaders` makes all these calls. A hook keeps other programs, such as Litestream,
+   * away from the journal while its argument runs. So the first, long call of `prepare` comes before the hook, while
+   * replication continues, and `#afterReaders` runs inside the hook.
    */
   async #exclusively(prepare: () => Promise<void>, finish: () => void): Promise<void> {
     const around = this.#deps.around()

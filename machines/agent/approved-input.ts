@@ -12,9 +12,13 @@ import { inputAsJson, parsedInput } from './tool-input.js'
 /**
  * Returns the stored input with the defaults that the schema has gained.
  *
- * The call has `unchecked` if it has waited for an approval. `unchecked.schemaInput` is what the model sent, if the
- * schema changed that. The part has a `schemaInput` only if the parsed input could not be stored, and its `input` is
- * then in JSON form.
+ * The call has `unchecked` if it has waited for an approval. Three forms of its input occur here:
+ * - `given` is what the model sent. The call keeps it in `unchecked.schemaInput` if the schema changed it.
+ * - `input` is what the schema made of `given` at that time, and what was approved.
+ * - `parsed` is what the present schema makes of `given`.
+ *
+ * The message part has a `schemaInput` of its own, which is only a flag here. It is set if the parsed input could not
+ * be stored. `input` is then in JSON form, so `parsed` is compared in that form too.
  * @param mayHaveRun whether an earlier attempt may have run the tool, which the error then says
  * @throws Error with a message for the model if the input no longer fits the schema
  */
@@ -56,7 +60,9 @@ function completed(approved: unknown, parsed: unknown, given: unknown, path: str
       ...parsed,
       ...Object.fromEntries(Object.entries(approved).map(([key, value]) => [key, below(value, key)])),
     }
-  // If `approved` differs from `given`, the schema made that value, such as a random id, so only its type must match.
+  // The type of a value must never change. Beyond that, if the earlier schema left the model's value as it was
+  // (`approved === given`), the present schema must do so too. Otherwise the earlier schema made the value, such as a
+  // random id, and `parsed` may differ from it.
   if (typeof parsed !== typeof approved || (approved === given && parsed !== given))
     throw new Error(`it would ${parsed === undefined ? 'drop' : 'convert'} ${path}`)
   return approved

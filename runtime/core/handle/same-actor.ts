@@ -34,7 +34,8 @@ export async function assertSameActor(
   logger: WarningLogger = processWarnings,
 ): Promise<void> {
   const { seq, at } = seen
-  // Without that entry, a new actor cannot be told from a restart, which continues the history.
+  // If entry `seq` was pruned and the actor was started after the reader's state, it may be a new actor or a restart of
+  // the same one, which continues the history. The two cannot be told apart, so the reader only gets a warning.
   const warnIfStartedSince = (error: PerdureError): never => {
     const message = `a reader may have missed entries of ${actorId}: it was started again, and \`keep\` has pruned the entry that shows whether it is the same actor`
     // Only the error for a pruned entry has `startedAt`. For any other error this is NaN, and nothing is logged.
@@ -45,7 +46,9 @@ export async function assertSameActor(
     }
     throw error
   }
-  // A new actor may not have reached entry `seq` yet. Its present state is compared in that case.
+  // `then` is the state after entry `seq`. If that cannot be read, for example because a new actor has not reached
+  // `seq` yet, it is the present state, and if that cannot be read either, it is undefined and the check passes.
+  // `warnIfStartedSince` passes every error on to `ifReadable`, which lets only retryable errors reach the caller.
   const then = (await ifReadable(read(seq).catch(warnIfStartedSince))) ?? (await ifReadable(read()))
   // The same actor cannot have written this entry, or an earlier one, later than the reader's state.
   if (then !== undefined && then.seq <= seq && then.at > at) throw replacedError(actorId, seq)

@@ -31,7 +31,14 @@ export class StrictReplay {
   /** The first entry that could not be replayed. The replay continues at the next stored record. */
   skipped: Finding | undefined
   readonly #deps: ReplayDeps
+  /**
+   * Holds the actor as today's code has replayed it so far (`instance`), and beside it the state value that the journal
+   * has recorded for the same entry (`value`). Its three comparisons ignore the context fields that edits have added
+   * since a given entry, which is why each takes an entry. `hasStateOf` compares the replayed state with that entry's
+   * digest, and `hasSameState` with another instance. `isAt` compares it with a stored record, and also checks `value`.
+   */
   readonly #fold: ReplayAcrossCode
+  /** The last entry that was replayed with its recorded outcome. */
   #previous: JournalEntry | undefined
 
   constructor(deps: ReplayDeps) {
@@ -70,6 +77,7 @@ export class StrictReplay {
     this.#previous = entry
     this.counts.add(entry, step, before)
     if (snapshot !== undefined) return undefined
+    // `value` is what today's code gives, and `fold.value` is the recorded value. An edit may have added substates.
     const { value } = snapshotOf(step.instance)
     if (!extendsValue(value, fold.value))
       return `it leads to state ${JSON.stringify(value)} now, and led to ${JSON.stringify(fold.value)}`
