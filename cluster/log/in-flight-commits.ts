@@ -359,8 +359,8 @@ export class InFlightCommits {
 
 function messagesOf(appends: readonly Append[]): ExpectingMessage[] {
   const messages: ExpectingMessage[] = []
+  // Only the first message of an append has a condition. 0 demands that its subject has no message yet.
   for (const { prepared, follows } of appends)
-    // Only the first message of an append has a condition. 0 demands that its subject has no message yet.
     for (const [index, message] of prepared.messages.entries())
       messages.push({ message, follows: index === 0 ? (follows?.sequence ?? 0) : undefined })
   return messages
