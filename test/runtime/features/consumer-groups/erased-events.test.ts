@@ -6,7 +6,7 @@ import { limits } from '#actors/limits/limits.js'
 import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
 import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
 import { connect, createRuntime } from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { perdure } from '#test/scenarios/cli/terminal.js'
 import { assertOnlyBobIsLeft, giveUpEvents, lettersOf, SECRET_KEY } from '#test/support/given-up-events.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
@@ -116,7 +116,7 @@ test('letters that were retried all at once', async t => {
 })
 
 test('the reason for giving up an event whose type no consumer lists any more', async () => {
-  await using runtime = await createTestRuntime({ actors: [person], logger })
+  await using runtime = new VirtualTimeRuntime({ actors: [person], logger })
   const withoutNotes = { events: ['another type' as 'noted'] }
   const group = await runtime.consumerGroup('mailer', person, withoutNotes)
   // A deploy adds the type, and is rolled back.

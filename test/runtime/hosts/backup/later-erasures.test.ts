@@ -12,6 +12,8 @@ import { createRuntime } from '#runtime/index.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { add, list, OWNER } from '#test/support/outbox-actors.js'
 
+const holder = { ...thisProcess(), since: 0 }
+
 test('an unread command that starts a new actor under a key that was erased before the backup is kept', async t => {
   const { path, remove } = temporaryDirectory()
   t.after(remove)
@@ -22,7 +24,7 @@ test('an unread command that starts a new actor under a key that was erased befo
   await runtime.stop()
   const erasure = audit.find(({ operation }) => operation === 'erase')!
 
-  const deps = { holder: thisProcess(), clock: new SystemClock(), limits, signal: t.signal }
+  const deps = { holder, clock: new SystemClock(), limits, signal: t.signal }
   const erasures = new LaterErasures(new Map([[erasure.actor, erasure]]), deps)
   await erasures.applyTo([path])
   const unread: SavedCommand = {
@@ -48,7 +50,7 @@ test('an unread ask to an erased actor becomes a refusal, unless its sender was 
       command: { kind: 'message', commandId: sender, target: 'list/ann', event: add(1), ask: { replyTo } },
     }
   }
-  const deps = { holder: thisProcess(), clock: new SystemClock(), limits, signal: t.signal }
+  const deps = { holder, clock: new SystemClock(), limits, signal: t.signal }
   const erasures = new LaterErasures(new Map(['list/ann', 'list/bob'].map(erasureOf)), deps)
   const kept = [...erasures.keptCommands([askFrom('list/bob'), askFrom('list/cy')])]
   assert.deepEqual(

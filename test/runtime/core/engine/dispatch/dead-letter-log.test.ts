@@ -10,6 +10,7 @@ const rider = defineMachine({
   create: () => undefined,
   machine: createMachine({
     id: 'rider',
+    types: { events: {} as { type: 'TELL'; key: string; what: string } },
     on: {
       TELL: {
         actions: enqueueActions(({ enqueue, event }) =>
