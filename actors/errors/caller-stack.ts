@@ -25,7 +25,11 @@ export function withCallerStack(error: unknown, signal?: AbortSignal): unknown {
   return copy
 }
 
-/** Pass this to the `catch` of a promise that a user awaits, if the user has given no signal. */
+/**
+ * Pass this to the `catch` of a promise that a user awaits, if the user has given no signal. An async function must
+ * `await` the result instead of only returning it. Otherwise, if the promise is already rejected, this function runs
+ * before the user's `await` is linked to that promise, and the stack lacks the user's code.
+ */
 export function throwToCaller(error: unknown): never {
   throw withCallerStack(error)
 }
