@@ -3,8 +3,8 @@
  * when a connection is opened.
  */
 
-export { type ConnectNatsOptions, connectNats } from '#cluster/connection/connect-nats.js'
 export { connectWithFailover } from '#cluster/connection/failover.js'
+export { type ConnectNatsOptions, connectNats } from './connect-nats.js'
 export type {
   RouteHandle,
   RouteTargets,
