@@ -65,7 +65,7 @@ test('the short way, for messages with ids, a machine that defers them, and no d
   let ended: string[] = []
   await followPage('The short way', {
     'Restore paused': () => hotel.restorePaused().then(() => hotel.deploy(OLD_CODE)),
-    'Find the ends that no message will repeat'() {
+    'Find the actors that ended without a message'() {
       const hasCanceled = (guest: string) =>
         lost.some(fact => fact.kind === 'message' && fact.guest === guest && fact.type === 'CANCEL')
       ended = lost.flatMap(fact =>
@@ -124,13 +124,13 @@ test('the long way, without ids or defer, and with a deploy that has changed the
   await followPage('The long way', {
     'Restore paused, on the code of the backup': () =>
       hotel.restorePaused().then(() => hotel.deploy(OLD_CODE)),
-    'List what has happened since'() {
+    'List what has happened since the backup'() {
       before = withoutLateEvents(lost)
       after = before.splice(before.findIndex(({ kind }) => kind === 'deploy'))
     },
     'Repeat the list up to the first deploy': () => repeat(before),
     'Deploy the next code, and go on': () => hotel.deploy(NEW_CODE).then(() => repeat(after)),
-    'Skip the messages that you have repeated'() {
+    'Keep sources and the outbox from delivering the messages that you have repeated or left out'() {
       const { sequence } = lost.findLast(fact => fact.kind === 'message')!
       return hotel.run('resume', '--source', 'bookings', '--from', `${sequence + 1}`)
     },
