@@ -10,8 +10,8 @@ import { OrderService } from '#test/support/order-service.js'
 import { until, untilCostly } from '#test/support/until.js'
 import { Providers } from './providers.js'
 
-const ids = Array.from({ length: isSoak ? 3_000 : 240 }, (_, number) => `o-${number}`)
-const CALLERS = isSoak ? ids.length : 80
+const ORDERS = isSoak ? 3_000 : 240
+const CALLERS = isSoak ? ORDERS : 80
 const { path, remove } = temporaryDirectory()
 after(remove)
 
@@ -42,23 +42,31 @@ async function buy(services: readonly OrderService[], orderId: string, turn: num
   }
 }
 
+/** @param extraOrdersMax how many orders may follow the planned ones while the webhooks have not begun to arrive */
 async function holdSale(
   t: TestContext,
   { ledger, webhooks }: Providers,
   services: OrderService[],
+  { extraOrdersMax = 0 } = {},
 ): Promise<void> {
   await buy(services, 'first', 0)
   await until(() => webhooks.size === 3 || undefined)
-  const unsent = ids.entries()
+  const ids: string[] = []
   const refusals: number[] = []
+  const areWebhooksArriving = () => webhooks.size > ORDERS / 10
   const keepBuying = async () => {
-    for (const [turn, id] of unsent) refusals.push(await buy(services, id, turn))
+    while (ids.length < ORDERS + (areWebhooksArriving() ? 0 : extraOrdersMax)) {
+      const turn = ids.length
+      const id = `o-${turn}`
+      ids.push(id)
+      refusals.push(await buy(services, id, turn))
+    }
   }
   await Promise.all(Array.from({ length: CALLERS }, keepBuying))
   t.diagnostic(
-    `${refusals.filter(Boolean).length} purchases were refused; ${ledger.size} charges and ${webhooks.size} webhooks came before the last was stored`,
+    `${refusals.filter(Boolean).length} of ${ids.length} purchases were refused; ${ledger.size} charges and ${webhooks.size} webhooks came before the last was stored`,
   )
-  assert.ok(webhooks.size > ids.length / 10, `only ${webhooks.size} webhooks have arrived during the sale`)
+  assert.ok(areWebhooksArriving(), `only ${webhooks.size} webhooks have arrived during the sale`)
   const expected = 3 * (ids.length + 1)
   while (webhooks.size < expected) {
     const { size } = webhooks
@@ -86,8 +94,9 @@ test('the same holds on two members, one of which is killed', async t => {
   await untilCostly(
     async () => /shards\{role="owner"\} 2/.exec(await (await fetch(`${a.url}/metrics`)).text())?.[0],
   )
-  const killed = until(() => providers.ledger.size > ids.length / 4 || undefined).then(() =>
-    a.stop('SIGKILL'),
-  )
-  await Promise.all([holdSale(t, providers, [a, b]), killed])
+  const killed = until(() => providers.ledger.size > ORDERS / 4 || undefined).then(() => a.stop('SIGKILL'))
+  // If the killed member owns the shard of the webhooks' consumer group, no webhook is sent until the takeover. The
+  // planned orders may all be stored just after the takeover, so the sale must be able to last longer.
+  const sale = holdSale(t, providers, [a, b], { extraOrdersMax: ORDERS })
+  await Promise.all([sale, killed])
 })
