@@ -42,7 +42,7 @@ async function buy(services: readonly OrderService[], orderId: string, turn: num
   }
 }
 
-/** @param extraOrdersMax how many orders may follow the planned ones while the webhooks have not begun to arrive */
+/** @param extraOrdersMax how many orders may follow the planned ones while too few webhooks have arrived */
 async function holdSale(
   t: TestContext,
   { ledger, webhooks }: Providers,
@@ -53,9 +53,9 @@ async function holdSale(
   await until(() => webhooks.size === 3 || undefined)
   const ids: string[] = []
   const refusals: number[] = []
-  const areWebhooksArriving = () => webhooks.size > ORDERS / 10
+  const haveEnoughWebhooksArrived = () => webhooks.size > ORDERS / 10
   const keepBuying = async () => {
-    while (ids.length < ORDERS + (areWebhooksArriving() ? 0 : extraOrdersMax)) {
+    while (ids.length < ORDERS + (haveEnoughWebhooksArrived() ? 0 : extraOrdersMax)) {
       const turn = ids.length
       const id = `o-${turn}`
       ids.push(id)
@@ -66,7 +66,7 @@ async function holdSale(
   t.diagnostic(
     `${refusals.filter(Boolean).length} of ${ids.length} purchases were refused; ${ledger.size} charges and ${webhooks.size} webhooks came before the last was stored`,
   )
-  assert.ok(areWebhooksArriving(), `only ${webhooks.size} webhooks have arrived during the sale`)
+  assert.ok(haveEnoughWebhooksArrived(), `only ${webhooks.size} webhooks have arrived during the sale`)
   const expected = 3 * (ids.length + 1)
   while (webhooks.size < expected) {
     const { size } = webhooks
