@@ -97,6 +97,6 @@ test('the same holds on two members, one of which is killed', async t => {
   const killed = until(() => providers.ledger.size > ORDERS / 4 || undefined).then(() => a.stop('SIGKILL'))
   // If the killed member owns the shard of the webhooks' consumer group, no webhook is sent until the takeover. The
   // planned orders may all be stored just after the takeover, so the sale must be able to last longer.
-  const sale = holdSale(t, providers, [a, b], { extraOrdersMax: ORDERS })
+  const sale = holdSale(t, providers, [a, b], { extraOrdersMax: 3 * ORDERS })
   await Promise.all([sale, killed])
 })
