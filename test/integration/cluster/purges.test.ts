@@ -6,14 +6,15 @@ import type { InboxPosition } from '#actors/model/commit.js'
 import { STORED_NAME } from '#actors/model/stored-names.js'
 import type { CheckpointMetadata } from '#actors/ports/checkpoint.js'
 import { CheckpointStore } from '#cluster/checkpoints/checkpoint-store.js'
-import { LogFloors } from '#cluster/checkpoints/log-floor.js'
+import { type LogFloor, LogFloors } from '#cluster/checkpoints/log-floor.js'
 import { StreamErasure } from '#cluster/erasure.js'
 import { CommandsRetention } from '#cluster/inbox/commands-retention.js'
 import { HEADER } from '#cluster/log/log-message.js'
 import { memberFor } from '#test/support/cluster-log.js'
 import { keysIn } from '#test/support/nats/inbox-fixture.js'
 import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { untilEqual } from '#test/support/until.js'
+import { add, RepairFixture } from '#test/support/repair-fixture.js'
+import { until, untilEqual } from '#test/support/until.js'
 
 const SHARDS = 4
 
@@ -77,6 +78,39 @@ test("raising a floor purges only the shard's own commits before it", async t =>
   assert.deepEqual(await sequencesIn(names.journalStream), [...others, sequence])
 })
 
+function floorAt(incarnation: number, sequence: number): LogFloor {
+  return { log: { incarnation, sequence, hash: 'h' }, position: sequence, at: 0, member: 'm1' }
+}
+
+test('a floor never falls, even if a higher one is stored while it is being raised', async t => {
+  const { connection, layout } = await setUp(t)
+  const floors = new LogFloors(connection, layout)
+  const request = connection.nc.request.bind(connection.nc)
+  let isOvertaken = false
+  t.mock.method(connection.nc, 'request', async (...args: Parameters<typeof request>) => {
+    // A subject with this prefix writes to a bucket. So the lower floor's member has read the old floor by now.
+    if (args[0].startsWith('$KV.') && !isOvertaken) {
+      isOvertaken = true
+      await floors.raise(0, floorAt(1, 5))
+    }
+    return request(...args)
+  })
+  assert.equal(await floors.raise(0, floorAt(1, 3)), false)
+  assert.equal(await floors.raise(0, floorAt(1, 4)), false)
+  assert.deepEqual(await floors.get(0), floorAt(1, 5))
+})
+
+test('a floor from a lost log neither holds back nor purges the log that replaced it', async t => {
+  const { connection, layout, names, publish, sequencesIn } = await setUp(t)
+  const floors = new LogFloors(connection, layout)
+  await floors.raise(0, floorAt(1, 100))
+  // The sequences of a recreated log begin at 1 again.
+  for (let n = 0; n < 3; n++) await publish(names.commit(2, 0))
+  assert.equal(await floors.raise(0, floorAt(2, 2)), true)
+  assert.equal(await floors.raise(0, floorAt(1, 200)), false)
+  assert.deepEqual(await sequencesIn(names.journalStream), [2, 3])
+})
+
 const METADATA: CheckpointMetadata = {
   position: 1,
   commits: 1,
@@ -138,6 +172,26 @@ test('a checkpoint that has lost a chunk does not count as complete', async t =>
   const [, older] = await checkpoints.kept(0)
   await jsm.streams.purge(names.checkpointsStream, { filter: names.checkpointChunks(0, older!.id) })
   assert.deepEqual(await makersOfComplete(), ['newer'])
+})
+
+test('the log is not purged up to a checkpoint that ends with a commit which the log does not hold', async t => {
+  const fixture = await RepairFixture.open(t)
+  await add(await fixture.start('m1', {}, { checkpointCheckMs: 50 }), 's-1', 3)
+  const other = await memberFor(t, fixture.server.url, 'm2', { shape: { shards: 1 } })
+  const checkpoints = new CheckpointStore(other)
+  const last = (await other.log.last(0))!
+  // The older checkpoint is from before the log lost its newest commits, so no member could start from it.
+  for (const log of [{ ...last, hash: 'of-a-lost-commit' }, last]) {
+    const before = (await checkpoints.kept(0))[0]?.sequence ?? 0
+    const checkpoint = { metadata: { ...METADATA, log }, member: 'm2', before }
+    await checkpoints.store(0, checkpoint, async () => new Uint8Array(1))
+  }
+  const floors = new LogFloors(other.connection, other.layout)
+  const refusal = () =>
+    fixture.warnings.find(({ facts }) => JSON.stringify(facts).includes('of-a-lost-commit'))
+  await until(async () => refusal() ?? (await floors.get(0)))
+  assert.equal(await floors.get(0), undefined)
+  assert.ok(await other.jsm.streams.getMessage(other.layout.names.journalStream, { seq: 1 }))
 })
 
 test('an erasure purges each stream up to its padding, and leaves what was stored later', async t => {
