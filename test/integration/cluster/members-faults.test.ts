@@ -2,16 +2,16 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { Kvm } from '@nats-io/kv'
+import { type KV, Kvm } from '@nats-io/kv'
 import { limits } from '#actors/limits/limits.js'
-import { openBucket } from '#cluster/members/buckets.js'
+import { isRevisionConflict, openBucket } from '#cluster/members/buckets.js'
 import { LeaseCell } from '#cluster/members/lease-cell.js'
 import { LeaseRenewal } from '#cluster/members/lease-renewal.js'
 import { sessionOf } from '#cluster/members/member-record.js'
 import { OwnersFixture, type ShardOwner, tenuresOf, until } from '#test/support/cluster-member.js'
 import { between, type Link } from '#test/support/faults/link.js'
 import { connectionTo } from '#test/support/nats/nats-fixture.js'
-import { TIMEOUT_MS } from '#test/support/timeouts.js'
+import { shortLease, TIMEOUT_MS } from '#test/support/timeouts.js'
 import { until as untilFound } from '#test/support/until.js'
 
 const SHARDS = 16
@@ -150,16 +150,18 @@ test('a renewal counts from before its write was sent, and is refused once other
   await assert.rejects(renewal.beat(), /not acknowledged: no NATS server serves the bucket now/)
 })
 
+/** The lease of one process of a member. It sends a heartbeat only when the test calls `beat`. */
+function renewalOf(kv: KV, id: string, pid: number): LeaseRenewal {
+  return new LeaseRenewal(
+    { kv, cell: new LeaseCell(), replyTimeoutMs: TIMEOUT_MS, onSession() {}, onLost() {} },
+    { id, pid, since: 1, program: 'p', host: 'h', versions: {}, weight: 1, draining: false, skewed: false },
+  )
+}
+
 test("a member does not yield to its predecessor's heartbeats from a replica that lags", async t => {
   const fixture = await OwnersFixture.open(t, { shards: SHARDS })
   const kv = await openBucket(await connectionTo(t, fixture.server.url), 'perdure_members', 1)
-  const about = { id: 'a', since: 1, program: 'p', host: 'h', versions: {}, weight: 1 }
-  const renewalOf = (pid: number) =>
-    new LeaseRenewal(
-      { kv, cell: new LeaseCell(), replyTimeoutMs: TIMEOUT_MS, onSession() {}, onLost() {} },
-      { ...about, pid, draining: false, skewed: false },
-    )
-  const [killed, restarted] = [renewalOf(1), renewalOf(2)]
+  const [killed, restarted] = [renewalOf(kv, 'a', 1), renewalOf(kv, 'a', 2)]
   const heartbeat = () => killed.beat().then(() => kv.get('a'))
   const stale = [await heartbeat(), await heartbeat()]
   await restarted.beat()
@@ -170,6 +172,35 @@ test("a member does not yield to its predecessor's heartbeats from a replica tha
     assert.equal(await restarted.beat(), false)
   }
   assert.equal(await restarted.beat(), true)
+})
+
+test('a process that stops late leaves the key to its successor with the same id', async t => {
+  const fixture = await OwnersFixture.open(t, { shards: 1 })
+  const kv = await openBucket(await connectionTo(t, fixture.server.url), 'perdure_members', 1)
+  const [stopping, successor] = [renewalOf(kv, 'a', 1), renewalOf(kv, 'a', 2)]
+  await stopping.beat()
+  await successor.beat()
+  await stopping.end()
+  assert.equal(await successor.beat(), true)
+  await successor.end()
+  assert.equal((await kv.get('a'))?.operation, 'PURGE')
+})
+
+test('a silent member keeps its key if its heartbeat reaches the server before its removal does', async t => {
+  const fixture = await OwnersFixture.open(t, { shards: 1, limits: shortLease(1_500) })
+  await fixture.join('a')
+  const kv = await openBucket(await connectionTo(t, fixture.server.url), 'perdure_members', 1)
+  const purge = kv.purge.bind(kv)
+  // The removals that member a asks for are held back, and the test sends the first one after the next heartbeat.
+  const removals: Parameters<KV['purge']>[] = []
+  const holdBack = async (...removal: Parameters<KV['purge']>) => void removals.push(removal)
+  t.mock.method(Object.getPrototypeOf(kv) as KV, 'purge', holdBack)
+  const silent = renewalOf(kv, 'b', 1)
+  await silent.beat()
+  const removal = await untilFound(() => removals[0])
+  assert.equal(await silent.beat(), true)
+  await assert.rejects(purge(...removal), isRevisionConflict)
+  assert.equal(await silent.beat(), true)
 })
 
 test('a member whose watch is cut off declares no member dead, and still renews its own lease', async t => {
