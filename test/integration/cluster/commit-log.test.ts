@@ -99,6 +99,19 @@ test('concurrent appends of many shards are sent in one batch', async t => {
   assert.equal(new Set(messages.slice(64).map(({ headers }) => headers['Nats-Batch-Id'])).size, 1)
 })
 
+test('each commit in a batch gets its own position, although messages lie between the commits', async t => {
+  const member = await memberFor(t, server.url, 'm1', { name: 'between' })
+  const shards = [0, 1, 2]
+  const logs = await Promise.all(shards.map(shard => claimed(member, shard)))
+  const commit = { ...commitsOf('order/o-1')(), sent: [hello('s-1', 'order/a')] }
+  const positions = await Promise.all(logs.map(log => log.append(commit)))
+  const inLog = await Promise.all(shards.map(shard => member.log.last(shard)))
+  assert.deepEqual(
+    positions.map(({ sequence }) => sequence),
+    inLog.map(last => last?.sequence),
+  )
+})
+
 test('a commit is written with its messages and events, and events reach their stream', async t => {
   const member = await memberFor(t, server.url, 'm1', { name: 'ride' })
   const log = await claimed(member, 0)
@@ -416,6 +429,37 @@ test('the next owner leaves out the events that the owner before it did not expo
   assert.equal(await count('order'), 8)
   await claimed(member, 1, 2)
   assert.deepEqual([await count('order'), await count('a%20b')], [numbers.length, 1])
+})
+
+test('a notice names the first omitted event, outlasts a refused commit, and is repeated after ten minutes', async t => {
+  const limits = { clusterCommitBytesMax: 100_000 }
+  const member = await memberFor(t, server.url, 'm1', { name: 'notices', limits })
+  const log = await claimed(
+    { ...member, log: new ClusterCommitLog({ ...member, isExported: () => false }) },
+    1,
+  )
+  const withEventsAt = (positions: number[], characters?: number) => ({
+    ...commitsOf('order/o-1', characters)(),
+    published: positions.map(position => ({
+      address: 'order/o-1',
+      seq: position,
+      position,
+      at: 1,
+      event: { type: 'paid' },
+    })),
+  })
+  await assert.rejects(log.append(withEventsAt([1], 200_000)), CommitTooLargeError)
+  await log.append(withEventsAt([2, 3]))
+  await log.append(withEventsAt([4]))
+  // Notices expire like events. Without a new one, a later reader of the stream would not learn what it misses.
+  const elapsed = member.clock.elapsed.bind(member.clock)
+  t.mock.method(member.clock, 'elapsed', () => elapsed() + 10 * 60_000)
+  await log.append(withEventsAt([5]))
+  const notices = (await stored(member)).filter(({ subject }) => subject.includes('.event.'))
+  assert.deepEqual(
+    notices.map(({ headers }) => headers['Perdure-Position']),
+    ['2', '5'],
+  )
 })
 
 test('commits are compressed once all members read format 6, and a search of the files still finds their text', async t => {
