@@ -5,7 +5,8 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { watch } from 'node:fs'
-import { mkdir, readdir } from 'node:fs/promises'
+import { mkdir, readdir, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { JetStreamClient, JetStreamManager } from '@nats-io/jetstream'
@@ -384,4 +385,17 @@ Fixture.test('a member that is killed while it loads a checkpoint starts over', 
   // Stop it first: a running member has temporary files for the checkpoints that it makes.
   await fixture.repair.stop('m2')
   assert.deepEqual(await fixture.files('m2'), ['shard-0'])
+})
+
+Fixture.test('a member deletes the unfinished checkpoints that a killed process has left', async fixture => {
+  await fixture.repair.live('m1')
+  const path = fixture.repair.path('m1')
+  // A kill has left these files of a shard that the member never opens again. No erasure would reach them.
+  await mkdir(join(path, 'shard-1.beginning'))
+  for (const name of ['beginning/checkpoint', 'image', 'image.db', 'image.db-wal'])
+    await writeFile(join(path, `shard-1.${name}`), 'the state of an actor')
+  await mkdir(join(path, 'shard-1.set-aside-damaged'))
+  assert.equal(await add(await fixture.start('m1'), 's-1', 1), 6)
+  await fixture.repair.stop('m1')
+  assert.deepEqual((await fixture.files('m1')).toSorted(), ['shard-0', 'shard-1.set-aside-damaged'])
 })
