@@ -6,11 +6,12 @@ import { Wakeup } from '#actors/util/listeners.js'
 import { postgresOutbox } from '#runtime/addons/outbox/postgres/index.js'
 import { outboxStore } from '#runtime/addons/outbox/store.js'
 import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
+import { defineWorkflow, type RuntimeOptions } from '#runtime/index.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { startRuntime } from '#test/support/members.js'
 import { add, itemsOf, list, OWNER } from '#test/support/outbox-actors.js'
 import { inTransaction, type PostgresServer, startPostgres } from '#test/support/postgres.js'
-import { untilEqual } from '#test/support/until.js'
+import { untilEqual, untilMatches, untilTrue } from '#test/support/until.js'
 
 const directory = temporaryDirectory()
 let postgres: PostgresServer
@@ -30,8 +31,8 @@ async function setUp(t: TestContext, table: string) {
   }
   return {
     store: outbox[outboxStore],
-    async start() {
-      const runtime = (await startRuntime(options)) as EmbeddedRuntime
+    async start(more: Partial<RuntimeOptions> = {}) {
+      const runtime = (await startRuntime({ ...options, ...more })) as EmbeddedRuntime
       t.after(() => runtime.stop().catch(() => {}))
       return runtime
     },
@@ -41,6 +42,13 @@ async function setUp(t: TestContext, table: string) {
       ),
     pendingRows: async () => (await outbox.status()).pending,
   }
+}
+
+function untilCalls(calls: { callCount(): number }, count: number): Promise<number> {
+  return untilMatches(
+    () => calls.callCount(),
+    seen => seen >= count,
+  )
 }
 
 test('a row whose shard ends before its commit is delivered by the next owner', async t => {
@@ -104,4 +112,51 @@ test('a row that is fetched while a pause begins is left to the successor', asyn
   await pendingRows()
   await runtime.stop()
   assert.equal(await pendingRows(), 1)
+})
+
+test('a runtime that has not noticed a takeover yet leaves the rows to the new owner', async t => {
+  const { store, start, writeRow, pendingRows } = await setUp(t, 'unnoticed_takeover')
+  await store.claim('the new owner', 'another host', undefined)
+  // The runtime believes that it owns the table, as it does between a takeover and its next renewal.
+  t.mock.method(store, 'claim', async () => 'own' as const)
+  const fetches = t.mock.method(store, 'fetch').mock
+  await writeRow()
+  await start()
+  // The second fetch begins after the rows of the first are marked.
+  await untilCalls(fetches, 2)
+  assert.equal(await pendingRows(), 1)
+})
+
+test('an expired actor stays while fetches leave rows behind, since one of those may repeat its start', async t => {
+  const { store, start, writeRow } = await setUp(t, 'backlog')
+  const job = defineWorkflow({ type: 'job', version: '1', retainMs: 1, *run() {} })
+  const fetch = store.fetch.bind(store)
+  const fetches = t.mock.method(store, 'fetch').mock
+  const firstFetch = new Wakeup()
+  const secondFetch = new Wakeup()
+  const [mayFetchFirst, mayFetchSecond] = [firstFetch.wait(), secondFetch.wait()]
+  t.after(() => {
+    firstFetch.notify()
+    secondFetch.notify()
+  })
+  // The first fetch waits until the job has expired, and then reports that it has reached its size limit.
+  fetches.mockImplementationOnce(async query => {
+    await mayFetchFirst
+    return { ...(await fetch(query)), isAll: false }
+  }, 0)
+  fetches.mockImplementationOnce(query => mayFetchSecond.then(() => fetch(query)), 1)
+  await writeRow()
+  const runtime = await start({ actors: [list, job], limits: { retentionSweepMs: 10 } })
+  const statusOfJob = async () => (await runtime.actor(job, 'j').getSnapshot())?.status
+  await runtime.actor(job, 'j').start(undefined)
+  await untilEqual(statusOfJob, 'done')
+  const expiredAt = Date.now() + 1
+  await untilTrue('the job to expire', () => Date.now() > expiredAt)
+  firstFetch.notify()
+  await untilCalls(fetches, 2)
+  // A sweep looks for ended actors, and what it removes is committed before the next sweep begins.
+  await untilCalls(t.mock.method(runtime.shard.journal, 'ended').mock, 2)
+  assert.equal(await statusOfJob(), 'done')
+  secondFetch.notify()
+  await untilEqual(statusOfJob, undefined)
 })
