@@ -37,6 +37,13 @@ test('after a truncation, new messages are taken once, and the lost ones are not
   assert.equal(offer('1@10 2@50 3@50 4@60'), '4@60')
 })
 
+test('after a second truncation, the messages that the first has lost are still not taken again', () => {
+  const offer = shard()
+  offer('1@10 2@20 3@30 4@40')
+  assert.equal(offer('2@50 2@60'), '2@50 2@60')
+  assert.equal(offer('3@30 4@40 2@50'), '')
+})
+
 test('a new generation begins again, and shuts out the readers of the former', () => {
   const offer = shard()
   offer('1@10 2@20')
