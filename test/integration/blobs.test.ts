@@ -156,6 +156,32 @@ for (const method of ['PUT', 'HEAD'])
     await gone(item!)
   })
 
+test('when the time of one unused blob ends, a blob that was stored later stays', async () => {
+  await using runtime = await createTestRuntime({ actors: [report], limits: { blobUnusedMs: '15m' } })
+  for (const text of ['earlier', 'later']) {
+    const refused = runtime.actor(report, 'none').send({ type: 'GO', item: new Blob([text]) })
+    await assert.rejects(refused, { code: 'NotFound' })
+    await runtime.advance('10m')
+  }
+  await runtime.compact()
+  assert.equal(await requestBlob(runtime, 'GET', 'earlier'), 404)
+  assert.equal(await requestBlob(runtime, 'GET', 'later'), 200)
+})
+
+test('a blob outlasts its last holder for blobUnusedMs, although another actor was erased meanwhile', async () => {
+  const brief = shelfWith({ type: 'brief', retainMs: 1 })
+  await using runtime = await createTestRuntime({ actors: [brief], limits: { blobUnusedMs: '1h' } })
+  const [holder, other] = [runtime.actor(brief, 'holder'), runtime.actor(brief, 'other')]
+  await holder.start({ item: new Blob(['terms']) })
+  await other.start({})
+  await other.erase()
+  await holder.send({ type: 'END' })
+  await runtime.advance('5m')
+  assert.equal(await holder.getSnapshot(), undefined)
+  await runtime.compact()
+  assert.equal(await requestBlob(runtime, 'GET', 'terms'), 200)
+})
+
 test("an erasure deletes a blob that its actor's history has just lost, and leaves an upload", async t => {
   const profile = shelfWith({ type: 'profile', keep: { entries: 2 } })
   const path = directory(t)
