@@ -1,4 +1,7 @@
-/** Which commands a backup saves beside the journals: exactly those that were stored before its cut and not yet read. */
+/**
+ * What a backup saves beside the journals: exactly the commands that were stored before its cut and not yet read, and
+ * the events that were published before it.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encode } from '#actors/codec/codec.js'
@@ -7,6 +10,7 @@ import type { InboxPosition } from '#actors/model/commit.js'
 import { ClusterCut } from '#cluster/backup/cut.js'
 import { SystemClock } from '#runtime/core/util/system-clock.js'
 import { eventsFor, type InboxFixture, inboxFixture } from '#test/support/nats/inbox-fixture.js'
+import { untilEqual } from '#test/support/until.js'
 
 function makeCut({ connection, layout }: InboxFixture): Promise<ClusterCut> {
   return ClusterCut.make({ connection, layout, clock: new SystemClock(), limits })
@@ -65,4 +69,29 @@ test('a backup fails if commands that it must save were purged', async t => {
   const cut = await makeCut(fixture)
   await fixture.jsm.streams.purge(fixture.layout.names.commandsStream, { seq: 3 })
   await assert.rejects(unreadIds(cut, 'commands', first!.place), { kind: 'purged' })
+})
+
+test('a backup saves an event once although the servers have copied it twice, and none from after its cut', async t => {
+  const fixture = await inboxFixture(t)
+  const { js, jsm } = fixture
+  const { names } = fixture.layout
+  const inLog = (key: string) => names.published(1, 0, `order/${key}`, 'PAID')
+  const publish = (key: string) => js.publish(inLog(key), JSON.stringify({ key }))
+  const eventLog = () => jsm.streams.info(names.eventsStream)
+  for (const key of ['a', 'b']) await publish(key)
+  await untilEqual(async () => (await eventLog()).state.messages, 2)
+  // A second source makes the server copy these two events again.
+  const again = ['a', 'b'].map(key => ({ src: inLog(key), dest: names.event(`order/${key}`, 'PAID') }))
+  const { sources = [] } = (await eventLog()).config
+  await jsm.streams.update(names.eventsStream, {
+    sources: [...sources, { name: names.journalStream, subject_transforms: again }],
+  })
+  await untilEqual(async () => (await eventLog()).state.messages, 4)
+  await publish('c')
+  const cut = await makeCut(fixture)
+  await publish('late')
+
+  const saved: unknown[] = []
+  for await (const item of cut.events([])) if ('event' in item) saved.push(item.event)
+  assert.deepEqual(saved, [{ key: 'a' }, { key: 'b' }, { key: 'c' }])
 })
