@@ -100,6 +100,32 @@ test('a restore that completes just after another has read its note is not delet
   assert.equal((await one.jsm.streams.info(namesOf().journalStream)).created, first.layout.journalCreated)
 })
 
+test('a restore that fails after it has completed leaves the cluster, which members may have joined', async t => {
+  const connection = await connectionFor(t, (await serverFor(t)).url)
+  const deps = { connection, clock: new SystemClock(), limits, form: commitForm }
+  const cluster = await NewCluster.create(deps, undefined, { shards: 1 }, () => {})
+  await cluster.complete()
+  // The restore does this if the reply to the last write of `complete` is lost.
+  await assert.rejects(cluster.remove(), /has lost its reservation/)
+  const log = await connection.jsm.streams.info(namesOf().journalStream)
+  assert.equal(log.created, cluster.layout.journalCreated)
+})
+
+test('a restore does not take a cluster whose shards bucket is lost or empty for a killed restore', async t => {
+  const connection = await connectionFor(t, (await serverFor(t)).url)
+  const names = namesOf()
+  const deps = { connection, clock: new SystemClock(), limits, form: commitForm }
+  const create = () => NewCluster.create(deps, undefined, { shards: 1 }, () => {})
+  const existing = await create()
+  await existing.complete()
+  await connection.jsm.streams.delete(`KV_${names.shardsBucket}`)
+  await assert.rejects(create(), /already exists/)
+  await openBucket(connection.nc, names.shardsBucket, 1)
+  await assert.rejects(create(), /already exists/)
+  const log = await connection.jsm.streams.info(names.journalStream)
+  assert.equal(log.created, existing.layout.journalCreated)
+})
+
 test('a member warns when it restores a setting from its directory', async t => {
   const connection = await connectionFor(t, (await serverFor(t)).url)
   const names = namesOf()
