@@ -1,18 +1,27 @@
 /** A restore repeats only the erasures that its backup lacks. test/integration/cluster has whole restores. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { asStored } from '#actors/codec/blob.js'
 import { limits } from '#actors/limits/limits.js'
 import { auditKeyOf } from '#actors/model/audit.js'
+import type { Command } from '#actors/model/command.js'
+import { JournalSource } from '#journal/index.js'
 import { thisProcess } from '#runtime/compose.js'
 import { SystemClock } from '#runtime/core/util/system-clock.js'
 import type { SavedCommand } from '#runtime/hosts/backup/backup-format.js'
 import { LaterErasures } from '#runtime/hosts/backup/later-erasures.js'
 import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
 import { createRuntime } from '#runtime/index.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
+import { CommitMaker } from '#test/support/journal-commits.js'
+import { openForTest, temporaryDirectory } from '#test/support/journal-files.js'
 import { add, list, OWNER } from '#test/support/outbox-actors.js'
 
 const holder = { ...thisProcess(), since: 0 }
+
+function erasureOf(address: string) {
+  const actor = auditKeyOf(address)
+  return [actor, { at: 1, operation: 'erase', via: 'cli', actor, type: 'list' }] as const
+}
 
 test('an unread command that starts a new actor under a key that was erased before the backup is kept', async t => {
   const { path, remove } = temporaryDirectory()
@@ -40,10 +49,6 @@ test('an unread command that starts a new actor under a key that was erased befo
 })
 
 test('an unread ask to an erased actor becomes a refusal, unless its sender was erased too', t => {
-  const erasureOf = (address: string) => {
-    const actor = auditKeyOf(address)
-    return [actor, { at: 1, operation: 'erase', via: 'cli', actor, type: 'list' }] as const
-  }
   const askFrom = (sender: string): SavedCommand => {
     const replyTo = { actor: sender, incarnation: 1, id: 'ask', epoch: 1, task: 0, attempt: 1 }
     return {
@@ -57,4 +62,28 @@ test('an unread ask to an erased actor becomes a refusal, unless its sender was 
     kept.map(({ command }) => [command.kind, command.target]),
     [['result', 'list/cy']],
   )
+})
+
+test('a blob of an erased actor is kept if a waiting command for another actor names it too', async t => {
+  const [onlyErased, alsoUnread, alsoPending] = ['a'.repeat(64), 'b'.repeat(64), 'c'.repeat(64)]
+  const hashes = [onlyErased, alsoUnread, alsoPending]
+  const commandWith = (target: string, named: string[]): Command => {
+    const files = named.map(hash => asStored(new Blob(['a file']), hash))
+    return { kind: 'message', commandId: target, target, event: { type: 'ATTACH', files } }
+  }
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  const journal = openForTest(path)
+  const pending = [commandWith('list/cy', [alsoPending])]
+  await journal.append(new CommitMaker().make([{ address: 'list/bob' }], { pending }))
+  journal.close()
+
+  const deps = { holder, clock: new SystemClock(), limits, signal: t.signal }
+  const erasures = new LaterErasures(new Map([erasureOf('list/ann')]), deps)
+  const unread = [commandWith('list/ann', hashes), commandWith('list/bob', [alsoUnread])]
+  const saved = unread.map(command => ({ command }))
+  const source = new JournalSource(path, { ...deps, cacheKib: 1024 })
+  const kept = [...erasures.keptBlobs(hashes, [source], saved)]
+  source.close()
+  assert.deepEqual(kept, [alsoUnread, alsoPending])
 })
