@@ -1,0 +1,27 @@
+/** When a data directory may be retired. test/integration/cluster has whole retirements. */
+import assert from 'node:assert/strict'
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { limits } from '#actors/limits/limits.js'
+import { lockSession } from '#journal/index.js'
+import { readRetiredBy } from '#runtime/core/shard/retired-file.js'
+import { SystemClock } from '#runtime/core/util/system-clock.js'
+import { retireDirectory } from '#runtime/hosts/backup/retire-directory.js'
+import { openForTest, temporaryDirectory, testHolder } from '#test/support/journal-files.js'
+
+test('a directory is not retired while a former runtime runs attempts, whose results the backup would lack', async t => {
+  const directory = temporaryDirectory()
+  t.after(directory.remove)
+  const [path, backup] = [join(directory.path, 'data'), join(directory.path, 'move')]
+  openForTest(path).close()
+  const deps = { holder: testHolder, clock: new SystemClock(), limits, signal: t.signal }
+  const retire = () => retireDirectory(path, backup, { ...deps, onProgress() {}, warn() {} })
+
+  const endAttempts = lockSession(path, 'former')
+  await assert.rejects(retire(), /still runs attempts/).finally(endAttempts)
+  assert.deepEqual([readRetiredBy(path), existsSync(backup)], [undefined, false])
+
+  const { runId } = await retire()
+  assert.equal(readRetiredBy(path), runId)
+})
