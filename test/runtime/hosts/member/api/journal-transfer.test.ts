@@ -1,0 +1,35 @@
+/** No copy of a journal outlasts its transfer, since erasures do not reach such copies. */
+import assert from 'node:assert/strict'
+import { existsSync, readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { encode } from '#actors/codec/codec.js'
+import { fetchJournal } from '#runtime/hosts/member/api/journal-transfer.js'
+import { flipByte } from '#test/support/journal-files.js'
+import { journalSender } from '#test/support/journal-sender.js'
+import { untilEqual } from '#test/support/until.js'
+
+test('a member deletes its copy of a journal once the receiver has stopped asking for it', async t => {
+  const { deps, transfers } = await journalSender(t)
+  const copies = () => readdirSync(join(deps.path, 'transfers')).length
+  await transfers.handle(encode({ id: 'abandoned', shard: 0, file: 'manifest', offset: 0 }))
+  assert.deepEqual([transfers.isSending(0), copies()], [true, 1])
+  deps.clock.ring(Number.POSITIVE_INFINITY)
+  assert.equal(transfers.isSending(0), false)
+  await untilEqual(copies, 0)
+})
+
+test('a journal that arrives damaged is refused, and neither side keeps a copy', async t => {
+  const { deps, transfers, fetchDeps, receiver } = await journalSender(t)
+  const copies = join(deps.path, 'transfers')
+  let isDamaged = false
+  // The first chunk is of the manifest, which has the checksum of the intact copy.
+  const onBytes = () => {
+    if (!isDamaged) flipByte(join(copies, readdirSync(copies)[0]!, 'journal.db'), 1_000)
+    isDamaged = true
+  }
+  const fetched = fetchJournal('sender', 0, receiver, { ...fetchDeps, onBytes })
+  await assert.rejects(fetched, /does not match its checksum/)
+  assert.equal(existsSync(receiver), false)
+  assert.deepEqual([transfers.isSending(0), readdirSync(copies)], [false, []])
+})
