@@ -79,3 +79,16 @@ test('retention is held back by pending events, and by actors that are behind', 
   const behind = [{ actor: 1, offset: '3.0', last: '8.1' }]
   assert.deepEqual(acknowledgedOffsets({ ...hasRead, behind }), ['3.0'])
 })
+
+test('an actor that is behind gets each event once from overlapping ranges, and none from a range after a gap', () => {
+  const offsets = ['1.1', '2.1', '3.1', '4.1']
+  const catchUp = (state: GroupState, after: number, to: number) => {
+    const events = offsets.slice(after, to).map(offset => ({ offset, actor: 1 }))
+    return sync(state, 'a', 0, { ranges: [{ after: `${after}.1`, to: `${to}.1`, events, actors: [1] }] })
+  }
+  const start = { ...empty, offset: '9.1', behind: [{ actor: 1, offset: '1.0', last: '4.1' }] }
+  const halfway = catchUp(start, 0, 2)
+  assert.deepEqual(catchUp(halfway, 3, 4), halfway)
+  const { pending, behind } = catchUp(halfway, 0, 4)
+  assert.deepEqual([pending.map(({ offset }) => offset), behind], [offsets, []])
+})
