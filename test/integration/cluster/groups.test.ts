@@ -4,10 +4,13 @@ import { copyFileSync, existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { limitsWith } from '#actors/limits/limits.js'
+import type { Command } from '#actors/model/command.js'
 import { LogFloors } from '#cluster/checkpoints/log-floor.js'
 import { namesOf } from '#cluster/connection/names.js'
 import { openDatabase } from '#journal/files/database.js'
-import { hasEarlierSchema } from '#journal/index.js'
+import { hasEarlierSchema, openJournal } from '#journal/index.js'
+import { thisProcess } from '#runtime/compose.js'
+import { commitOffline } from '#runtime/core/shard/offline-operations.js'
 import { SystemClock } from '#runtime/core/util/system-clock.js'
 import type { Sync } from '#runtime/features/consumer-groups/group-state.js'
 import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
@@ -29,7 +32,7 @@ import { type News, newsroom, publish } from '#test/support/newsroom.js'
 import { OperatedCluster } from '#test/support/operated-cluster.js'
 import { filesWith } from '#test/support/stored-text.js'
 import { NEVER_MS, TIMEOUT_MS, testLimits } from '#test/support/timeouts.js'
-import { until, untilCostly } from '#test/support/until.js'
+import { until, untilCostly, untilEqual, untilMatches } from '#test/support/until.js'
 
 const billing = (type: string) =>
   defineWorkflow({
@@ -329,6 +332,33 @@ test('an older consumer keeps its group when an embedded runtime moves to a clus
   assert.deepEqual(await read(runtime, 2), expected)
 })
 
+test('a dead letter that is too large for a copy of its event can be retried after a move to a cluster', async t => {
+  const { fixture, url, member } = await open(t)
+  const embedded = await fixture.start('embedded')
+  const group = await embedded.consumerGroup('readers', newsroom)
+  await publish(embedded, 'a', { type: 'story', n: 1, text: 'x'.repeat(300_000) })
+  const failing = group.consume(() => Promise.reject(new Error('down')), {
+    ...steady,
+    retry: { attempts: 1 },
+  })
+  await untilEqual(async () => (await group.status()).deadLettered, 1)
+  await failing.stop()
+  await report('backup', fixture.path('backup'), '--path', fixture.path('embedded'))
+  await report('restore', fixture.path('backup'), '--nats', url, '--shards', '1')
+
+  const runtime = await member('perdure', 1)
+  const [letter] = await all(runtime.deadLetters.list())
+  await runtime.deadLetters.retry(letter!.id)
+  const restored = await runtime.consumerGroup('readers', newsroom)
+  const keys: string[] = []
+  await using _ = restored.consume(({ key }) => keys.push(key), steady)
+  await untilMatches(
+    () => restored.status(),
+    status => status.handled + status.deadLettered > 1,
+  )
+  assert.deepEqual(keys, ['a'])
+})
+
 test('a backup without the history gives a group its unhandled events from the stream, also of an entry that has partly expired', async t => {
   const { fixture, url, streams, copied } = await open(t)
   const start = () =>
@@ -440,6 +470,27 @@ for (const schema of ['this', 'an earlier'])
     await fixture.stopAll()
     fixture.verify('second')
   })
+
+test('a restore that tells a group of itself keeps the commands that were pending in the backup', async t => {
+  const fixture = await BackupFixture.open(t, [newsroom])
+  const first = await fixture.start('first')
+  await first.consumerGroup('readers', newsroom)
+  await publish(first, 'a', 0)
+  await fixture.stopAll()
+  // This is how a journal stores a message that one actor has sent and the other has yet to receive.
+  const event = { type: 'PUBLISH', news: [{ type: 'story', n: 1 }] }
+  const command: Command = { kind: 'message', commandId: 'sent', target: 'newsroom/a', event, unheard: true }
+  const journal = openJournal({ path: fixture.path('first'), holder: thisProcess() })
+  const deps = { journal, clock: new SystemClock(), limits: limitsWith(limits) }
+  await commitOffline({ pending: [command] }, deps).finally(() => journal.close())
+  await report('backup', fixture.path('backup'), '--path', fixture.path('first'))
+  await report('restore', fixture.path('backup'), fixture.path('second'))
+
+  const restored = openJournal({ path: fixture.path('second'), readOnly: true })
+  const targets = restored.pending().map(({ target }) => target)
+  restored.close()
+  assert.deepEqual(targets, ['perdure:group/readers', 'newsroom/a'])
+})
 
 test('a group keeps its events through two restores in quarantine, and passes nothing on when it is erased', async t => {
   const { fixture, url, member } = await open(t)
