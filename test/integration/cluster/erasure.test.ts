@@ -1,23 +1,28 @@
 /** Erasure, retention and pruning reach every copy in a cluster, and the cluster continues with the remaining data. */
 
 import assert from 'node:assert/strict'
-import { cpSync } from 'node:fs'
+import { cpSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { decodeReceived } from '#actors/codec/codec.js'
 import { limits } from '#actors/limits/limits.js'
+import { Wakeup } from '#actors/util/listeners.js'
 import { namesOf, shardOf } from '#cluster/connection/names.js'
+import { assign } from '#cluster/members/assignment.js'
 import { Compaction } from '#journal/compaction/compaction.js'
 import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
+import { JournalTransfers } from '#runtime/hosts/member/api/journal-transfer.js'
 import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
 import { connect } from '#runtime/index.js'
 import { makeDeadLetter } from '#test/support/dead-letter.js'
 import { assertOnlyBobIsLeft, giveUpEvents, SECRET_KEY } from '#test/support/given-up-events.js'
+import { owningAll } from '#test/support/members.js'
 import { connectionTo, managerOf } from '#test/support/nats/nats-fixture.js'
 import { noteTakerWith, person } from '#test/support/note-taker.js'
 import { RepairFixture } from '#test/support/repair-fixture.js'
 import { filesExceptIndexesWith, filesWith } from '#test/support/stored-text.js'
-import { inspectionLimits } from '#test/support/timeouts.js'
-import { until, untilEqual } from '#test/support/until.js'
+import { inspectionLimits, NEVER_MS, TIMEOUT_MS } from '#test/support/timeouts.js'
+import { until, untilEqual, untilTrue } from '#test/support/until.js'
 
 const SHARDS = { shards: 2 }
 const LIMITS = {
@@ -97,6 +102,70 @@ test("an erasure with wait does not rely on a standby's journal to compact itsel
   assert.deepEqual(membersWithNote(), [])
 })
 
+test('an erasure with wait reaches the journal that a member has kept of a shard that has moved away', async t => {
+  const fixture = await RepairFixture.open(t, [person])
+  const start = (id: string) => fixture.start(id, {}, { ...inspectionLimits, movedJournalMs: NEVER_MS })
+  const ids = ['a', 'b', 'c']
+  const { owner, standby } = assign(
+    ids.map(id => ({ id })),
+    1,
+  )[0]!
+  const formerId = ids.find(id => id !== owner && id !== standby)!
+  const former = await start(formerId)
+  await former.actor(person, 'ann').send({ type: 'NOTE', text: 'secret-note' })
+  await former.actor(person, 'bob').send({ type: 'NOTE', text: 'public-note' })
+  await owningAll(former, await start(owner!), await start(standby!))
+  await untilEqual(() => former.shards.length, 0)
+  const hasNote = (text: string) => filesWith(fixture.path(formerId), text).length > 0
+  assert.ok(hasNote('secret-note'))
+
+  await former.actor(person, 'ann').erase({ wait: true })
+  assert.deepEqual({ ann: hasNote('secret-note'), bob: hasNote('public-note') }, { ann: false, bob: true })
+})
+
+test('an erasure with wait deletes the copies of a journal that are being sent, fetched or deleted', async t => {
+  // A transfer stalls after the first chunk of the journal, and from then on no request of a transfer is answered.
+  const { handle } = JournalTransfers.prototype
+  const network = new Wakeup()
+  let isStalled = false
+  const requests = t.mock.method(
+    JournalTransfers.prototype,
+    'handle',
+    async function (this: JournalTransfers, body: Uint8Array) {
+      const { file, offset } = decodeReceived(body) as { file?: string; offset: number }
+      isStalled ||= file === 'journal' && offset > 0
+      if (isStalled) await network.wait()
+      return handle.call(this, body)
+    },
+  ).mock
+  const fixture = await RepairFixture.open(t, [person])
+  const patient = { ...inspectionLimits, remoteReplyMsMax: TIMEOUT_MS, movedJournalMs: NEVER_MS }
+  const a = await fixture.start('a', {}, patient)
+  await a.actor(person, 'ann').send({ type: 'NOTE', text: 'secret-note' })
+  // This erasure purges the log, so the next member has to fetch the history from the first.
+  await a.actor(person, 'bob').send({ type: 'NOTE', text: 'bob' })
+  await a.actor(person, 'bob').erase({ wait: true })
+  await fixture.start('b', {}, patient)
+  try {
+    await untilTrue('the transfer to stall', () => isStalled)
+    await untilEqual(() => a.membership.members().length, 2)
+    // A process that is killed while it deletes a journal leaves the files here.
+    mkdirSync(fixture.path('a/deleting'))
+    writeFileSync(fixture.path('a/deleting/left-over'), 'secret-note')
+    for (const place of ['a/transfers', 'b/fetching'])
+      assert.notDeepEqual(filesWith(fixture.path(place), 'secret-note'), [], place)
+
+    await a.actor(person, 'ann').erase({ wait: true })
+    assert.deepEqual(
+      ['a', 'b'].flatMap(id => filesWith(fixture.path(id), 'secret-note')),
+      [],
+    )
+  } finally {
+    requests.restore()
+    network.notify()
+  }
+})
+
 test('standbys remove expired actors and old entries as the owner does', async t => {
   const brief = noteTakerWith({ retainMs: 0, keep: { entries: 2 } })
   const fixture = await RepairFixture.open(t, [brief])
@@ -132,6 +201,8 @@ test('the bytes of an expired actor leave the files of its owner and its standby
 })
 
 test('a consumer group in another shard keeps nothing of an erased actor, nor does a backup', async t => {
+  // The journals do not compact themselves, so the erasure must reach the standby of the group's shard too.
+  const ownCompactions = t.mock.method(Compaction.prototype, 'runIfDue', () => {}).mock
   const fixture = await RepairFixture.open(t, [person])
   const start = (id: string) => fixture.start(id, SHARDS)
   const [a, b] = [await start('a'), await start('b')]
@@ -161,6 +232,7 @@ test('a consumer group in another shard keeps nothing of an erased actor, nor do
   )
 
   // Without members, the journals are made from checkpoints and the log.
+  ownCompactions.restore()
   await client.actor(person, 'bob').erase()
   await fixture.stopAll()
   await client.backup(fixture.path('later'))
