@@ -216,3 +216,14 @@ test('an erasure leaves the events of a new actor under the same key', async t =
   await erasure.eraseEvents('order/o-1', 2, await erasure.lastEvent())
   assert.deepEqual(await sequencesIn(names.eventsStream), [3])
 })
+
+test("an erasure purges from the log only its actor's events, and only up to its mark", async t => {
+  const { connection, layout, names, publish, sequencesIn } = await setUp(t)
+  const eventOf = (address: string) => publish(names.published(1, 0, address, 'PAID'))
+  const others = [await publish(names.commit(1, 0)), await eventOf('order/o-2')]
+  const mark = { event: await eventOf('order/o-1') }
+  const later = await eventOf('order/o-1')
+  await untilEqual(() => sequencesIn(names.eventsStream), [1, 2, 3])
+  await new StreamErasure(connection, layout).eraseEvents('order/o-1', 1, mark)
+  assert.deepEqual(await sequencesIn(names.journalStream), [...others, later])
+})
