@@ -395,7 +395,7 @@ Fixture.test('a member deletes the unfinished checkpoints that a killed process 
   for (const name of ['beginning/checkpoint', 'image', 'image.db', 'image.db-wal'])
     await writeFile(join(path, `shard-1.${name}`), 'the state of an actor')
   await mkdir(join(path, 'shard-1.set-aside-damaged'))
-  assert.equal(await add(await fixture.start('m1'), 's-1', 1), 6)
+  assert.equal(await add(await fixture.repair.start('m1'), 's-1', 1), 6)
   await fixture.repair.stop('m1')
   assert.deepEqual((await fixture.files('m1')).toSorted(), ['shard-0', 'shard-1.set-aside-damaged'])
 })

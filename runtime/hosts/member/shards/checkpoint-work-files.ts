@@ -1,12 +1,15 @@
 /** Names the files that a member has in its directory only while it makes or loads a checkpoint. */
 import { readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
+import { toErrorValue } from '#actors/codec/codec.js'
 import { STORED_NAME } from '#actors/model/stored-names.js'
+import type { HostLogger } from '#runtime/core/util/default-logger.js'
 import { shardDirectory } from './shard-directory.js'
 
 const LOADING = 'beginning'
-/** The last part matches the database from which a checkpoint is packed, and SQLite's files beside that database. */
-const WORK_FILE = new RegExp(`^shard-\\d+\\.(${LOADING}|${STORED_NAME.checkpoint}(\\.db(-\\w+)?)?)$`)
+const LOADING_DIRECTORY = new RegExp(`^shard-\\d+\\.${LOADING}$`)
+/** Matches a packed checkpoint, the database from which it is packed, and SQLite's files beside that database. */
+const PACKING_FILE = new RegExp(`^shard-\\d+\\.${STORED_NAME.checkpoint}(\\.db(-wal|-shm|-journal)?)?$`)
 
 /** The file into which a shard's checkpoint is packed, before it is uploaded. */
 export function packedCheckpointFile(shard: number, { path }: { path: string }): string {
@@ -22,7 +25,18 @@ export function loadingDirectory(shard: number, { path }: { path: string }): str
  * Deletes the files that a killed process has left while it made or loaded a checkpoint. They hold the states of
  * actors, and no erasure would reach them. Call this with the directory locked, before any shard starts.
  */
-export function removeCheckpointWorkFiles(path: string): void {
-  for (const name of readdirSync(path).filter(name => WORK_FILE.test(name)))
-    rmSync(join(path, name), { recursive: true, force: true })
+export function removeCheckpointWorkFiles({ path, logger }: { path: string; logger: HostLogger }): void {
+  for (const entry of readdirSync(path, { withFileTypes: true })) {
+    const pattern = entry.isDirectory() ? LOADING_DIRECTORY : PACKING_FILE
+    if (!pattern.test(entry.name)) continue
+    const file = join(path, entry.name)
+    try {
+      rmSync(file, { recursive: true, force: true })
+    } catch (error) {
+      logger.warn(
+        { file, error: toErrorValue(error) },
+        'could not delete an unfinished checkpoint, which erasures do not reach: delete it',
+      )
+    }
+  }
 }
