@@ -332,7 +332,7 @@ test('an older consumer keeps its group when an embedded runtime moves to a clus
   assert.deepEqual(await read(runtime, 2), expected)
 })
 
-test('a dead letter that is too large for a copy of its event can be retried after a move to a cluster', async t => {
+test('a dead letter whose event was too large to copy can be retried after a move to a cluster', async t => {
   const { fixture, url, member } = await open(t)
   const embedded = await fixture.start('embedded')
   const group = await embedded.consumerGroup('readers', newsroom)
@@ -352,6 +352,7 @@ test('a dead letter that is too large for a copy of its event can be retried aft
   const restored = await runtime.consumerGroup('readers', newsroom)
   const keys: string[] = []
   await using _ = restored.consume(({ key }) => keys.push(key), steady)
+  // The first failure already counts as one. The wait ends once the retry has been handled, or has been given up too.
   await untilMatches(
     () => restored.status(),
     status => status.handled + status.deadLettered > 1,
@@ -471,7 +472,7 @@ for (const schema of ['this', 'an earlier'])
     fixture.verify('second')
   })
 
-test('a restore that tells a group of itself keeps the commands that were pending in the backup', async t => {
+test('a restore that notifies a group keeps the commands that were pending in the backup', async t => {
   const fixture = await BackupFixture.open(t, [newsroom])
   const first = await fixture.start('first')
   await first.consumerGroup('readers', newsroom)
@@ -480,7 +481,7 @@ test('a restore that tells a group of itself keeps the commands that were pendin
   // This is how a journal stores a message that one actor has sent and the other has yet to receive.
   const event = { type: 'PUBLISH', news: [{ type: 'story', n: 1 }] }
   const command: Command = { kind: 'message', commandId: 'sent', target: 'newsroom/a', event, unheard: true }
-  const journal = openJournal({ path: fixture.path('first'), holder: thisProcess() })
+  const journal = openJournal({ path: fixture.path('first'), holder: { ...thisProcess(), since: 0 } })
   const deps = { journal, clock: new SystemClock(), limits: limitsWith(limits) }
   await commitOffline({ pending: [command] }, deps).finally(() => journal.close())
   await report('backup', fixture.path('backup'), '--path', fixture.path('first'))

@@ -17,12 +17,14 @@ import { untilEqual } from '#test/support/until.js'
 
 const KEYS = ['a', 'b']
 
-async function setUp(t: TestContext) {
+/** @param mayFail whether the test makes the runtime fail, so that its stop may reject */
+async function setUp(t: TestContext, { mayFail = false } = {}) {
   const directory = temporaryDirectory()
   let runtime: EmbeddedRuntime | undefined
   t.after(async () => {
-    // The stop of a runtime whose shard has failed rejects.
-    await runtime?.stop().catch(() => {})
+    await runtime?.stop().catch(error => {
+      if (!mayFail) throw error
+    })
     directory.remove()
   })
   const { url } = await serverFor(t)
@@ -135,7 +137,7 @@ function takeRetried({ shard }: EmbeddedRuntime): Promise<void> {
 }
 
 test('the retry of a dead letter fails if a shard ends before it has committed its command', async t => {
-  const runtime = await (await setUp(t)).start()
+  const runtime = await (await setUp(t, { mayFail: true })).start()
   const { host } = runtime.shard
   const deliver = host.deliver.bind(host)
   t.mock.method(host, 'deliver', (delivery: Parameters<typeof deliver>[0]) => {

@@ -26,7 +26,9 @@ async function memberFor(t: TestContext, id: string, open?: Journal) {
   t.after(remove)
   await writeShard(path, ['order/a'])
   let members = ['owner', 'standby', 'former', 'other'].map(id => ({ id, host: id, since: 0 }))
-  let [elapsedMs, onChange, runRound] = [0, () => {}, (): unknown => undefined]
+  let elapsedMs = 0
+  let onChange = () => {}
+  let runRound = (): unknown => undefined
   const state = { isSending: false, onRequest() {} }
   const ask = () => {
     state.onRequest()
@@ -36,7 +38,13 @@ async function memberFor(t: TestContext, id: string, open?: Journal) {
     path,
     limits,
     logger: { warn: (fields: object) => assert.fail(JSON.stringify(fields)) },
-    clock: { elapsed: () => elapsedMs, after: (_: number, task: () => unknown) => (runRound = task) },
+    clock: {
+      elapsed: () => elapsedMs,
+      after(_: number, task: () => unknown) {
+        runRound = task
+        return () => {}
+      },
+    },
     layout: { names: namesOf(), incarnation: 1 },
     client: { requests: { ask } },
     membership: {
