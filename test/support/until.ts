@@ -56,6 +56,15 @@ export function untilMatches<Value>(look: Look<Value>, isMet: (value: Value) => 
   return poll({ condition: `${look} to satisfy ${isMet}`, look, isMet })
 }
 
+/** Waits until a mocked function has been called at least `count` times. */
+export function untilCalls(calls: { callCount(): number }, count: number): Promise<number> {
+  return poll({
+    condition: `${count} calls of a mocked function`,
+    look: () => calls.callCount(),
+    isMet: seen => seen >= count,
+  })
+}
+
 /** Polls often, for a condition that is cheap to check and that is best described in words. */
 export async function untilTrue(condition: string, holds: () => boolean, seen?: () => string): Promise<void> {
   await poll({ condition, look: holds, isMet: Boolean, seen, pauses: { first: 2, last: 2, factor: 1 } })

@@ -15,7 +15,7 @@ import { connectionFor } from '#test/support/cluster-log.js'
 import { strict } from '#test/support/http-fixture.js'
 import { add, RepairFixture, totalOf } from '#test/support/repair-fixture.js'
 import { inspectionLimits } from '#test/support/timeouts.js'
-import { untilEqual, untilMatches } from '#test/support/until.js'
+import { untilCalls, untilEqual } from '#test/support/until.js'
 
 const names = namesOf()
 const PURGE_OFTEN = {
@@ -27,13 +27,6 @@ const PURGE_OFTEN = {
   commandsPurgeSpan: 1,
   blobSweepMs: 50,
   blobUnusedMs: 0,
-}
-
-function untilCalls(calls: { callCount(): number }, count: number): Promise<number> {
-  return untilMatches(
-    () => calls.callCount(),
-    seen => seen >= count,
-  )
 }
 
 test('commands, messages, commits and blobs stay until a backup releases its reservation', async t => {

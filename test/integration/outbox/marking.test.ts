@@ -11,7 +11,7 @@ import { temporaryDirectory } from '#test/support/journal-files.js'
 import { startRuntime } from '#test/support/members.js'
 import { add, itemsOf, list, OWNER } from '#test/support/outbox-actors.js'
 import { inTransaction, type PostgresServer, startPostgres } from '#test/support/postgres.js'
-import { untilEqual, untilMatches, untilTrue } from '#test/support/until.js'
+import { untilCalls, untilEqual, untilTrue } from '#test/support/until.js'
 
 const directory = temporaryDirectory()
 let postgres: PostgresServer
@@ -42,13 +42,6 @@ async function setUp(t: TestContext, table: string) {
       ),
     pendingRows: async () => (await outbox.status()).pending,
   }
-}
-
-function untilCalls(calls: { callCount(): number }, count: number): Promise<number> {
-  return untilMatches(
-    () => calls.callCount(),
-    seen => seen >= count,
-  )
 }
 
 test('a row whose shard ends before its commit is delivered by the next owner', async t => {
