@@ -1,4 +1,4 @@
-/** Names the files that a member has in its directory only while it makes or loads a checkpoint. */
+/** Names the temporary files with which a member makes or loads a checkpoint, and deletes them after a kill. */
 import { readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { toErrorValue } from '#actors/codec/codec.js'
