@@ -7,13 +7,15 @@ import type { AnyStateMachine } from 'xstate'
 import { importPage, type PageMachine, type PageWorkflow } from '#test/support/import-page.js'
 
 const page = await importPage<
-  Record<'slot' | 'video' | 'contract' | 'branch' | 'plan', PageWorkflow> & {
+  Record<'slot' | 'video' | 'contract' | 'branch' | 'reindex' | 'reminder' | 'plan', PageWorkflow> & {
     stock: ActorDefinition<AnyStateMachine, { available(): number }>
     booking: PageMachine
     gateway: { charge(order: string): unknown }
     encoder: { submit(file: string): unknown }
     signer: { request(url: string): unknown }
     builder: { run(action: string, commit: string): unknown }
+    search: { index(document: string, text: string): unknown }
+    mailer: { remind(appointment: string): unknown }
     onEncoded(runtime: Client, id: string, url: string): Promise<unknown>
     onSigned(runtime: Client, key: string, token: string, by: string): Promise<number>
   }
@@ -187,6 +189,79 @@ test('the newest push is built once the replaced build is removed', async () => 
   await push('e')
   await runtime.advance('2h')
   assert.deepEqual(done, ['stage a', 'remove a', 'stage d', 'publish d', 'stage e', 'publish e'])
+})
+
+/** A runtime with one document, and the texts that were indexed. */
+async function editor() {
+  const runtime = await createTestRuntime({ actors: [page.reindex], logger })
+  const indexed: string[] = []
+  page.search.index = (_document, text) => indexed.push(text)
+  return {
+    runtime,
+    indexed,
+    edit: (text: string) => runtime.actor(page.reindex, 'd').send({ type: 'EDITED', ...{ text } }),
+    [Symbol.asyncDispose]: () => runtime.stop(),
+  }
+}
+
+test('a burst of edits is indexed once, 30 s after its last edit, despite a crash', async () => {
+  await using it = await editor()
+  for (const text of ['a', 'ab', 'abc']) {
+    await it.edit(text)
+    await it.runtime.advance('29s')
+  }
+  await it.runtime.crash()
+  assert.deepEqual(it.indexed, [])
+  await it.runtime.advance('1s')
+  assert.deepEqual(it.indexed, ['abc'])
+  await it.runtime.advance('1h')
+  assert.deepEqual(it.indexed, ['abc'])
+})
+
+test('constant edits are indexed after five minutes', async () => {
+  await using it = await editor()
+  for (let second = 0; second < 300; second += 20) {
+    await it.edit(`at ${second} s`)
+    await it.runtime.advance('20s')
+  }
+  assert.deepEqual(it.indexed, ['at 280 s'])
+})
+
+test('of the edits that arrive during the indexing, the newest is indexed afterwards', async () => {
+  await using it = await editor()
+  const { index } = page.search
+  page.search.index = () => assert.fail('status 503')
+  await it.edit('first')
+  await it.runtime.advance('1m')
+  for (const text of ['second', 'third']) await it.edit(text)
+  page.search.index = index
+  await it.runtime.advance('1h')
+  assert.deepEqual(it.indexed, ['first', 'third'])
+})
+
+test('a waiting reminder can be moved or dropped, until it has begun', async () => {
+  await using runtime = await createTestRuntime({ actors: [page.reminder], logger })
+  const sent: string[] = []
+  page.mailer.remind = key => (key === 'begun' ? assert.fail('status 503') : sent.push(key))
+  const at = (hour: number) => new Date(Date.UTC(2026, 0, 1, hour))
+  const move = (key: string, hour: number) =>
+    runtime.actor(page.reminder, key).send({ type: 'RESCHEDULE', ...{ to: at(hour) } })
+  for (const key of ['past', 'earlier', 'later', 'dropped', 'begun'])
+    await runtime.actor(page.reminder, key).start(at(2))
+  await move('past', -1)
+  await move('earlier', 1)
+  await move('later', 3)
+  await runtime.actor(page.reminder, 'dropped').cancel('no longer needed')
+  await runtime.advance(0)
+  assert.deepEqual(sent, ['past'])
+  await runtime.crash()
+  await runtime.advance('1h')
+  assert.deepEqual(sent, ['past', 'earlier'])
+  await runtime.advance('1h59m')
+  assert.deepEqual(sent, ['past', 'earlier'])
+  await runtime.advance('1m')
+  assert.deepEqual(sent, ['past', 'earlier', 'later'])
+  for (const key of ['begun', 'later']) await assert.rejects(move(key, 9), { code: 'NotHandled' })
 })
 
 test('an outage and a crash do not move the later dates of a plan', async () => {
