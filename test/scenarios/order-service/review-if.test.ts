@@ -28,7 +28,7 @@ const orders = Array.from({ length: 320 }, (_, n) => {
     // Up to five ordinary buyers share an address.
     ip: kind === 'bot' ? '192.0.2.1' : `198.51.100.${Math.floor(n / 16)}`,
     risk: kind === 'rated' && n % 3 > 0 ? 'High' : 'Low',
-    radar: kind === 'rated' && n % 3 < 2 ? 70 : n % 60,
+    risklevel: kind === 'rated' ? ['elevated', 'highest', 'normal'][n % 3] : 'normal',
     fraud: kind !== 'ordinary' && n % 7 === 0 ? 1 : 0,
   }
 })
@@ -46,9 +46,9 @@ test('a bot is stopped after a few orders, and the training counts what the serv
       const view = await service.get<{ shadowVerdict: FraudVerdict }>(`/orders/${id}`)
       return JSON.stringify(view).includes(text) ? view : undefined
     })
-  for (const { id, customer, time, amount, card, email, ip, risk, radar } of orders) {
+  for (const { id, customer, time, amount, card, email, ip, risk, risklevel } of orders) {
     const purchase = { orderId: id, customer, ts: time, amount, signals: { card, email, ip } }
-    await service.post({ ...purchase, riskInputs: { risk, radar } }, undefined, '/orders?wait=verdict')
+    await service.post({ ...purchase, riskInputs: { risk, risklevel } }, undefined, '/orders?wait=verdict')
   }
   for (const { id } of orders) verdicts.set(id, (await reach(id, 'awaitingCarrier')).shadowVerdict)
   const stopped = orders.filter(({ id }) => verdicts.get(id)!.decision !== 'accept')
@@ -73,7 +73,7 @@ test('a bot is stopped after a few orders, and the training counts what the serv
   // For the shadow run, the command finds the conditions in the orders.
   for (const [flags, env] of [
     ['data', {}],
-    ['orders.csv --signals card,email,ip --inputs risk,radar', { REVIEW_IF }],
+    ['orders.csv --signals card,email,ip --inputs risk,risklevel', { REVIEW_IF }],
   ] as const) {
     const output = train(flags, env)
     for (const label of [...REVIEW_IF.split(','), 'any condition']) {
