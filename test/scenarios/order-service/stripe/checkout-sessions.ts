@@ -5,6 +5,8 @@
  * - Manual capture of the whole intent leaves only the payment methods that support it.
  * - A session with a bank debit is complete while its intent is still processing.
  * - An event has no line items. They are listed in pages.
+ * - An intent's `latest_charge` is an id, unless it is expanded. Only a card has a fingerprint and a rating, and an
+ *   ordinary account gets no `risk_score`.
  */
 import assert from 'node:assert/strict'
 import type Stripe from 'stripe'
@@ -15,7 +17,20 @@ type Line = Pick<Stripe.LineItem, 'id' | 'description' | 'quantity' | 'amount_to
 type Session = Pick<
   Stripe.Checkout.Session,
   'id' | 'amount_total' | 'currency' | 'metadata' | 'payment_intent' | 'total_details'
-> & { shipping_cost: { amount_total: number } | null }
+> & {
+  shipping_cost: { amount_total: number } | null
+  customer_details: Pick<Stripe.Checkout.Session.CustomerDetails, 'email' | 'phone'>
+}
+
+/** What the customer enters at Checkout, and how Radar rates the payment. */
+export interface Payment {
+  readonly percentOff?: number
+  readonly shipping?: number
+  readonly email?: string
+  readonly phone?: string
+  readonly fingerprint?: string
+  readonly riskLevel?: string
+}
 
 /** Every product costs 10 euros. */
 const UNIT_AMOUNT = 1_000
@@ -29,6 +44,8 @@ function readHash(form: URLSearchParams, name: string): Record<string, string> {
 export class CheckoutSessions {
   readonly #account: Account
   readonly #sessions = new Map<string, { form: URLSearchParams; lines: Line[] }>()
+  /** By the id of their intent. */
+  readonly #charges = new Map<string, object>()
 
   constructor(account: Account) {
     this.#account = account
@@ -51,8 +68,15 @@ export class CheckoutSessions {
     }
   }
 
+  retrieveIntent(id: string, expand: string | undefined): object {
+    const intent = this.#account.intents.find(one => one.id === id)
+    return { ...intent, latest_charge: expand === 'latest_charge' ? this.#charges.get(id) : `ch_of_${id}` }
+  }
+
   /** The customer pays. */
-  complete(id: string, method: Method, { percentOff = 0, shipping = 0 } = {}) {
+  complete(id: string, method: Method, payment: Payment = {}) {
+    const { percentOff = 0, shipping = 0, email = `${id}@example.com`, phone = null } = payment
+    const { fingerprint = `fp_${id}`, riskLevel = 'normal' } = payment
     const { form, lines } = this.#sessions.get(id)!
     if (percentOff > 0) assert.equal(form.get('allow_promotion_codes'), 'true')
     while (form.has(`line_items[${lines.length}][price]`)) {
@@ -69,8 +93,14 @@ export class CheckoutSessions {
     }
     const amount = lines.reduce((sum, line) => sum + line.amount_total, shipping)
     const intent = amount > 0 ? this.#pay(form, method, amount) : undefined
+    if (intent)
+      this.#charges.set(intent.id, {
+        outcome: { risk_level: method === 'card' ? riskLevel : 'not_assessed' },
+        payment_method_details: { type: method, [method]: method === 'card' ? { fingerprint } : {} },
+      })
     const session: Session = {
       id,
+      customer_details: { email, phone },
       amount_total: amount,
       currency: 'eur',
       metadata: readHash(form, 'metadata'),

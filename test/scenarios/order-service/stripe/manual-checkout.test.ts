@@ -4,26 +4,34 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { test } from 'node:test'
+import { parseEnv } from 'node:util'
 import { getRequestListener } from '@hono/node-server'
 import { Hono } from 'hono'
+import type { FraudVerdict } from '#apps/orders/actors/fraud/scoring.js'
 import { importPage } from '#test/support/import-page.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
+import { blocksOf, readPage } from '#test/support/manual.js'
 import { OrderService } from '#test/support/order-service.js'
 import { signedWebhook } from '#test/support/stripe-stand-in.js'
 import { until } from '#test/support/until.js'
-import { CheckoutSessions, type Method } from './checkout-sessions.js'
+import { CheckoutSessions, type Method, type Payment } from './checkout-sessions.js'
 import { StandIn } from './stand-in.js'
 
 interface PageShop {
   readonly shop: Record<string, (orderId: string, id: string) => void>
-  startCheckout(customer: string, cart: object[]): Promise<{ orderId: string; url: string }>
+  startCheckout(customer: string, cart: object[], ip: string): Promise<{ orderId: string; url: string }>
   onStripeEvent(request: Request): Promise<Response>
   onOrderEntry(request: Request): Promise<Response>
   onPickup(orderId: string): Promise<void>
   onDelivery(orderId: string): Promise<void>
 }
 
+type Purchase = Payment & { lines?: number; quantity?: number; ip?: string }
+
 const CHECKOUT_WEBHOOK_SECRET = 'whsec_ofCheckout'
+const pageSettings = parseEnv(
+  blocksOf(readPage('docs/orders/stripe.md')).find(({ code }) => code.startsWith('GATEWAY='))!.code,
+)
 
 /** Changes only where the code gets its settings from, and where it finds Stripe. */
 function importShop(env: object, port: number): Promise<PageShop> {
@@ -50,6 +58,9 @@ test("the manual's shop with Checkout", async t => {
   app.get('/v1/checkout/sessions/:id/line_items', c =>
     c.json(sessions.listLineItems(c.req.param('id'), c.req.query('starting_after'))),
   )
+  app.get('/v1/payment_intents/:id', c =>
+    c.json(sessions.retrieveIntent(c.req.param('id'), c.req.query('expand[0]'))),
+  )
   app.post('/order-entries', c => page.onOrderEntry(c.req.raw))
   const server = createServer(getRequestListener(app.fetch, { overrideGlobalObjects: false }))
   server.keepAliveTimeout = 0
@@ -58,11 +69,10 @@ test("the manual's shop with Checkout", async t => {
   const { port } = server.address() as AddressInfo
 
   await using service = new OrderService({
+    ...pageSettings,
+    SIGNAL_KEY: pageSettings.SIGNAL_KEY?.replace('...', 'a secret of the test'),
     ...(await stripe.listen()),
     PERDURE_PATH: directory.path,
-    CURRENCY: 'EUR',
-    MAIL: 'off',
-    CARRIER: 'off',
     SHOP_TOKEN: 'shop',
     STAFF_TOKEN: 'staff',
     REVIEW_FROM_AMOUNT: '500',
@@ -95,10 +105,14 @@ test("the manual's shop with Checkout", async t => {
       )
   }
   let customers = 0
-  async function buy(method: Method, { lines = 1, quantity = 5, percentOff = 0, shipping = 0 } = {}) {
+  async function buy(method: Method, { lines = 1, quantity = 5, ip, ...payment }: Purchase = {}) {
     const cart = Array.from({ length: lines }, (_, index) => ({ price: `price_${index}`, quantity }))
-    const { orderId, url } = await page.startCheckout(`customer-${++customers}`, cart)
-    const { session, intent } = sessions.complete(url, method, { percentOff, shipping })
+    const { orderId, url } = await page.startCheckout(
+      `customer-${++customers}`,
+      cart,
+      ip ?? `192.0.2.${customers}`,
+    )
+    const { session, intent } = sessions.complete(url, method, payment)
     await postEventTwice('completed', session)
     return { orderId, session, intent }
   }
@@ -136,6 +150,50 @@ test("the manual's shop with Checkout", async t => {
       assert.equal(intent?.amount_received, captured)
     })
 
+  async function expectVerdict(orderId: string, decision: string, rule: string): Promise<void> {
+    const verdict = await until(
+      async () => (await service.get<{ verdict?: FraudVerdict }>(`/orders/${orderId}`)).verdict,
+    )
+    const [reason] = verdict.reasons
+    assert.deepEqual([verdict.decision, reason?.condition ?? reason?.signal], [decision, rule])
+  }
+  async function block(signal: string, value: string): Promise<void> {
+    const response = await fetch(`${service.url}/marks`, {
+      method: 'PUT',
+      headers: { authorization: 'Bearer staff' },
+      body: JSON.stringify([{ kind: 'block', signal, value, note: 'a known fraud' }]),
+    })
+    assert.ok(response.ok, await response.text())
+  }
+
+  for (const [signal, value, field] of [
+    ['email', 'thief@example.com', 'email'],
+    ['card', 'fp_stolen', 'fingerprint'],
+    ['phone', '+12025550147', 'phone'],
+  ] as const)
+    await t.test(`rejects a blocked ${signal}, and releases the hold`, async () => {
+      await block(signal, value)
+      const { orderId, intent } = await buy('card', { [field]: value })
+      await expectVerdict(orderId, 'reject', `${signal}.blocked`)
+      await until(() => intent!.status === 'canceled' || undefined)
+      assert.equal(intent!.amount_received, 0)
+    })
+
+  await block('ip', '198.51.100.7')
+  for (const [purchase, rule] of [
+    [{ riskLevel: 'elevated' }, 'shop:risklevel=elevated'],
+    [{ riskLevel: 'highest' }, 'shop:risklevel=highest'],
+    [{ ip: '198.51.100.7' }, 'ip.blocked'],
+  ] as const)
+    await t.test(`asks a reviewer because of ${rule}, and captures only after the approval`, async () => {
+      const { orderId, intent } = await buy('card', purchase)
+      await expectVerdict(orderId, 'review', rule)
+      await expectCalls(orderId, 'alertStaff')
+      assert.equal(intent!.amount_received, 0)
+      await service.post({ type: 'APPROVE', by: 'kim' }, 'staff', `/actors/order/${orderId}/send`)
+      await expectCalls(orderId, 'alertStaff', 'confirmAndShip')
+    })
+
   await t.test('stops the parcel of a canceled order', async () => {
     const { orderId, intent } = await buy('ideal')
     await expectCalls(orderId, 'confirmAndShip')
@@ -166,4 +224,5 @@ test("the manual's shop with Checkout", async t => {
   })
 
   assert.equal((await service.get('/reviews')).count, 0)
+  assert.match(service.output, /^REVIEW_IF: shop:risklevel=elevated sends an order to a person/m)
 })
