@@ -27,6 +27,14 @@ export function makeBindingsConstant(outputs, browserEntries) {
       writeFileSync(file, inFunction(file, readFileSync(file, 'utf8')))
 }
 
+/**
+ * A single character such as `…` makes V8 store the whole file with two bytes for each character. esbuild has already
+ * escaped the strings. In comments and regular expressions, an escape changes nothing either.
+ */
+function escapeNonAscii(code) {
+  return code.replace(/[\x80-\uffff]/g, unit => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)
+}
+
 /** The code keeps its lines and columns, so its source map stays valid. */
 function inFunction(file, code) {
   const { program, errors } = parseSync(file, code, { sourceType: 'module' })
@@ -53,7 +61,8 @@ function inFunction(file, code) {
   const importLine = imports.map(node => textOf(node).replaceAll('\n', '')).join('')
   // To a bundler, destructuring and reading a property are side effects.
   const outer = results.map((result, index) => `const ${outerName(result)} = ${PURE}results$.at(${index});`)
-  return `${importLine}const results$ = ${results.length > 0 ? PURE : ''}((${parameters}) => {${body}
+  // The V8 of Node.js 20 parses an arrow function twice, even if it is called at once.
+  return `${importLine}const results$ = ${results.length > 0 ? PURE : ''}(function (${parameters}) {${escapeNonAscii(body)}
 return [${results.map(({ local }) => local.name)}] })(${parameters});
 ${outer.join('\n')}
 export { ${results.map(result => `${outerName(result)} as ${result.exported.name}`)} };${code.slice(end)}`

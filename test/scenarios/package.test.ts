@@ -47,6 +47,24 @@ test('it loads under node -e', async () => {
   assert.equal((await run(process.execPath, ['-e', program], { cwd })).stdout, 'function\n')
 })
 
+test('an import of the package loads few of its own files', () => {
+  const { metafile } = buildSync({
+    entryPoints: [join(bundle, 'index.js')],
+    bundle: true,
+    platform: 'node',
+    format: 'esm',
+    packages: 'external',
+    metafile: true,
+    write: false,
+    logLevel: 'error',
+  })
+  const loaded = new Set(Object.values(metafile.outputs).map(({ entryPoint }) => entryPoint!))
+  for (const file of loaded)
+    for (const { path, kind, external } of metafile.inputs[file]!.imports)
+      if (kind === 'import-statement' && !external) loaded.add(path)
+  assert.ok(loaded.size > 1 && loaded.size <= 24, `${loaded.size} files`)
+})
+
 test('the demo and shell completion run without the development packages', async () => {
   const { devDependencies, peerDependencies } = manifest
   const absent = Object.keys(devDependencies).filter(name => !(name in peerDependencies))
