@@ -1,6 +1,9 @@
-/** The result of a demo in a few sentences, for someone who runs it for the first time. */
+/**
+ * The result of a demo in a few sentences, for someone who runs it for the first time. It has no rate of orders, since
+ * a short run with kills spends most of its time on starting processes and on compiling their code.
+ */
 import { type DemoResult, isFaultless } from './demo.js'
-import { count, demoJson, demoTable } from './report.js'
+import { count, demoTable } from './report.js'
 
 const NEXT = `Try next, in a checkout of Perdure:
   npm run shop             a shop in your browser, whose server you can kill
@@ -15,7 +18,7 @@ export function demoSummary(result: DemoResult, inColour: boolean): string {
   const { orders, kills, seconds } = result
   const killed = kills === 0 ? '' : `, and its process was killed ${plural(kills, 'time')} (kill -9)`
   const work = `Perdure ran ${plural(orders, 'order')} in ${seconds.toFixed(1)} s${killed}.`
-  return ['', work, '', ...checks(result), '', ...speed(result), '', NEXT].join('\n')
+  return ['', work, '', ...checks(result), '', ...latency(result), NEXT].join('\n')
 }
 
 function checks({ commands, agreement, unresolved }: DemoResult): string[] {
@@ -30,15 +33,10 @@ function checks({ commands, agreement, unresolved }: DemoResult): string[] {
   return lines
 }
 
-function speed(result: DemoResult): string[] {
-  const { ordersPerSecond, commandsPerSecond } = demoJson(result)
-  const rate = `${plural(ordersPerSecond, 'order')} (${plural(commandsPerSecond, 'command')}) a second`
-  const lines = [`Speed${result.kills === 0 ? '' : ', restarts included'}: ${rate}.`]
-  if (result.verdictTime !== undefined) {
-    const { p50, p99, perSecond } = result.verdictTime
-    lines.push(`A fraud verdict took ${p50} ms (p99: ${p99} ms) at ${count(perSecond)} purchases a second.`)
-  }
-  return lines
+function latency({ verdictTime }: DemoResult): string[] {
+  if (verdictTime === undefined) return []
+  const { p50, p99, perSecond } = verdictTime
+  return [`A fraud verdict took ${p50} ms (p99: ${p99} ms) at ${count(perSecond)} purchases a second.`, '']
 }
 
 function plural(many: number, noun: string): string {

@@ -97,11 +97,10 @@ describe("a demo's report", () => {
     assert.ok(!table.includes('failed: error'))
   })
 
-  it('as a summary says what was done, what was checked and how fast it was', () => {
-    assert.match(
-      demoSummary(result, false),
-      /3 orders in 2.0 s.*killed 2 times.*lost: 12 commands.*Nobody was charged twice.*restarts included: 2 orders/s,
-    )
+  it('as a summary says what was done and what was checked, and has no rate', () => {
+    const summary = demoSummary(result, false)
+    assert.match(summary, /3 orders in 2.0 s.*killed 2 times.*lost: 12 commands.*Nobody was charged twice/s)
+    assert.doesNotMatch(summary, /a second/)
   })
 
   it('names the orders that differ', () => {
