@@ -8,6 +8,7 @@
  * activities in between, so more work is done before the last charge begins.
  */
 import { join } from 'node:path'
+import { buildAsShipped } from './as-shipped.js'
 import type { Bench, Figure } from './bench.js'
 import { lineOfKilled } from './spawn-killed.js'
 
@@ -20,12 +21,13 @@ export const recoveryBench: Bench = {
   question: 'how soon orders in flight are in flight again after their process was killed',
   async *run({ orders = ORDERS, directory, progress }) {
     const path = join(directory, 'recovery')
+    const program = await buildAsShipped(new URL('recovery-program.js', import.meta.url))
     progress(`recovery: ${orders} orders with a charge in flight`)
-    const built = await lineOfKilled('recovery-program.js', ['build', path, String(orders)])
+    const built = await lineOfKilled(program, ['build', path, String(orders)])
     for (const gateway of ['silent', 'prompt']) {
       progress(`recovery: killed; beginning again with a gateway that is ${gateway}`)
       const since = String(Date.now())
-      const line = await lineOfKilled('recovery-program.js', [gateway, path, String(orders), since])
+      const line = await lineOfKilled(program, [gateway, path, String(orders), since])
       yield {
         bench: 'recovery',
         orders,

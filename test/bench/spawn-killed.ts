@@ -2,12 +2,10 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
-import { fileURLToPath } from 'node:url'
 import type { Line } from './bench.js'
 
 /** @throws if the program exits by itself */
-export async function lineOfKilled(program: string, args: readonly string[]): Promise<Line> {
-  const path = fileURLToPath(new URL(program, import.meta.url))
+export async function lineOfKilled(path: string, args: readonly string[]): Promise<Line> {
   const child = spawn(process.execPath, [...process.execArgv, path, ...args], {
     stdio: ['ignore', 'pipe', 'inherit'],
   })
@@ -22,6 +20,6 @@ export async function lineOfKilled(program: string, args: readonly string[]): Pr
   }
 
   function endedBySelf(): never {
-    throw new Error(`${program} ${args.join(' ')} ended by itself, with code ${child.exitCode}`)
+    throw new Error(`${path} ${args.join(' ')} ended by itself, with code ${child.exitCode}`)
   }
 }
