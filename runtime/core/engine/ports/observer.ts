@@ -12,7 +12,7 @@ import type { Commit } from '#actors/model/commit.js'
 import type { Journal } from '#actors/ports/journal.js'
 import type { ActorInstance } from '../step/actor-instance.js'
 import type { AttemptRequest } from '../step/attempt-commands.js'
-import type { StepResult } from '../step/step-result.js'
+import type { RunTracer, StepResult } from '../step/step-result.js'
 import type { QueuedActivity } from './queues.js'
 
 export interface Observer {
@@ -26,7 +26,7 @@ export interface Observer {
   verified?(entries: number, difference: Difference | undefined): void
 }
 
-export interface CommitObserver {
+export interface CommitObserver extends RunTracer {
   /** Without tracing, the baggage of commands is not stored. */
   readonly isTracing?: boolean
   /** A command is about to be stepped. Returns the command to step and store. */
