@@ -99,6 +99,14 @@ for (const crashes of [false, true])
     assert.equal(warned.length, 3)
   })
 
+test('a workflow that calls its own key is reported', async t => {
+  const { rt, warned, pay } = await openBank(t)
+  await pay('a', 'a')
+  await rt.advance('16m')
+  assert.deepEqual(warned, ['account/a'])
+  assert.match((await rt.engine.api.why({ address: 'account/a' }))!.sentence, /waits for its own reply/)
+})
+
 test('long calls are reported only when a later call closes a cycle', async t => {
   const { rt, warned, pay } = await openBank(t)
   for (let index = 0; index < 50; index++) await pay(`payer-${index}`, `payee-${index}`)
