@@ -5,6 +5,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { createRuntime, defineStore } from '#runtime/index.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { until } from '#test/support/until.js'
 import { perdure } from './in-process.js'
 
 const report = defineStore({
@@ -61,4 +63,28 @@ test('a schedule is set, triggered, paused and backfilled, and is listed without
     assert.notEqual(refused.code, 0)
     assert.match(refused.printed, named)
   }
+})
+
+test('resume does not wait for a tick that will never come', async t => {
+  const { path, remove } = temporaryDirectory()
+  const runtime = await createRuntime({ actors: [report], path })
+  t.after(() => runtime.stop().finally(remove))
+  // A pattern whose only tick has passed is refused, so a slow machine tries again with a later tick.
+  const tick = await until(async () => {
+    const at = new Date(Date.now() + 2_000)
+    const time = `${at.getUTCSeconds()} ${at.getUTCMinutes()} ${at.getUTCHours()}`
+    const cron = `${time} ${at.getUTCDate()} ${at.getUTCMonth() + 1} * ${at.getUTCFullYear()}`
+    await runtime.schedule('launch', { cron, start: report, input: { for: 'ann' } })
+    return at
+  })
+  await runtime.schedule('launch').then(schedule => schedule.pause('not ready'))
+  await until(() => (Date.now() > tick.getTime() ? true : undefined))
+  const resume = async () => {
+    const { code, stdout, stderr } = await perdure(path, 'schedule', 'resume', 'launch')
+    return `${code} ${stdout}${stderr}`
+  }
+  assert.equal(await resume(), '0 launch is resumed, and has no further ticks\n')
+  assert.equal(await resume(), '0 launch is unchanged, and has no further ticks\n')
+  await perdure(path, 'schedule', 'remove', 'launch')
+  assert.match(await resume(), /^[1-9] .*launch was removed/)
 })
