@@ -10,15 +10,19 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { isIP } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { WebSocketServer } from 'ws'
+import { SetupError } from '#actors/errors/errors.js'
 import { rootOf } from '#actors/model/address.js'
 import { http, LOCAL_HOSTS, LOOPBACK, listen, urlOf } from '#runtime/core/util/node-http.js'
 import type { InspectOptions } from '#runtime/hosts/inspector-options.js'
 import type { Inspector } from './inspector.js'
-import { pages } from './page.js'
+import { type Page, pagesFor } from './page.js'
 import { SOCKET_OPTIONS } from './protocol.js'
 
 /** The port at which Stately's tools expect an inspected program. */
 const PORT = 8080
+const STATELY_URL = 'https://stately.ai/inspect'
+/** The origins that a content security policy can name. */
+const FRAME_ORIGIN = /^https?:\/\/[a-z0-9.-]+(:\d+)?$/
 const FORBIDDEN = 'HTTP/1.1 403 Forbidden\r\nConnection: close\r\nContent-Length: 0\r\n\r\n'
 
 export interface RunningInspector {
@@ -29,14 +33,15 @@ export interface RunningInspector {
 
 /**
  * Starts the server.
- * @throws SetupError `PortTaken` when it cannot listen.
+ * @throws SetupError `InvalidDefinition` for an invalid `statelyUrl`, `PortTaken` when it cannot listen.
  */
 export async function serveInspector(
   inspector: Inspector,
-  { port = PORT, host = LOOPBACK, origins = [] }: InspectOptions,
+  { port = PORT, host = LOOPBACK, origins = [], statelyUrl = STATELY_URL }: InspectOptions,
 ): Promise<RunningInspector> {
+  const pages = pagesFor(parseStatelyUrl(statelyUrl))
   const sockets = new WebSocketServer({ noServer: true, ...SOCKET_OPTIONS })
-  const server = http.createServer(servePage)
+  const server = http.createServer((request, response) => servePage(pages, request, response))
   server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
     // Node removes its own listener from an upgraded socket; without one, a client that is gone would end the process.
     socket.on('error', () => socket.destroy())
@@ -65,7 +70,21 @@ export async function serveInspector(
   }
 }
 
-function servePage(request: IncomingMessage, response: ServerResponse): void {
+function parseStatelyUrl(statelyUrl: string): URL {
+  const url = URL.canParse(statelyUrl) ? new URL(statelyUrl) : undefined
+  if (url !== undefined && FRAME_ORIGIN.test(url.origin)) return url
+  throw new SetupError(
+    'InvalidDefinition',
+    `inspect.statelyUrl: expected an HTTP or HTTPS address with a host name, such as '${STATELY_URL}', found '${statelyUrl}'`,
+    { statelyUrl },
+  )
+}
+
+function servePage(
+  pages: ReadonlyMap<string, Page>,
+  request: IncomingMessage,
+  response: ServerResponse,
+): void {
   const page = pages.get((request.url ?? '/').split('?', 1)[0]!)
   if (page === undefined || (request.method !== 'GET' && request.method !== 'HEAD')) {
     response.writeHead(404, { 'content-type': 'text/plain' }).end('not found: the pages are / and /stately\n')

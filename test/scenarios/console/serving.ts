@@ -109,4 +109,38 @@ export async function servingTasks(t: TestContext, fixture: Fixture): Promise<vo
       await frame.getByText('order/b canceled').waitFor()
     },
   )
+
+  await t.test(
+    "the page says what it waits for until Stately's inspector has loaded from its address",
+    async t => {
+      let inspectorPage = 'This site is down'
+      const origin = await serve(t, (_request, response) => {
+        response.writeHead(200, { 'content-type': 'text/html' }).end(inspectorPage)
+      })
+      const { path, remove } = temporaryDirectory()
+      const inspected = await createRuntime({
+        actors: [fixture.order],
+        path,
+        inspect: { actors: [{ type: 'order' }], port: 0, statelyUrl: `${origin}/inspect` },
+      })
+      t.after(() => inspected.stop().then(remove))
+      await inspected.actor(fixture.order, 'a').start({ customer: 'ann', total: 900 })
+      await using context = await browser.newContext()
+      context.setDefaultTimeout(TIMEOUT_MS)
+      const page = await context.newPage()
+      const frame = page.frameLocator('iframe')
+      const notice = page.getByText(`Waiting for Stately's inspector to load from ${new URL(origin).host}`)
+
+      const response = await page.goto(`${inspected.inspectUrl}stately`)
+      assert.ok(response!.headers()['content-security-policy']!.includes(`frame-src ${origin};`))
+      await frame.getByText('This site is down').waitFor()
+      assert.ok(await notice.isVisible())
+      assert.match((await notice.textContent())!, /perdure console/)
+
+      inspectorPage = STATELY
+      await page.reload()
+      await frame.getByText('order/a review').waitFor()
+      assert.ok(await notice.isHidden())
+    },
+  )
 }
