@@ -21,7 +21,12 @@ export const hasFailed = (row: Row): boolean =>
 export const isUndone = (row: Row): boolean =>
   hasStatus(row, /^(refunded|void(ed)?|cancell?ed|expired|reversed)$/i)
 
-export const isUnpaid = (row: Row): boolean =>
+/** Adyen has no column for the status, and gives a payment the type `Settled`. */
+export const isPaid = (row: Row): boolean =>
+  hasStatus(row, /^(paid|partially[ _](paid|refunded)|succeeded|captured|settled|processing|completed?)$/i) ||
+  /^\s*settled\s*$/i.test(String(row.fields.type))
+
+const isUnpaid = (row: Row): boolean =>
   hasFailed(row) || hasStatus(row, /^(cancell?ed|expired|incomplete|unpaid|uncaptured|pending)$/i)
 
 /** Whether a row is a payment that was begun and never made. Stripe's export gives those no id. */

@@ -77,12 +77,48 @@ test("Stripe's payments without any fraud, or without any dispute", async t => {
   await assert.rejects(read(t, stripe, flagsFor('Stripe').with(-1, 'fraudulant')), /--fraud-label/)
 })
 
-test('only an unpaid payment may lack its converted amount', async t => {
-  const withRow = (status: string) =>
-    `${stripe}\nch_7,2026-03-08 10:00:00,9.00,,usd,false,,,${status},cus_f,,,,`
-  for (const status of ['canceled', 'Uncaptured'])
-    assert.match((await read(t, withRow(status), flagsFor('Stripe'))).said, /without an amount: 1/)
-  await assert.rejects(read(t, withRow('Paid'), flagsFor('Stripe')), /expected a number/)
+test('a row may lack its amount, unless it has an id and is marked as paid or as fraud', async t => {
+  const readWith = ({ id = 'ch_7', amount = '', status = '', dispute = '' }) =>
+    read(
+      t,
+      `${stripe}\n${id},2026-03-08 10:00:00,9.00,,usd,false,${amount},,${status},,,,${dispute},`,
+      flagsFor('Stripe'),
+    )
+  for (const row of [
+    { status: 'canceled' },
+    { status: 'Uncaptured', amount: 'NULL' },
+    { id: '', status: 'succeeded' },
+    { id: '', dispute: 'fraudulent' },
+  ]) {
+    const { orders, said } = await readWith(row)
+    assert.equal(orders.length, 5)
+    assert.match(said, /without an amount: 1/)
+  }
+  await assert.rejects(readWith({ status: 'Paid' }), /csv:10.*a number in 'converted_amount'.*marked as paid/)
+  await assert.rejects(readWith({ dispute: 'fraudulent' }), /csv:10.*marked as fraud/)
+  await assert.rejects(readWith({ amount: 'nine' }), /csv:10.*expected a number.*'nine'/)
+})
+
+test("Adyen's settlement has fees, payouts and refunds without a gross credit", async t => {
+  const file = `Psp Reference,Creation Date,Type,Gross Currency,Gross Debit (GC),Gross Credit (GC),Net Debit (NC),fraud
+P1,2026-03-01 10:00:00,Settled,EUR,,25.00,,1
+,2026-03-02 04:00:00,Fee,,,,1.50,
+P0,2026-03-02 10:00:00,Refunded,EUR,9.00,,9.00,
+P2,2026-03-03 10:00:00,Settled,EUR,,40.00,,
+,2026-03-04 04:00:00,MerchantPayout,,,,52.10,`
+  const flags = ['--columns', 'id=Psp Reference,time=Creation Date,amount=Gross Credit (GC)']
+  const { orders, said } = await read(t, file, flags)
+  assert.deepEqual(orders, ['P1 25 fraud', 'P2 40 good'])
+  assert.match(said, /without an amount: 3/)
+  await assert.rejects(read(t, file.replace('40.00', ''), flags), /csv:5.*marked as paid/)
+})
+
+test('a file of events keeps its rows without an amount, so that a mistake in them is reported', async t => {
+  const file = `type,order_id,customer,amount,ts,fraud
+OrderCreated,1,ann,5,2026-03-01T10:00:00Z,0
+DELIVERED,1,,,2026-03-02T10:00:00Z,`
+  assert.equal((await read(t, file)).said, '')
+  await assert.rejects(read(t, file.replace('DELIVERED', 'DELIVRED')), /csv:3.*expected a type/)
 })
 
 test('the demo also reads past a payment without an id', () => {
@@ -102,7 +138,7 @@ test("Shopify's orders", async t => {
 })
 
 test('the signals and ratings of Shopify and Stripe get the names that the checkout sends', async t => {
-  const shopify = `Name,Email,Financial Status,Total,Created at,Lineitem name,Id,Risk Level,Phone,fraud
+  const shopify = `Name,Email,Financial Status,Total,Created at,Lineitem name,Id,Risk Level,Billing Phone,fraud
 #1,A@example.com,paid,30.00,2026-03-01 10:00:00 -0500,Tea,901,High,+15550100,1
 #1,A@example.com,,,2026-03-01 10:00:00 -0500,Cup,,,,
 #2,b@example.com,paid,40.00,2026-03-02 10:00:00 -0500,Tea,902,Low,,`
@@ -111,9 +147,9 @@ test('the signals and ratings of Shopify and Stripe get the names that the check
     { email: 'b@example.com', risk: 'low' },
   ])
   const [header, first] = stripe.split('\n')
-  const file = `${header},Card Fingerprint,outcome_risk_score\n${first!.replace('cus_a,', 'cus_a,a@example.com')},fp1,71`
+  const file = `${header},Card Fingerprint,outcome_risk_level\n${first!.replace('cus_a,', 'cus_a,a@example.com')},fp1,elevated`
   assert.deepEqual((await read(t, file, [...flagsFor('Stripe'), ...flagsFor('Stripe', 3)])).intakes, [
-    { card: 'fp1', email: 'a@example.com', radar: 71 },
+    { card: 'fp1', email: 'a@example.com', risklevel: 'elevated' },
   ])
 })
 
@@ -144,6 +180,26 @@ test("PayPal's activity", async t => {
   assert.deepEqual(orders, ['A 1200 unlabeled', 'C 20 good', 'G 40 fraud'])
   assert.deepEqual(times, ['03-01T18:00', '03-15T17:00', '03-18T17:00'])
   assert.match(said, /refunds.*: 2\n.*transfers.*: 3\n.*failed payments: 1$/)
+})
+
+test("PayPal's statement gives only its sales", async t => {
+  const file = `Date,Time,Time Zone,Description,Currency,Gross,Transaction ID,From Email Address,Reference Txn ID,fraud
+3/14/2026,10:00:00,Europe/Berlin,Express Checkout Payment,USD,120.00,A,a@example.com,,
+3/15/2026,10:00:00,Europe/Berlin,General Currency Conversion,USD,-120.00,B,,A,
+3/15/2026,10:00:00,Europe/Berlin,General Currency Conversion,EUR,99.00,C,,A,
+3/16/2026,10:00:00,Europe/Berlin,Bank Deposit to PP Account,USD,500.00,D,,,
+3/17/2026,10:00:00,Europe/Berlin,Payment Refund,USD,12.00,E,supplier@example.com,X,
+3/18/2026,10:00:00,Europe/Berlin,Debit Card Cash Back Bonus,USD,1.00,F,,,
+3/19/2026,10:00:00,Europe/Berlin,Mobile Payment,USD,30.00,G,b@example.com,,
+3/20/2026,10:00:00,Europe/Berlin,Payment Reversal,USD,-30.00,H,,G,1`
+  const { orders, said } = await read(t, file, flagsFor('PayPal'))
+  assert.deepEqual(orders, ['A 120 good', 'G 30 fraud'])
+  assert.match(said, /transfers.*: 5\n.*refunds.*: 1$/)
+})
+
+test("a description in another export than PayPal's says nothing about its row", async t => {
+  const file = 'id,created,gross,description,fraud\ntxn_1,2026-03-01,80.00,Deposit for a sofa,0'
+  assert.deepEqual((await read(t, file, ['--columns', 'amount=gross'])).orders, ['txn_1 80 good'])
 })
 
 test("Square's transactions", async t => {
