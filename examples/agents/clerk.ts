@@ -20,7 +20,7 @@ const order = defineMachine({
   machine: machineSetup({
     types: { input: {} as { address: string }, context: {} as { address: string }, events: {} as OrderEvent },
   }).createMachine({
-    context: ({ input }) => input,
+    context: ({ input }) => ({ address: input.address }),
     initial: 'paid',
     states: {
       paid: {

@@ -31,7 +31,13 @@ const machine = setup({
   delays: { paymentTime: 30 * 60_000 },
 }).createMachine({
   id: 'order',
-  context: ({ input }) => ({ ...input, dueCents: 0 }),
+  context: ({ input }) => ({
+    key: input.key,
+    sku: input.sku,
+    quantity: input.quantity,
+    address: input.address,
+    dueCents: 0,
+  }),
   initial: 'reserving',
   states: {
     reserving: {
