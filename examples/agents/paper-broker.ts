@@ -15,7 +15,9 @@ export interface Order {
   readonly price: number
 }
 
-class InsufficientFunds extends Error {}
+class InsufficientFunds extends Error {
+  static override name = 'InsufficientFunds'
+}
 
 export class PaperBroker implements Disposable {
   readonly #db: Database.Database

@@ -15,7 +15,9 @@ interface Gateway {
   charge(order: string, cents: number, idempotencyKey: string): Promise<void>
 }
 
-export class Declined extends Error {}
+export class Declined extends Error {
+  static override name = 'Declined'
+}
 
 export function gatewayAt(url: string): Gateway {
   return {
@@ -36,7 +38,9 @@ export interface Carrier {
   book(address: string, idempotencyKey: string): Promise<string>
 }
 
-export class OutOfStock extends Error {}
+export class OutOfStock extends Error {
+  static override name = 'OutOfStock'
+}
 
 /** An activity may run again after a crash, so every method is safe to repeat. */
 export class Stock {

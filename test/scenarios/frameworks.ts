@@ -193,8 +193,64 @@ async function assertKeepsCharge({ url, request, place }: Server, folder: string
   assert.equal(readFileSync(join(folder, 'attempts'), 'utf8'), '1\n')
 }
 
+/** Only the guide's configuration keeps the names of the first two classes. The third needs the guide's target. */
+const CLAIMS = {
+  'stock.ts': `import { NonRetryableError } from 'perdure'
+export class OutOfStock extends NonRetryableError {}`,
+  'cards.ts': `import { NonRetryableError } from 'perdure'
+export class CardDeclined extends NonRetryableError {}`,
+  'claims.ts': `import { activity, defineWorkflow, NonRetryableError } from 'perdure'
+import { CardDeclined } from './cards'
+import { OutOfStock } from './stock'
+
+class Expired extends NonRetryableError {
+  static override name = 'Expired'
+}
+const attempt = activity(async ({ actor: { key } }) => {
+  throw key.endsWith('stock') ? new OutOfStock() : key.endsWith('card') ? new CardDeclined() : new Expired()
+})
+export const claim = defineWorkflow({
+  type: 'claim',
+  version: '1',
+  actors: { attempt },
+  *run({ attempt, receive }) {
+    let reason = 'outage'
+    try {
+      yield* attempt()
+    } catch (error) {
+      if (error instanceof OutOfStock) reason = 'sold out'
+      else if (error instanceof CardDeclined) reason = 'declined'
+      else if (error instanceof Expired) reason = 'expired'
+    }
+    yield* receive('REVIEWED')
+    return reason
+  },
+})`,
+  'app/claims/[id]/route.ts': `import { claim } from '../../../claims'
+import { getRuntime } from '../../../lib/runtime'
+
+export async function POST(_: Request, { params }: { params: Promise<{ id: string }> }) {
+  const { id } = await params
+  const handle = (await getRuntime()).actor(claim, id)
+  if (id.startsWith('new')) await handle.start()
+  await handle.send({ type: 'REVIEWED' })
+  return Response.json(await handle.output())
+}`,
+}
+const REASONS = { stock: 'sold out', card: 'declined', date: 'expired' }
+
+const START_CLAIMS = `import { createRuntime } from 'perdure'
+import { claim } from './claims'
+
+const runtime = await createRuntime({ actors: [claim], path: './data' })
+for (const key of ${JSON.stringify(Object.keys(REASONS))}) {
+  await runtime.actor(claim, 'old-' + key).start()
+  await runtime.actor(claim, 'old-' + key).waitFor('#REVIEWED')
+}
+await runtime.stop()`
+
 suite('next', () => {
-  const NEXT_FILES = /^(next\.config|instrumentation|lib\/|app\/)/
+  const NEXT_FILES = /^(next\.config|tsconfig|instrumentation|lib\/|app\/)/
   const DEV = [NEXT, 'dev', '--hostname', '127.0.0.1']
 
   test('dev runs the new code after a hot reload, on the same actors', async t => {
@@ -227,6 +283,25 @@ suite('next', () => {
     const server = await start()
     await assertServes(server)
     await assertDeploys(server, start)
+  })
+
+  test('build keeps each error class on its own branch, also in runs that began under tsx', async t => {
+    const folder = project('next-errors', NEXT_FILES)
+    for (const [name, code] of Object.entries(CLAIMS)) {
+      mkdirSync(dirname(join(folder, name)), { recursive: true })
+      writeFileSync(join(folder, name), code)
+    }
+    const runtime = join(folder, 'lib/runtime.ts')
+    const withClaims = readFileSync(runtime, 'utf8').replace('[order]', '[order, claim]')
+    writeFileSync(runtime, `import { claim } from '../claims'\n${withClaims}`)
+    await run(process.execPath, [NEXT, 'build'], { cwd: folder, env })
+    writeFileSync(join(folder, 'start.ts'), START_CLAIMS)
+    await run(process.execPath, ['--import', 'tsx', 'start.ts'], { cwd: folder, env })
+    const server = await serve(t, folder, [NEXT, 'start', '--hostname', '127.0.0.1'])
+    for (const [key, reason] of Object.entries(REASONS))
+      for (const age of ['old', 'new'])
+        assert.equal(await server.request(`/claims/${age}-${key}`, {}), reason)
+    assert.doesNotMatch(server.output(), /minified|renamed/)
   })
 
   test('without its configuration, the error names the setting', async t => {
