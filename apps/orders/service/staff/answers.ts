@@ -4,6 +4,9 @@ import type { OrderEvent } from '../../actors/order/events.js'
 
 export const noteLengthMax = 2_000
 
+/** Begins the note of each order that was rejected together with others. The training recognizes those orders by it. */
+export const bulkNotePrefix = 'Rejected in bulk: '
+
 export interface Answer {
   /** The text of its button, and its value in the form. */
   readonly label: string

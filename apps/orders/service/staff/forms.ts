@@ -2,12 +2,17 @@
 import type { Context } from 'hono'
 import { html } from 'hono/html'
 import { HTTPException } from 'hono/http-exception'
+import { type MarkKind, markDays } from '../../actors/fraud/marks.js'
 import { bodyOf } from '../http/body.js'
 import { noteLengthMax } from './answers.js'
 import type { Html } from './layout.js'
 
-/** Reads a field. A missing one is empty. */
-export type Form = (name: string) => string
+export interface Form {
+  /** Reads a field. A missing one is empty. */
+  (name: string): string
+  /** The names of the fields that were sent, each once. */
+  readonly names: readonly string[]
+}
 
 export async function formOf(c: Context): Promise<Form> {
   // Other types are refused, since the middleware `csrf` may not have checked where such a request comes from.
@@ -16,12 +21,13 @@ export async function formOf(c: Context): Promise<Form> {
   const body = await bodyOf(c)
   if (body === undefined) throw new HTTPException(413, { message: 'The form is too large.' })
   const fields = new URLSearchParams(new TextDecoder().decode(body))
-  return name => fields.get(name)?.trim() ?? ''
+  const read = (name: string) => fields.get(name)?.trim() ?? ''
+  return Object.assign(read, { names: [...new Set(fields.keys())] })
 }
 
 /** A `textarea`, since Enter in an `input` would press a button. */
-export function noteField(label: string): Html {
-  return html`<label>${label} <textarea name="note" rows="3" required maxlength="${noteLengthMax}"></textarea></label>`
+export function noteField(label: string, note = ''): Html {
+  return html`<label>${label} <textarea name="note" rows="3" required maxlength="${noteLengthMax}">${note}</textarea></label>`
 }
 
 export function readNote(form: Form, isRequired = true): string {
@@ -32,4 +38,17 @@ export function readNote(form: Form, isRequired = true): string {
       message: `This answer needs a note, of up to ${noteLengthMax} characters.`,
     })
   return note
+}
+
+/** The field that says how long a mark lasts. */
+export function daysField(kind: MarkKind, label: string, days?: string): Html {
+  const { usual, max } = markDays[kind]
+  return html`<label>${label} <input name="days" type="number" min="1" max="${max}" value="${days || usual}" required></label>`
+}
+
+export function readDays(form: Form, kind: MarkKind): number {
+  const { usual, max } = markDays[kind]
+  const days = Number(form('days') || usual)
+  if (days > 0 && days <= max) return days
+  throw new HTTPException(400, { message: `Give a number of days from 1 to ${max}.` })
 }

@@ -94,6 +94,8 @@ const amounts = new Intl.NumberFormat('en', { minimumFractionDigits: 2, signDisp
 export const amountText = (amount: number | undefined, currency = ''): string =>
   amount === undefined ? '' : `${amounts.format(amount)} ${currency}`.trim()
 
+export const countText = (count: number): string => count.toLocaleString('en')
+
 export const timeText = (at: number): string =>
   `${new Date(at).toISOString().slice(0, 16).replace('T', ' ')} UTC`
 

@@ -30,7 +30,7 @@ export interface OrderFile {
 
 const recentOrdersMax = 10
 
-export const bySince = (a: { since: number }, b: { since: number }): number => a.since - b.since
+const bySince = (a: { since: number }, b: { since: number }): number => a.since - b.since
 
 export async function readOrderFile(client: Client, orderId: string): Promise<OrderFile> {
   const [orderSnapshot, afterSaleSnapshot] = await Promise.all([

@@ -3,13 +3,12 @@ import { HTTPException } from 'hono/http-exception'
 import type { Client } from 'perdure'
 import { totalRefunded } from '../../actors/after-sale/context.js'
 import { roundToCents } from '../../actors/common/money.js'
-import { markDays } from '../../actors/fraud/marks.js'
 import type { OrderEvent } from '../../actors/order/events.js'
 import { handedOverShipments } from '../../actors/order/sale.js'
 import { order } from '../definitions.js'
 import { callApi } from '../http/api.js'
 import { answersTo } from './answers.js'
-import { type Form, readNote } from './forms.js'
+import { type Form, readDays, readNote } from './forms.js'
 import { orderPath } from './layout.js'
 import { changeMark, fieldOf, personalSubjectsOf, readMarks, subjectsOf } from './marks.js'
 import type { OrderFile } from './open-cases.js'
@@ -59,9 +58,7 @@ async function setMarks({ client, reviewer, file, form }: Submission): Promise<s
   )
   if (subjects.length === 0)
     refuse(400, kind === 'allow' ? 'A guest cannot be allowed.' : 'Select what to block.')
-  const { usual, max } = markDays[kind]
-  const days = Number(form('days') || usual)
-  if (!(days > 0 && days <= max)) refuse(400, `Give a number of days from 1 to ${max}.`)
+  const days = readDays(form, kind)
   const request = { kind, by: reviewer, note: readNote(form), days } as const
   await Promise.all(subjects.map(one => changeMark(client, reviewer, one, request)))
   return orderPath(file.orderId)

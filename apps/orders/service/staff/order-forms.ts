@@ -1,9 +1,9 @@
 /** The forms with which a reviewer blocks, allows, removes marks and cancels. order-actions.ts takes them. */
 import { html } from 'hono/html'
-import { type MarkKind, markDays } from '../../actors/fraud/marks.js'
+import type { MarkKind } from '../../actors/fraud/marks.js'
 import { isFullyCharged } from '../../actors/order/sale.js'
 import { markTitle } from './findings.js'
-import { noteField } from './forms.js'
+import { daysField, noteField } from './forms.js'
 import { amountText, type Html, orderPath, section, timeText } from './layout.js'
 import { fieldOf, isOfOnePerson, type ListedMark, subjectInWords, subjectsOf } from './marks.js'
 import type { OrderFile } from './open-cases.js'
@@ -70,8 +70,7 @@ apply to large amounts, or if a signal such as their email address has a block o
 }
 
 function markFields(kind: MarkKind, button: string): Html {
-  const { usual, max } = markDays[kind]
   return html`${noteField(`Why do you ${kind}?`)}
-<label>Days <input name="days" type="number" min="1" max="${max}" value="${usual}" required></label>
+${daysField(kind, 'Days')}
 <div class="row"><button name="mark" value="${kind}">${button}</button></div>`
 }

@@ -7,6 +7,9 @@ import { deleteCookie, getSignedCookie, setSignedCookie } from 'hono/cookie'
 import { isSame } from '../http/tokens.js'
 import type { Settings } from '../settings.js'
 
+/** The variables of a request whose reviewer is signed in. */
+export type WithReviewer = { Variables: { reviewer: string } }
+
 const cookie = 'reviewer'
 const path = '/reviews'
 const sessionSeconds = 12 * 3_600

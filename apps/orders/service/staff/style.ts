@@ -22,7 +22,8 @@ body {
 }
 h1 { font-size: 1.375rem; letter-spacing: -.015em }
 h2 { font-size: 1rem }
-h1, h2, strong, header a { font-weight: 600 }
+.lead { padding-left: .75rem; border-left: 3px solid var(--warning); font-size: 1.125rem }
+h1, h2, strong, .lead, header a { font-weight: 600 }
 a { color: var(--info); text-decoration: none }
 a:hover, p a, li a, small a { text-decoration: underline }
 ul { padding-left: 1.25rem }
@@ -50,18 +51,21 @@ input, textarea, button, nav a {
 }
 input, textarea { width: 100%; max-width: 40rem; font-weight: 400; resize: vertical }
 button { font-weight: 500; cursor: pointer }
-main button:first-child { border-color: transparent; background: var(--text); color: var(--surface) }
-button[value^=Refuse] { color: var(--danger) }
-main td button:first-child, main button[name=remove]:first-child { border-color: var(--border-strong); background: none; color: inherit }
+/* Where a reviewer has a choice of buttons, none of them looks like the default. */
+main button:only-child:not([name=remove]) { border-color: transparent; background: var(--text); color: var(--surface) }
 label.row, td .row { flex-wrap: nowrap; font-weight: 400 }
 td button, time { white-space: nowrap }
 input[type=checkbox] { width: auto }
 label.mark { align-items: baseline }
+label.mark input { flex: none }
 summary { font-weight: 500; cursor: pointer }
 details form { padding-block: .75rem }
 [role=search] { flex: 1 18rem; justify-content: end }
 [role=search] input { flex: 1; max-width: 20rem }
 nav [aria-current] { border-color: var(--info); background: var(--info-soft); color: var(--info) }
+.sorting { gap: 1rem }
+.sorting a { padding-inline: 0; border-width: 0 0 2px; border-color: transparent; border-radius: 0; background: none }
+.sorting [aria-current] { border-color: var(--info) }
 
 table { width: 100%; border-collapse: collapse; font-variant-numeric: tabular-nums }
 th, td { min-width: 5rem; padding: .5rem .75rem .5rem 0; text-align: left; vertical-align: top }
@@ -72,9 +76,9 @@ tbody tr { border-top: 1px solid var(--border) }
   .beside { grid-template-columns: minmax(0, 1fr) 23rem; grid-template-rows: auto 1fr }
   .beside > .answers { grid-area: 1 / 2 / 3 }
   th, td { min-width: 7rem }
-  td[data-column=Risk] { width: 17rem }
+  td[data-column=Case] { width: 21rem }
   td[data-column=Deadline] { white-space: nowrap }
-  td[data-column=Risk] + td { min-width: 11rem }
+  td[data-column=Case] ~ td[data-column=Customer] { min-width: 11rem }
 }
 /* Each row of a table becomes a list. A phone would zoom into a field with smaller text. */
 @media (max-width: 42rem) {

@@ -113,7 +113,7 @@ test('an underpaid order names the remedy, and no risk of fraud', async () => {
   await shop.send('o', readPurchase({ amount: 45, items: [{ sku: 'mug', price: 50 }] }))
   const page = await pageOf(shop, 'o')
   assert.match(page, /Rejected as underpaid.*an item with a negative price/)
-  assert.doesNotMatch(page, /Risk of fraud/)
+  assert.doesNotMatch(page, /risk of fraud/i)
 })
 
 test("a dispute has its deadline, and a link to the payment in the key's mode", async () => {
