@@ -1,6 +1,9 @@
 /**
  * Detects the kind of an XState logic object. XState's creators do not mark their objects, so the kind is found by calling
  * the logic with XState's own events. This runs no user code.
+ *
+ * The kind matters because `fromCallback` is refused: a callback would have to begin again after each deploy. One that
+ * pays would then pay twice, one that streams would repeat its text, and a long interval would never fire.
  */
 import { type AnyStateMachine, StateMachine } from 'xstate'
 

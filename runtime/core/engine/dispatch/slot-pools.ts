@@ -1,6 +1,9 @@
 /**
  * The slots for running attempts, and the bounded queues of attempts that wait for one. Users' activities share one
  * pool, and each built-in type has its own: a backlog in one pool delays nothing in another.
+ *
+ * After a restart, all long-running plain promises begin again at the same time. For their first minute they can use up
+ * `activitiesRunningMax` and make activities wait, so a program with many of them needs a higher limit.
  */
 
 import type { Limits } from '#actors/limits/limits.js'
