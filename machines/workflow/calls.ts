@@ -3,6 +3,9 @@
  * its reply from any committed state, and a repeated call is recognized after a crash and after `continueAsNew`.
  *
  * Bounded: a pending call is in the mailbox or in the recorded steps, and only the newest finished calls are kept.
+ *
+ * If a branch of a `race` or `all` is stopped while the run continues, the calls that this branch has received stay
+ * open, and the rest of the code can still reply to them.
  */
 
 import { encodedLength } from '#actors/codec/codec.js'

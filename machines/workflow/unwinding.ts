@@ -5,6 +5,11 @@
  * `return()` on the outermost is not enough. When an inner `finally` block yields, its caller later continues as if the call
  * had returned, and an error from a `finally` block can reach a `catch` block that forgets the stop. So each generator is
  * ended by itself, and an error is thrown into it only if its clean-up code handles that error.
+ *
+ * Suppose a branch is stopped, and a step in its `finally` block fails. The branch cannot catch that error, even with a
+ * `try` and `catch` around the `finally` block. The `race` or `all` that stopped the branch throws it, and after a
+ * cancellation it fails the workflow. An error from plain code in the `finally` block, such as a `TypeError`, does
+ * enter an enclosing `catch` block of the same function, but that block is cut off at its first step.
  */
 
 import { callSites } from '../common/call-sites.js'
