@@ -1,6 +1,9 @@
 /**
  * Makes lists and counts by the tag `waiting` include the workflows whose child agents wait for a person. Lists have
  * only root actors, so the workflow stands for those agents. Each page costs time for every waiting agent.
+ *
+ * While a workflow's child agent waits for a person, `list` and `count` also find the parent workflow by the tag
+ * `waiting`. A batch that selects actors by that tag does not act on the parent workflow.
  */
 
 import { joined } from '#actors/codec/split-bytes.js'
