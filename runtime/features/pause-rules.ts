@@ -1,4 +1,9 @@
-/** What schedules, batches and consumer groups do while their runtime is paused. */
+/**
+ * What schedules, batches and consumer groups do while their runtime is paused.
+ *
+ * While the runtime is paused, a batch that was started before the pause waits. A batch that is started during the
+ * pause runs.
+ */
 
 import { joined } from '#actors/codec/split-bytes.js'
 import { typeOf } from '#actors/model/address.js'
