@@ -1,6 +1,9 @@
 /**
  * Answers a call that an actor has sent to a workflow a second time, when the workflow's state no longer has the first
  * reply. The reply is found by replaying the workflow's history.
+ *
+ * If `keep` has pruned the part of the history that has the reply, a repeated call fails. Even then, its event is not
+ * applied a second time.
  */
 
 import { NoReplyError } from '#actors/errors/errors.js'
