@@ -1,4 +1,10 @@
-/** Runs a user's SQL on a journal, where it can harm neither the journal nor this process. */
+/**
+ * Runs a user's SQL on a journal, where it can harm neither the journal nor this process.
+ *
+ * Each query runs in a child process, and integers beyond 2^53 are returned as bigints. A program that is built as a
+ * single executable uses a thread instead. That thread cannot be interrupted, so both the `AbortSignal` and
+ * `process.exit` wait for the query to end.
+ */
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { SetupError } from '#actors/errors/errors.js'
