@@ -1,4 +1,10 @@
-/** Checks what an agent is sent, and turns it into user messages. Events may come from a browser and are not trusted. */
+/**
+ * Checks what an agent is sent, and turns it into user messages. Events may come from a browser and are not trusted.
+ *
+ * A `MESSAGE` with the role `assistant` is ignored with a warning. There is no warning if the message contains a tool
+ * call, because `useChat` routinely posts those messages back to the server. Approvals and tool outputs inside such a
+ * message are ignored too: they must come as the events `TOOL_APPROVAL` and `TOOL_OUTPUT`.
+ */
 import { isDeepStrictEqual } from 'node:util'
 import { modelMessageSchema, type UIMessage } from 'ai'
 import type { ActorEvent } from '#actors/model/command.js'
