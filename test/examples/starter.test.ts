@@ -47,7 +47,9 @@ test('the starter depends on the versions that are tested here', () => {
   const own = JSON.parse(readPage('package.json').text)
   const tested = { ...own.dependencies, ...own.devDependencies }
   const { dependencies, devDependencies } = JSON.parse(read('package.json'))
-  for (const [name, range] of Object.entries<string>({ ...dependencies, ...devDependencies }))
+  // Only test/scenarios/starter runs pino-pretty, in a project that has installed the starter's own version.
+  const { 'pino-pretty': _, ...shared } = { ...dependencies, ...devDependencies }
+  for (const [name, range] of Object.entries<string>(shared))
     assert.ok(range.endsWith(tested[name]), `${name}@${range} is not ${tested[name]}`)
 })
 

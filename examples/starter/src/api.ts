@@ -5,7 +5,9 @@ import { type OrderInput, order } from './order.js'
 
 type OrderRoute<Body = unknown> = { Params: { id: string }; Body: Body }
 
-export function createApi(runtime: Pick<Runtime, 'actor'>): FastifyInstance {
+export function createApi(
+  runtime: Pick<Runtime, 'actor' | 'handler'>,
+): FastifyInstance {
   const api = Fastify({ logger: { level: 'error' } })
 
   api.post<OrderRoute<OrderInput>>('/orders/:id', async request => {
@@ -38,6 +40,10 @@ export function createApi(runtime: Pick<Runtime, 'actor'>): FastifyInstance {
     )
     return { state: snapshot.value }
   })
+
+  // The runtime's handler has many more routes, so it gets only the health checks.
+  for (const path of ['/healthz', '/readyz'])
+    api.get(path, (request, reply) => runtime.handler(request.raw, reply.hijack().raw))
 
   api.setErrorHandler((error, _request, reply) => {
     if (!(error instanceof PerdureError)) throw error // Fastify answers the others.

@@ -29,7 +29,7 @@ const machine = setup({
   },
 }).createMachine({
   id: 'order',
-  context: ({ input }) => input,
+  context: ({ input }) => ({ product: input.product, cents: input.cents }),
   initial: 'reserving',
   states: {
     reserving: {

@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { promisify } from 'node:util'
 import { connect } from '@nats-io/transport-node'
@@ -33,7 +34,7 @@ export class Reader {
   constructor(project: string) {
     this.#project = project
     const path = [join(project, 'node_modules', '.bin'), process.env.PATH].join(delimiter)
-    const { NODE_TEST_CONTEXT, NATS_URL, PERDURE_PATH, ...inherited } = process.env
+    const { NODE_TEST_CONTEXT, NATS_URL, PERDURE_PATH, HOST, ...inherited } = process.env
     this.#env = { ...inherited, PATH: path, npm_config_loglevel: 'silent', NO_PROXY: '127.0.0.1' }
   }
 
@@ -43,6 +44,16 @@ export class Reader {
       const [command = '', ...shown] = part.trimEnd().split('\n')
       await this.#type(command, shown.join('\n'))
     }
+  }
+
+  /** Makes the edit that a `diff` block shows. */
+  edit(file: string, diff: string): void {
+    const without = (sign: string) =>
+      diff.replace(new RegExp(`^[${sign}].*\\n`, 'gm'), '').replace(/^./gm, '')
+    const path = join(this.#project, file)
+    const parts = readFileSync(path, 'utf8').split(without('+'))
+    assert.equal(parts.length, 2, `${file} must have these lines once:\n${without('+')}`)
+    writeFileSync(path, parts.join(without('-')))
   }
 
   async shell(command: string): Promise<string> {

@@ -2,14 +2,22 @@
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { get } from 'node:http'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
 import { temporaryDirectory } from '#test/support/journal-files.js'
-import { blocksOf, readPage, readTutorial, root } from '#test/support/manual.js'
+import { blocksOf, type Page, readPage, readTutorial, root } from '#test/support/manual.js'
 import { assertShows, Reader } from './reader.js'
+import { startInTerminal } from './terminal.js'
+
+const TEA = { product: 'tea', cents: 900 }
+
+async function post(url: string, body: object): Promise<unknown> {
+  const headers = { 'content-type': 'application/json' }
+  return (await fetch(url, { method: 'POST', headers, body: JSON.stringify(body) })).json()
+}
 
 test('the project of perdure init app', async t => {
   const { path, remove } = temporaryDirectory()
@@ -35,7 +43,7 @@ test('the project of perdure init app', async t => {
   await reader.shell('npm install --no-audit --no-fund --prefer-offline')
 
   await t.test('is not overwritten by a second init', async () => {
-    await assert.rejects(run(init), { code: 2, stderr: /already has \.gitignore, .*nothing was written/ })
+    await assert.rejects(run(init), { code: 2, stderr: /already has .*\.gitignore, .*nothing was written/ })
   })
 
   await t.test('has the files that its README names', () => {
@@ -52,15 +60,20 @@ test('the project of perdure init app', async t => {
     assert.deepEqual(JSON.parse(await reader.shell('tsc --showConfig')), JSON.parse(ownSettings))
   })
 
-  const pages = readTutorial()
-  assert.equal(pages.length, 8)
-  for (const page of pages) {
-    const blocks = blocksOf(page).filter(({ title }) => title === 'run')
-    if (blocks.length === 0) continue
+  async function follow(page: Page): Promise<void> {
+    const blocks = blocksOf(page).filter(({ language, title }) => title === 'run' || language === 'diff')
+    if (blocks.length === 0) return
     await t.test(`prints what ${page.path} shows`, async () => {
-      for (const { code } of blocks) await reader.follow(code)
+      for (const { language, title, code } of blocks) {
+        if (language === 'diff') reader.edit(title, code)
+        else await reader.follow(code)
+      }
     })
   }
+
+  const pages = readTutorial()
+  assert.equal(pages.length, 9)
+  for (const page of pages.slice(0, -1)) await follow(page)
 
   await t.test('serves the inspector, and the console only under a local name', async () => {
     assert.match(await (await fetch(reader.urlOf('Inspector'))).text(), /Perdure inspector/)
@@ -73,6 +86,65 @@ test('the project of perdure init app', async t => {
   await t.test('has definitions that the command line can load and replay', async () => {
     await reader.shell('perdure verify data --actors src/actors.ts --strict')
   })
+
+  // The last page changes what an order charges, so a strict replay must come before that page.
+  await follow(pages.at(-1)!)
+
+  await t.test('still compiles after the edits of the tutorial', async () => {
+    await reader.shell('npm run check')
+  })
+
+  await t.test(
+    'fails the check after a state was renamed, with the report that the tutorial shows',
+    async () => {
+      const report = blocksOf(readPage('docs/start/shipping.md')).find(
+        ({ title }) => title === 'after renaming approval',
+      )
+      await post(`${reader.urlOf('API')}/orders/o-11`, TEA)
+      const source = read('src/order.ts')
+      writeFileSync(join(project, 'src/order.ts'), source.replaceAll('approval', 'review'))
+      const printed = await reader.shell('! perdure verify data --actors src/actors.ts --waiting')
+      writeFileSync(join(project, 'src/order.ts'), source)
+      assertShows(printed, `${report!.code.replace('o-10', 'o-11')}…`)
+    },
+  )
+
+  await t.test('restarts after an edit under npm run dev, and prints stack traces as lines', async () => {
+    await using dev = startInTerminal(project, ['npm', 'run', 'dev'], { PERDURE_PATH: 'data-dev' })
+    const [, api] = await dev.shows(/API +(\S+)\n/)
+    await post(`${api}/orders/o-1`, { product: 'piano', cents: 200_000 })
+    await post(`${api}/orders/o-1/approve`, { by: 'ann' })
+    await dev.shows(/the card was declined\n +at .*src\/payments\.ts:\d+/)
+    appendFileSync(join(project, 'src/stock.ts'), '// edited\n')
+    await dev.shows(/Inspector[\s\S]*Inspector/)
+  })
+
+  await t.test(
+    'finishes an order after SIGTERM, with the command and the settings of its Dockerfile',
+    async () => {
+      const instruction = (pattern: RegExp) => pattern.exec(read('Dockerfile'))![1]!
+      const variables = instruction(/^ENV (.*)/m)
+        .split(' ')
+        .map(pair => pair.split('='))
+      const settings = { ...Object.fromEntries(variables), HOST: '127.0.0.1', PERDURE_PATH: 'data-volume' }
+      const start = () => startInTerminal(project, JSON.parse(instruction(/^CMD (.*)/m)), settings)
+      assert.match(read('.dockerignore'), /^data$/m)
+
+      await using first = start()
+      const [, api] = await first.shows(/API +(\S+)\n/)
+      const [, ...healthCheck] = JSON.parse(instruction(/^HEALTHCHECK .* CMD (.*)/m))
+      await promisify(execFile)(process.execPath, healthCheck, { env: { PORT: new URL(api!).port } })
+      assert.equal((await fetch(`${api}/healthz`)).status, 200)
+      assert.deepEqual(await post(`${api}/orders/o-1`, TEA), { state: 'approval' })
+      assert.equal((await fetch(`${api}/actors/order/o-1`)).status, 404)
+      assert.equal(await first.terminate(), 0)
+      assert.doesNotMatch(first.printed(), /Inspector/)
+
+      await using second = start()
+      const [, secondApi] = await second.shows(/API +(\S+)\n/)
+      assert.deepEqual(await post(`${secondApi}/orders/o-1/approve`, { by: 'ann' }), { state: 'paid' })
+    },
+  )
 
   await t.test(
     'has a test that finds a missing cancelEvent, with the report that the tutorial shows',
