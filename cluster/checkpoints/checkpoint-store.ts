@@ -20,6 +20,7 @@ import type { Clock } from '#actors/ports/clock.js'
 import { sleep } from '#actors/ports/timers.js'
 import { type ClusterConnection, messagesAtOnce } from '../connection/connection.js'
 import { HEADER_RESERVE_BYTES } from '../connection/connection-settings.js'
+import { consumersOf } from '../connection/consumers.js'
 import { isRevisionConflict } from '../members/buckets.js'
 import { readObject } from '../members/member-record.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
@@ -167,13 +168,13 @@ export class CheckpointStore {
       undefined,
       4 * READ_TIMEOUT_MS,
     )
-    const { name } = await connection.jsm.consumers.add(checkpointsStream, config)
-    const consumer = await connection.js.consumers.get(checkpointsStream, name)
+    const { info, release } = await consumersOf(connection.nc).add(connection.jsm, checkpointsStream, config)
     try {
+      const consumer = await connection.js.consumers.get(checkpointsStream, info.name)
       for (let next = 0; next < checkpoint.chunks; )
         next = await this.#readSome(shard, checkpoint, consumer, next, take)
     } finally {
-      consumer.delete().catch(() => undefined)
+      release()
     }
   }
 

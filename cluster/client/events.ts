@@ -9,6 +9,7 @@ import type { ActorEvent } from '#actors/model/command.js'
 import { onAbort } from '#actors/util/listeners.js'
 import type { Names } from '../connection/names.js'
 import { publishIfOpen } from '../connection/publish-if-open.js'
+import { subscriptionsOf } from '../connection/subscriptions.js'
 import { HEADER } from '../log/log-message.js'
 
 /** Header written by the server: stream, sequence, filter, transform and subject that the message was copied from. */
@@ -73,9 +74,9 @@ export class LiveEvents {
   /** A client without permission for the subject gets no events. */
   subscribe(address: Address, listener: (event: ActorEvent) => void, signal: AbortSignal): void {
     if (signal.aborted) return
-    const subscription = this.#nc.subscribe(this.#names.live(address), {
-      callback: (error, message) => {
-        const event = error === null ? eventOf(address, message.data) : undefined
+    const subscription = subscriptionsOf(this.#nc).subscribe(this.#names.live(address), {
+      onMessage: message => {
+        const event = eventOf(address, message.data)
         if (event !== undefined) listener(event)
       },
     })

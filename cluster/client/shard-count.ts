@@ -9,6 +9,7 @@ import type { Limits } from '#actors/limits/limits.js'
 import type { Clock } from '#actors/ports/clock.js'
 import { coalesced } from '#actors/util/coalesced.js'
 import type { ClusterConnection } from '../connection/connection.js'
+import { subscriptionsOf } from '../connection/subscriptions.js'
 import { streamInfo } from '../streams/check-streams.js'
 import { type ClusterLayout, shardsOf } from '../streams/stream-plans.js'
 
@@ -29,7 +30,11 @@ export class ShardCount {
     const { connection, layout, clock, limits } = deps
     this.#deps = deps
     this.#trustedUntil = clock.elapsed() + limits.streamsCheckMs
-    connection.nc.subscribe(layout.names.begins('*'), { callback: () => this.#refresh() })
+    const refresh = () => this.#refresh()
+    subscriptionsOf(connection.nc).subscribe(layout.names.begins('*'), {
+      onMessage: refresh,
+      onRestored: refresh,
+    })
     connection.onChange(state => {
       if (state === 'connected') this.#refresh()
     })

@@ -26,7 +26,9 @@ import { defined } from '#actors/util/defined.js'
 import { required } from '#actors/util/invariant.js'
 import { onAbort, Wakeup } from '#actors/util/listeners.js'
 import { asUnavailable, messagesAtOnce } from '../connection/connection.js'
+import { consumersOf } from '../connection/consumers.js'
 import { shardOf } from '../connection/names.js'
+import { subscriptionsOf } from '../connection/subscriptions.js'
 import { HEADER } from '../log/log-message.js'
 import { isNotice, unexportedError } from '../log/omissions.js'
 import type { LogDeps } from '../log/stream-reads.js'
@@ -145,7 +147,7 @@ export async function fetchAfter(
   type: string,
   deps: Deps,
 ): Promise<{ messages: readonly JsMsg[]; isLast: boolean }> {
-  const consumer = await consumerAfter(sequence, type, deps)
+  const { consumer, release } = await consumerAfter(sequence, type, deps)
   try {
     const pending = (await consumer.info()).num_pending
     if (pending === 0) return { messages: [], isLast: true }
@@ -155,12 +157,12 @@ export async function fetchAfter(
       messages.push(message)
     return { messages, isLast: messages.length === pending }
   } finally {
-    consumer.delete().catch(() => {})
+    release()
   }
 }
 
 function consumerAfter(sequence: number, type: string, { connection, layout: { names } }: Deps) {
-  return connection.js.consumers.get(names.eventsStream, {
+  return consumersOf(connection.nc).addOrdered(connection.js, names.eventsStream, {
     filter_subjects: `${names.name}.event.${encodeToken(type)}.>`,
     deliver_policy: DeliverPolicy.StartSequence,
     opt_start_seq: sequence + 1,
@@ -211,13 +213,13 @@ async function* messagesAfter(
   deps: Deps,
 ): AsyncGenerator<readonly JsMsg[]> {
   const { clock } = deps
-  const consumer = await consumerAfter(sequence, type, deps)
+  const { consumer, release } = await consumerAfter(sequence, type, deps)
   // `true` takes the information from the consumer's creation, without a request.
   const isAtEnd = (await consumer.info(true)).num_pending === 0
   const wakeup = new Wakeup()
   const waiting: JsMsg[] = []
   let bytes = 0
-  let end: 'full' | 'closed' | undefined
+  let end: 'full' | Error | undefined
   const subscription = await consumer.consume({
     max_messages: await messagesAtOnce(consumer, MESSAGES_AT_ONCE),
     expires: PULL_MS,
@@ -233,10 +235,12 @@ async function* messagesAfter(
       void subscription.close()
     },
   })
-  void subscription.closed().then(() => {
-    end ??= 'closed'
+  const fail = (error: Error): void => {
+    end ??= error
     wakeup.notify()
-  })
+  }
+  void subscription.closed().then(error => fail(error ?? new Error('the subscription has ended')))
+  const stopGuarding = subscriptionsOf(deps.connection.nc).guard(fail)
   const removeAbortListener = signal && onAbort(signal, wakeup.notify)
   try {
     if (isAtEnd) yield []
@@ -245,14 +249,14 @@ async function* messagesAfter(
         bytes = 0
         yield waiting.splice(0)
       } else if (end === 'full') return
-      else if (end === 'closed') throw new Error('the subscription has ended')
+      else if (end !== undefined) throw end
       else await wakeup.wait()
     }
   } finally {
     removeAbortListener?.()
     void subscription.close()
-    // If this fails, the servers remove it once it is inactive.
-    consumer.delete().catch(() => {})
+    stopGuarding()
+    release()
   }
 }
 

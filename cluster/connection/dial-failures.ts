@@ -12,9 +12,24 @@ export class DialError extends Error {
   }
 }
 
+/** Whether the server has refused the line with which a client logs in. A user's JWT is most of that line. */
+export function isLoginTooLong(cause: unknown): boolean {
+  return /maximum control line exceeded/i.test(messageOf(cause))
+}
+
+/** Whether a login has reached the server too late, which says nothing about the credentials. */
+export function isLoginTooSlow(cause: unknown): boolean {
+  return /authentication timeout/i.test(messageOf(cause))
+}
+
 /** A short text that is the same each time the cause occurs. */
 export function describeCause(cause: unknown): string {
   if (cause === undefined) return 'the connection was closed'
+  if (isLoginTooLong(cause))
+    return (
+      "the credentials are longer than the server's max_control_line. Raise that limit, " +
+      "or move the permissions from the user's JWT to a scoped signing key of the account"
+    )
   // The message of an error of OpenSSL has a thread's id and a source file, and `reason` has only the words.
   const { library, reason } = Object(cause)
   if (library !== undefined && typeof reason === 'string') return reason

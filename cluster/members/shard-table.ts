@@ -72,8 +72,8 @@ export class ShardTable {
     await this.#view.open()
   }
 
-  close(): Promise<void> {
-    return this.#view.close()
+  close(): void {
+    this.#view.close()
   }
 
   get(shard: number): BucketEntry<ShardRecord> | undefined {

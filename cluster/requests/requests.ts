@@ -6,7 +6,7 @@
  * nothing is retried here, since only the caller knows whether that is safe.
  */
 
-import { headers, type Msg, type NatsConnection, type Subscription } from '@nats-io/transport-node'
+import { headers, type Msg, type NatsConnection } from '@nats-io/transport-node'
 import { OverloadedError, TooLargeError, UnavailableError } from '#actors/errors/errors.js'
 import type { Limits } from '#actors/limits/limits.js'
 import type { Clock } from '#actors/ports/clock.js'
@@ -14,6 +14,7 @@ import { shortLived } from '#actors/util/short-lived.js'
 import { messageOf } from '../connection/message-of.js'
 import { type Denial, DeniedError } from '../connection/permissions.js'
 import { publishIfOpen } from '../connection/publish-if-open.js'
+import { type LastingSubscription, subscriptionsOf } from '../connection/subscriptions.js'
 import {
   type AwaitedReply,
   ExpectedReply,
@@ -36,6 +37,11 @@ export interface RequestsDeps {
   readonly nc: NatsConnection
   /** Subject for this client's replies, without the token of each. */
   readonly replyPrefix: string
+  /**
+   * Whether requests are still sent while the server refuses the subscription for their replies. They then time out,
+   * which suits a caller that can look their outcome up. By default they fail at once, with the cause.
+   */
+  readonly ignoresRefusal?: boolean
   readonly clock: Clock
   readonly limits: Limits
 }
@@ -75,7 +81,7 @@ export class Requests {
    */
   readonly #waiting: (PendingRequest | undefined)[] = []
   readonly #freeSlots: number[] = []
-  readonly #subscription: Subscription
+  readonly #subscription: LastingSubscription
   readonly #outgoing: OutgoingReplies
   /** The handlers of this process that its own requests may reach directly, by the subject that each serves. */
   readonly #local = new Map<string, LocalServer>()
@@ -88,7 +94,6 @@ export class Requests {
    */
   readonly #feeds = new Set<number>()
   #isClosed = false
-  #repliesDenied: Denial | undefined
 
   constructor(deps: RequestsDeps) {
     this.#deps = deps
@@ -97,9 +102,11 @@ export class Requests {
       prefix: replyPrefix,
       take: reply => this.#takeOwn(reply),
     })
-    this.#subscription = nc.subscribe(`${replyPrefix}.*`, {
-      callback: (error, message) => {
-        if (error === null) this.#receive(message)
+    this.#subscription = subscriptionsOf(nc).subscribe(`${replyPrefix}.*`, {
+      isEssential: true,
+      onMessage: message => this.#receive(message),
+      onRefused: refusal => {
+        if (!deps.ignoresRefusal) for (const waiting of [...this.#waiting]) waiting?.lose(refusal)
       },
     })
   }
@@ -209,7 +216,8 @@ export class Requests {
 
   #open(what: string, timeoutMs: number | undefined, listener: FeedListener): PendingRequest {
     if (this.#isClosed) throw closed()
-    if (this.#repliesDenied !== undefined) throw new DeniedError(this.#repliesDenied)
+    const { refusal } = this.#subscription
+    if (refusal !== undefined && !this.#deps.ignoresRefusal) throw refusal
     const { replyPrefix, clock } = this.#deps
     const slot = this.#freeSlots.pop() ?? this.#waiting.length
     // A token looks like `+12-3f`: the slot, and then a counter. Slots are reused, so the counter keeps a late reply
@@ -252,10 +260,10 @@ export class Requests {
           this.#inProgress -= weight
         })
     }
-    const subscription = nc.subscribe(subject, {
-      callback: (error, message) => {
-        if (error === null) receive(message.subject, message.data, message.reply ?? '')
-      },
+    const subscription = subscriptionsOf(nc).subscribe(subject, {
+      // Only the subjects of a shard have a sole server.
+      isEssential: isSole !== undefined,
+      onMessage: message => receive(message.subject, message.data, message.reply ?? ''),
     })
     if (isSole !== undefined) this.#local.set(subject, { subject, receive, isSole })
     return () => {
@@ -275,12 +283,10 @@ export class Requests {
       waiting?.lose(new UnavailableError('the connection to NATS was lost before the reply arrived'))
   }
 
-  /** Fails the requests that cannot get a reply without that permission. */
+  /** Fails the requests that could not be sent without that permission. */
   deny(denial: Denial): void {
-    const isOfReplies = denial.subject === `${this.#deps.replyPrefix}.*`
-    if (isOfReplies) this.#repliesDenied = denial
     for (const waiting of [...this.#waiting])
-      if (isOfReplies || waiting?.sentTo === denial.subject) waiting?.lose(new DeniedError(denial))
+      if (waiting?.sentTo === denial.subject) waiting?.lose(new DeniedError(denial))
   }
 
   /** Fails all open requests, and later ones. */

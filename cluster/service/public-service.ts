@@ -7,13 +7,20 @@
  */
 
 import { type Service, ServiceErrorCodeHeader, ServiceErrorHeader, Svcm } from '@nats-io/services'
-import { headers, type Msg, type MsgHdrs } from '@nats-io/transport-node'
+import {
+  headers,
+  type Msg,
+  type MsgHdrs,
+  type NatsConnection,
+  type SubscriptionOptions,
+} from '@nats-io/transport-node'
 import { OverloadedError, type PerdureError } from '#actors/errors/errors.js'
 import type { Limits } from '#actors/limits/limits.js'
 import type { Clock } from '#actors/ports/clock.js'
 import { within } from '#actors/ports/timers.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import type { Names } from '../connection/names.js'
+import { subscriptionsOf } from '../connection/subscriptions.js'
 import { HEADER } from '../wire/header.js'
 import { isAboutAttempt, PUBLIC_VERBS, type PublicMessage, type PublicVerb } from './read-request.js'
 
@@ -83,7 +90,7 @@ export class PublicService {
   static async open(deps: PublicServiceDeps): Promise<PublicService> {
     const { connection, names, version, member } = deps
     const counts = new Map<string, Count>()
-    const service = await new Svcm(connection.nc as unknown as ServiceConnection).add({
+    const service = await new Svcm(withLastingSubscriptions(connection.nc)).add({
       name: names.name,
       version,
       description: 'Send events to actors, and read their state and history',
@@ -148,6 +155,18 @@ export class PublicService {
     await this.retire()
     await within(clock, limits.stopMsMax, () => Promise.all(this.#inProgress))
   }
+}
+
+/** The service would stop for good at the first denial, so it gets subscriptions that are made again instead. */
+function withLastingSubscriptions(nc: NatsConnection): ServiceConnection {
+  const subscribe = (subject: string, { queue, callback }: SubscriptionOptions) => {
+    const { drain } = subscriptionsOf(nc).subscribe(subject, {
+      queue,
+      onMessage: message => void callback?.(null, message),
+    })
+    return { drain, closed: nc.closed() }
+  }
+  return Object.assign(Object.create(nc), { subscribe })
 }
 
 function subjectOf(verb: PublicVerb, names: Names): string {

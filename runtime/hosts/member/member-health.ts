@@ -15,6 +15,8 @@ export interface WatchedMember {
   readonly isConnected: boolean
   readonly isStopping: boolean
   readonly connectionProblem: string | undefined
+  /** Why a subscription that commands need is missing. */
+  readonly missingSubscription: string | undefined
   /** Why its dials fail, while it has no connection. */
   readonly outageCause: string | undefined
   /** Why it has stopped by itself. */
@@ -22,8 +24,8 @@ export interface WatchedMember {
 }
 
 /**
- * Ready means: connected, the lease holds, commits can be stored, all shards that the member should own are running, and it has got
- * the histories that it lacked at its start.
+ * Ready means: connected and subscribed, the lease holds, commits can be stored, all shards that the member should own
+ * are running, and it has got the histories that it lacked at its start.
  * @param wasReady A member that has been ready does not wait for shards that another member still runs. When one member leaves, all
  * others get such shards at the same time, and must go on serving.
  */
@@ -33,7 +35,8 @@ export function memberHealth(member: WatchedMember, storage: StorageHealth, wasR
   if (failure !== undefined) return { unhealthy: failure, unready: failure }
   if (isStopping) return { unready: 'the member is stopping' }
   if (!isConnected) return { unready: member.connectionProblem ?? describeOutage(member.outageCause) }
-  // Checked first, since it may be the reason why the lease is not renewed.
+  if (member.missingSubscription !== undefined) return { unready: member.missingSubscription }
+  // Checked before the lease, since it may be the reason why the lease is not renewed.
   if (storage.problem !== undefined) return { unready: storage.problem }
   const validity = membership.validity()
   if (!validity.valid) return { unready: validity.reason }

@@ -1,34 +1,64 @@
-/** A member that stops leaves no timer of a bucket's watch behind, which would keep its process alive. */
+/** The watch behind a member's copy of a bucket. */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { BucketView } from '#cluster/members/bucket-view.js'
 import { SystemClock } from '#runtime/core/util/system-clock.js'
-import { connectionTo, serverFor } from '#test/support/nats/nats-fixture.js'
+import { connectionTo, managerOf, serverFor } from '#test/support/nats/nats-fixture.js'
+import { NEVER_MS } from '#test/support/timeouts.js'
+import { until, untilEqual } from '#test/support/until.js'
 
-test('a view that is closed while its watch opens leaves no interval running', async t => {
+async function viewOn(t: TestContext) {
   const nc = await connectionTo(t, (await serverFor(t)).url)
-  const [set, clear] = [t.mock.method(globalThis, 'setInterval'), t.mock.method(globalThis, 'clearInterval')]
   const listeners = { decode: () => 1, onChange() {}, onWarning() {} }
-  const view = new BucketView({
-    nc,
-    bucket: 'b',
-    replicas: 1,
-    clock: new SystemClock(),
-    checkMs: 1_000,
-    ...listeners,
-  })
-  let stopped: Promise<void> | undefined
+  const clock = new SystemClock()
+  const view = new BucketView({ nc, bucket: 'b', replicas: 1, clock, checkMs: NEVER_MS, ...listeners })
+  t.after(() => view.close())
+  const { consumers } = await managerOf(nc)
+  return { nc, view, listConsumers: () => consumers.list('KV_b').next() }
+}
+
+test('a view that is closed while its watch opens leaves no consumer', async t => {
+  const { nc, view, listConsumers } = await viewOn(t)
+  let creations = 0
   const request = nc.request.bind(nc)
   t.mock.method(nc, 'request', async (...args: Parameters<typeof request>) => {
     const reply = await request(...args)
-    if (args[0].includes('CONSUMER.CREATE')) stopped = Promise.resolve(view.close()).then(() => nc.drain())
+    if (args[0].includes('CONSUMER.CREATE') && ++creations === 1) view.close()
     return reply
   })
-  await view.open().catch(() => {})
-  assert.ok(stopped !== undefined)
-  await stopped
-  const cleared = clear.mock.calls.map(call => call.arguments[0])
-  const running = set.mock.calls.map(call => call.result).filter(timer => !cleared.includes(timer))
-  for (const timer of running) clearInterval(timer)
-  assert.equal(running.length, 0)
+  await view.open()
+  assert.equal(creations, 1)
+  await untilEqual(listConsumers, [])
+})
+
+test('a consumer is deleted although the reply to its creation was lost', async t => {
+  const { nc, view, listConsumers } = await viewOn(t)
+  const request = nc.request.bind(nc)
+  t.mock.method(nc, 'request', async (...args: Parameters<typeof request>) => {
+    const reply = await request(...args)
+    if (args[0].includes('CONSUMER.CREATE')) throw new Error('the reply was lost')
+    return reply
+  })
+  await assert.rejects(view.open(), /the reply was lost/)
+  await untilEqual(listConsumers, [])
+})
+
+test('a watch that has missed an entry is replaced without waiting for the next check', async t => {
+  const { nc, view, listConsumers } = await viewOn(t)
+  const subscribe = nc.subscribe.bind(nc)
+  let isLosing = true
+  t.mock.method(nc, 'subscribe', (...[subject, options]: Parameters<typeof subscribe>) =>
+    subscribe(subject, {
+      callback: (error, message) => {
+        if (isLosing && message.subject === '$KV.b.missed') isLosing = false
+        else options?.callback?.(error, message)
+      },
+    }),
+  )
+  await view.open()
+  await view.kv.put('missed', '')
+  await view.kv.put('next', '')
+  await until(() => view.entries.get('next'))
+  assert.ok(!isLosing && view.entries.has('missed'))
+  await untilEqual(async () => (await listConsumers()).length, 1)
 })

@@ -4,6 +4,7 @@
  */
 import { createHash } from 'node:crypto'
 import { nkeys } from '@nats-io/transport-node'
+import type { Permissions } from '#cluster/connection/permissions.js'
 
 type KeyPair = ReturnType<typeof nkeys.createUser>
 
@@ -36,12 +37,17 @@ export interface OperatorUser {
   readonly config: string
   /** The contents of a `.creds` file. */
   readonly creds: string
+  /** Returns another `.creds` file of the user. @param expiresAt in seconds since 1970 */
+  issue(options?: { permissions?: Permissions; expiresAt?: number }): string
 }
 
-/** One operator, one account with JetStream, one user of it. */
-export function operatorUser(): OperatorUser {
+/**
+ * One operator, one account with JetStream, one user of it. The user's JWT is as long as those of `nsc`.
+ * @param accountLimits by their names in an account's JWT, such as `subs` and `consumer`
+ */
+export function operatorUser(accountLimits: Record<string, number> = {}): OperatorUser {
   const [operator, system] = [nkeys.createOperator(), nkeys.createAccount()]
-  const [account, user] = [nkeys.createAccount(), nkeys.createUser()]
+  const [account, signingKey, user] = [nkeys.createAccount(), nkeys.createAccount(), nkeys.createUser()]
   const limits = {
     subs: -1,
     conn: -1,
@@ -54,16 +60,26 @@ export function operatorUser(): OperatorUser {
   }
   const storage = { mem_storage: -1, disk_storage: -1, streams: -1, consumer: -1 }
   const operatorJwt = jwt(operator, operator, 'operator', { system_account: system.getPublicKey() })
-  const accountJwt = jwt(operator, account, 'account', { limits: { ...limits, ...storage } })
+  const accountJwt = jwt(operator, account, 'account', {
+    limits: { ...limits, ...storage, ...accountLimits },
+    signing_keys: [signingKey.getPublicKey()],
+  })
   const systemJwt = jwt(operator, system, 'account', { limits })
-  const userJwt = jwt(account, user, 'user', { subs: -1, data: -1, payload: -1 })
+  // On a busy machine, a login can take longer than the servers' default of 2 s.
   const config = `operator: ${operatorJwt}
+authorization { timeout: 20 }
 resolver: MEMORY
 resolver_preload: {
   ${account.getPublicKey()}: ${accountJwt}
   ${system.getPublicKey()}: ${systemJwt}
 }`
-  return { config, creds: credsFile(userJwt, new TextDecoder().decode(user.getSeed())) }
+  const issue: OperatorUser['issue'] = ({ permissions, expiresAt } = {}) => {
+    const allowed = { pub: { allow: permissions?.publish }, sub: { allow: permissions?.subscribe } }
+    const facts = { ...allowed, subs: -1, data: -1, payload: -1, issuer_account: account.getPublicKey() }
+    const userJwt = jwt(signingKey, user, 'user', facts, { name: 'orders-production', exp: expiresAt })
+    return credsFile(userJwt, new TextDecoder().decode(user.getSeed()))
+  }
+  return { config, creds: issue(), issue }
 }
 
 function jwt(
@@ -71,8 +87,10 @@ function jwt(
   subject: KeyPair,
   type: string,
   facts: Readonly<Record<string, unknown>>,
+  moreClaims: object = {},
 ): string {
   const claims = {
+    ...moreClaims,
     iat: Math.floor(Date.now() / 1000),
     iss: issuer.getPublicKey(),
     sub: subject.getPublicKey(),
@@ -89,7 +107,8 @@ function jwt(
 }
 
 function base64url(value: object): string {
-  return Buffer.from(JSON.stringify(value)).toString('base64url')
+  // NATS's tools are written in Go, whose JSON escapes this character.
+  return Buffer.from(JSON.stringify(value).replaceAll('>', '\\u003e')).toString('base64url')
 }
 
 function credsFile(userJwt: string, seed: string): string {
