@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { parseEnv } from 'node:util'
 import { getRequestListener } from '@hono/node-server'
 import { Hono } from 'hono'
@@ -46,11 +46,8 @@ function importShop(env: object, port: number): Promise<PageShop> {
   })
 }
 
-test("the manual's shop with Checkout", async t => {
-  const directory = temporaryDirectory()
-  t.after(directory.remove)
-  await using stripe = new StandIn()
-  const sessions = new CheckoutSessions(stripe)
+/** The part of Stripe's API that the shop calls. */
+function routeCheckoutApi(sessions: CheckoutSessions): Hono {
   const app = new Hono()
   app.post('/v1/checkout/sessions', async c =>
     c.json(sessions.create(new URLSearchParams(await c.req.text()))),
@@ -61,24 +58,41 @@ test("the manual's shop with Checkout", async t => {
   app.get('/v1/payment_intents/:id', c =>
     c.json(sessions.retrieveIntent(c.req.param('id'), c.req.query('expand[0]'))),
   )
-  app.post('/order-entries', c => page.onOrderEntry(c.req.raw))
+  return app
+}
+
+/** Returns the port. */
+async function serve(t: TestContext, app: Hono): Promise<number> {
   const server = createServer(getRequestListener(app.fetch, { overrideGlobalObjects: false }))
   server.keepAliveTimeout = 0
   await once(server.listen(0, '127.0.0.1'), 'listening')
   t.after(() => server.close().closeAllConnections())
-  const { port } = server.address() as AddressInfo
+  return (server.address() as AddressInfo).port
+}
 
-  await using service = new OrderService({
+function createService(env: NodeJS.ProcessEnv, shopPort: number): OrderService {
+  return new OrderService({
     ...pageSettings,
     SIGNAL_KEY: pageSettings.SIGNAL_KEY?.replace('...', 'a secret of the test'),
-    ...(await stripe.listen()),
-    PERDURE_PATH: directory.path,
+    ...env,
     SHOP_TOKEN: 'shop',
     STAFF_TOKEN: 'staff',
     REVIEW_FROM_AMOUNT: '500',
-    SHOP_WEBHOOK_URL: `http://127.0.0.1:${port}/order-entries`,
+    SHOP_WEBHOOK_URL: `http://127.0.0.1:${shopPort}/order-entries`,
     SHOP_WEBHOOK_SECRET: `whsec_${'shop'.repeat(8)}`,
   })
+}
+
+test("the manual's shop with Checkout", async t => {
+  const directory = temporaryDirectory()
+  t.after(directory.remove)
+  await using stripe = new StandIn()
+  const sessions = new CheckoutSessions(stripe)
+  const app = routeCheckoutApi(sessions)
+  app.post('/order-entries', c => page.onOrderEntry(c.req.raw))
+  const port = await serve(t, app)
+
+  await using service = createService({ ...(await stripe.listen()), PERDURE_PATH: directory.path }, port)
   stripe.services.push(service)
   await service.start()
   const page = await importShop({ ...service.env, ORDERS_URL: service.url, CHECKOUT_WEBHOOK_SECRET }, port)
