@@ -22,7 +22,7 @@ test('only an operator may fail an event, on every route, and the audit log name
     path,
     logger: { warn() {}, error() {} },
     authorize: (request, { role }) => {
-      const caller = request.headers.get('x-caller')!
+      const caller = (request as Request).headers.get('x-caller')!
       return (caller === 'operator' || role !== 'operate') && caller
     },
   })
