@@ -1,4 +1,8 @@
-/** A sale: far more purchases come at once than are stored at a time. test/bench/sale.ts measures a longer one. */
+/**
+ * A sale: far more purchases come at once than are stored at a time, and none is lost or charged twice. A sale of this
+ * size does not show whether webhooks keep up with the purchases: test/bench/sale.ts measures that in a longer one,
+ * and purchase-queue.test.ts tests the limit that makes room for them.
+ */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { after, type TestContext, test } from 'node:test'
@@ -42,20 +46,17 @@ async function buy(services: readonly OrderService[], orderId: string, turn: num
   }
 }
 
-/** @param extraOrdersMax how many orders may follow the planned ones while too few webhooks have arrived */
 async function holdSale(
   t: TestContext,
   { ledger, webhooks }: Providers,
   services: OrderService[],
-  { extraOrdersMax = 0 } = {},
 ): Promise<void> {
   await buy(services, 'first', 0)
   await until(() => webhooks.size === 3 || undefined)
   const ids: string[] = []
   const refusals: number[] = []
-  const haveEnoughWebhooksArrived = () => webhooks.size > ORDERS / 10
   const keepBuying = async () => {
-    while (ids.length < ORDERS + (haveEnoughWebhooksArrived() ? 0 : extraOrdersMax)) {
+    while (ids.length < ORDERS) {
       const turn = ids.length
       const id = `o-${turn}`
       ids.push(id)
@@ -66,7 +67,6 @@ async function holdSale(
   t.diagnostic(
     `${refusals.filter(Boolean).length} of ${ids.length} purchases were refused; ${ledger.size} charges and ${webhooks.size} webhooks came before the last was stored`,
   )
-  assert.ok(haveEnoughWebhooksArrived(), `only ${webhooks.size} webhooks have arrived during the sale`)
   const expected = 3 * (ids.length + 1)
   while (webhooks.size < expected) {
     const { size } = webhooks
@@ -75,7 +75,7 @@ async function holdSale(
   assert.deepEqual(Array.from(ledger.values(), ({ orderId }) => orderId).sort(), ['first', ...ids].sort())
 }
 
-test('embedded, each purchase of a sale is charged once, and webhooks keep arriving', async t => {
+test('embedded, each purchase of a sale is charged once, and all its webhooks arrive', async t => {
   await using providers = new Providers()
   await using service = new OrderService({
     ...(await settingsFor(providers)),
@@ -95,8 +95,5 @@ test('the same holds on two members, one of which is killed', async t => {
     async () => /shards\{role="owner"\} 2/.exec(await (await fetch(`${a.url}/metrics`)).text())?.[0],
   )
   const killed = until(() => providers.ledger.size > ORDERS / 4 || undefined).then(() => a.stop('SIGKILL'))
-  // If the killed member owns the shard of the webhooks' consumer group, no webhook is sent until the takeover. The
-  // planned orders may all be stored just after the takeover, so the sale must be able to last longer.
-  const sale = holdSale(t, providers, [a, b], { extraOrdersMax: 3 * ORDERS })
-  await Promise.all([sale, killed])
+  await Promise.all([holdSale(t, providers, [a, b]), killed])
 })
