@@ -5,6 +5,7 @@
  */
 import { existsSync } from 'node:fs'
 import { parseArgs } from 'node:util'
+import '#test/support/distinct-clocks.js'
 import { playSeed } from './seeds.js'
 
 const { values } = parseArgs({

@@ -18,6 +18,7 @@ channel.unref()
 
 // Each copy of Perdure wraps process.hrtime and node:crypto. The tests' own copy comes first, so that any other counts as a change.
 await import(new URL('../../dist/machines/common/deterministic-window.js', import.meta.url).href)
+await import(new URL('../../dist/test/support/distinct-clocks.js', import.meta.url).href)
 const globalsAtStart = globals()
 /** The number of active resources after each file, to find leaks. */
 const left = []

@@ -78,8 +78,10 @@ export class ProcessClock implements Clock {
   readonly #random: Random
   readonly #owner: Owner
   readonly #offsetMs: number
+  readonly #startedAt: number
 
   constructor(scheduler: Scheduler, random: Random, owner: Owner, offsetMs: number) {
+    this.#startedAt = scheduler.now
     this.#scheduler = scheduler
     this.#random = random
     this.#owner = owner
@@ -90,8 +92,9 @@ export class ProcessClock implements Clock {
     return this.#scheduler.now + this.#offsetMs
   }
 
+  /** Counts from the start of the process, as the system's clock does. */
   elapsed(): number {
-    return this.#scheduler.now
+    return this.#scheduler.now - this.#startedAt
   }
 
   after(delayMs: number, task: () => void): () => void {
