@@ -7,7 +7,9 @@ import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { parse } from 'yaml'
+import { realTime, VirtualClock } from '#runtime/tools/testing/virtual-clock.js'
 import { sourceRoot } from '#test/support/source-root.js'
+import { TIMEOUT_MS } from '#test/support/timeouts.js'
 
 interface Result {
   readonly type: string
@@ -84,6 +86,14 @@ test('a file that fails, exits, hangs or cannot load is reported, and the other 
   assert.ok(results.some(({ source, cpuMs = 0 }) => source === 'passes' && cpuMs > 0))
 })
 
+test('under the runner, the two times of a virtual clock differ, and advance together', () => {
+  const clock = new VirtualClock(5_000_000, realTime)
+  const elapsedMs = clock.elapsed()
+  assert.notEqual(elapsedMs, clock.now())
+  clock.moveTo(5_000_250)
+  assert.equal(clock.elapsed(), elapsedMs + 250)
+})
+
 test('a named file of any suite runs with the flags of node --test', () => {
   const { NODE_TEST_CONTEXT, ...env } = process.env
   const args = ['test/integration/nats/find-server.test.ts', '--test-name-pattern', 'takes precedence']
@@ -94,6 +104,24 @@ test('a named file of any suite runs with the flags of node --test', () => {
   })
   assert.equal(status, 0, stdout)
   assert.match(stdout, /takes precedence.* pass 1\b/s)
+})
+
+test('with the flags of node --test, a failed test ends the run although it has left something open', () => {
+  const { NODE_TEST_CONTEXT, ...env } = process.env
+  // Only the process of a test file has NODE_TEST_CONTEXT.
+  const failingTest = `import { test } from 'node:test'
+    if (process.env.NODE_TEST_CONTEXT)
+      test('leaks', () => { setInterval(() => {}, 1000); throw new Error('failed on purpose') })`
+  const flag = `--import=data:text/javascript,${encodeURIComponent(failingTest)}`
+  const args = ['test/run.mjs', '--no-build', 'test/actors/util/sequencer.test.ts', flag]
+  const { status, stdout } = spawnSync(process.execPath, args, {
+    cwd: root,
+    env,
+    encoding: 'utf8',
+    timeout: TIMEOUT_MS,
+  })
+  assert.match(stdout, /failed on purpose/)
+  assert.equal(status, 1)
 })
 
 test('a file can be named from its folder, and a pattern that matches none of its tests fails the run', () => {
@@ -148,6 +176,20 @@ test('with --keep-platform, the suites of CI run every file of `platform`, and s
   )
   assert.deepEqual(platformFilesSkipped, [])
   assert.ok(otherFilesSkipped > 0)
+})
+
+test('a landing runs the released tests and every file below 45 s, and leaves out some long files', () => {
+  const skipped = JSON.parse(
+    printedBy(`
+      import { listTests, SUITES } from './test/runner/suites.mjs'
+      import { secondsOf } from './test/runner/times.mjs'
+      const stages = [...SUITES.short, ...SUITES.leases, ...SUITES.landing]
+      const skipped = listTests().filter(path => !stages.some(stage => stage.takes(path)))
+      console.log(JSON.stringify(skipped.map(path => ({ path, seconds: secondsOf(path, 'full') }))))`),
+  )
+  assert.ok(skipped.length > 0)
+  for (const { path, seconds } of skipped)
+    assert.ok(seconds >= 45 && !path.startsWith('test/released/'), path)
 })
 
 test('the parts of the soak reach every test file, and the scheduled workflow names each part', () => {
