@@ -212,6 +212,7 @@ const attempt = activity(async ({ actor: { key } }) => {
 export const claim = defineWorkflow({
   type: 'claim',
   version: '1',
+  types: { events: {} as { type: 'REVIEWED' } },
   actors: { attempt },
   *run({ attempt, receive }) {
     let reason = 'outage'
