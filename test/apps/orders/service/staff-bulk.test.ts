@@ -113,7 +113,8 @@ test('nothing is blocked if another reviewer has approved all the orders meanwhi
 
 test("a form with a mistake rejects nothing, and keeps the reviewer's selection", async t => {
   const shop = await openAttackedShop(t)
-  for (const mistake of [{ note: ' ' }, { note: 'a bot', block: 'on', days: '0' }]) {
+  const mistakes: Record<string, string>[] = [{ note: ' ' }, { note: 'a bot', block: 'on', days: '0' }]
+  for (const mistake of mistakes) {
     const { status, text } = await shop.open(byAddress, { 'order.bot-2': 'on', ...mistake })
     assert.equal(status, 400)
     assert.deepEqual(text.match(/bot-\d(?=" checked)/g), ['bot-2'])

@@ -22,7 +22,7 @@ async function readPage(shop: Shop, query: string) {
   const links = [...text.matchAll(/href="\/reviews\/order\?([^"]*)"/g)]
   return {
     ids: links.map(([, search]) => new URLSearchParams(search).get('id')!),
-    next: /href="\/reviews([^"]*)" rel="next"/.exec(text)?.[1]!.replaceAll('&amp;', '&'),
+    next: /href="\/reviews([^"]*)" rel="next"/.exec(text)?.[1]?.replaceAll('&amp;', '&'),
   }
 }
 
