@@ -14,7 +14,7 @@ import { until, untilCostly } from '#test/support/until.js'
 
 const SHOWN_NATS = 'nats://127.0.0.1:4222'
 /** A reader repeats these commands after a timeout, or until the actors have got as far as the page says. */
-const SAFE_TO_REPEAT = /^(curl|npx perdure (get|why|history|members)) /
+const SAFE_TO_REPEAT = /^(curl|npx perdure (get|why|history|members))\b/
 
 interface Service {
   readonly npm: ChildProcess
