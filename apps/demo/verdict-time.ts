@@ -49,7 +49,7 @@ export async function measureVerdictTime(options: {
     control: false,
   })
   const decide: Decide = purchase =>
-    signal?.aborted ? Promise.reject(signal.reason) : verdictOf(runtime, purchase)
+    signal?.aborted ? Promise.reject(signal.reason) : sendAndAwaitVerdict(runtime, purchase)
   try {
     // The first run at full load is the warm-up, so its result is ignored.
     await atFullLoad(purchases.splice(0, count), decide)
@@ -71,7 +71,7 @@ type Decide = (purchase: Purchase) => Promise<void>
  * Sends a purchase, and resolves when its verdict is durable, since an order publishes an entry only after its commit.
  * A doubtful verdict is published as a request for a review.
  */
-export function verdictOf(runtime: Runtime, { orderId, event }: Purchase): Promise<void> {
+export function sendAndAwaitVerdict(runtime: Runtime, { orderId, event }: Purchase): Promise<void> {
   const actor = runtime.actor(order, orderId)
   return new Promise((resolve, reject) => {
     const decided = () => {

@@ -82,7 +82,7 @@ export class OperatorSettings {
   ): Promise<Value | undefined> {
     this.observe(key, await this.#notes.get(key))
     const { value } = await updateKey<Value>(await this.#membersBucket(), key, stored => {
-      const known = this.#newerThan(key, stored) ?? stored
+      const known = this.#observeAndPickNewer(key, stored) ?? stored
       const changed = change(known)
       return changed && { ...changed, changedAt: Math.max(now, (known?.changedAt ?? 0) + 1) }
     })
@@ -124,16 +124,17 @@ export class OperatorSettings {
 
   async #updateCopies(kv: KV): Promise<void> {
     const keys = Object.keys(this.#newest)
-    for (const key of keys) await updateKey<Setting>(kv, key, stored => this.#newerThan(key, stored))
+    for (const key of keys)
+      await updateKey<Setting>(kv, key, stored => this.#observeAndPickNewer(key, stored))
     for (const key of keys) await this.#updateNote(key)
   }
 
   async #updateNote(key: string): Promise<void> {
-    await this.#notes.update<Setting>(key, stored => this.#newerThan(key, stored))
+    await this.#notes.update<Setting>(key, stored => this.#observeAndPickNewer(key, stored))
   }
 
   /** The value that must replace a stored one, if any. */
-  #newerThan<Value extends Setting>(key: string, stored: Value | undefined): Value | undefined {
+  #observeAndPickNewer<Value extends Setting>(key: string, stored: Value | undefined): Value | undefined {
     this.observe(key, stored)
     const newest = this.get<Value>(key)
     return newest !== undefined && isNewer(newest, stored) ? newest : undefined
