@@ -1,6 +1,6 @@
 /** Makes the event `answered`, which an agent with `emitAnswers` emits at the end of each answer. */
 
-import { FORMAT_OF, mayUse } from '#actors/model/formats.js'
+import { FORMAT_OF, tryRecordFormat } from '#actors/model/formats.js'
 import type { Effect, LogLine, StepContext } from '#actors/model/logic.js'
 import { callerOf } from './call-ids.js'
 import { lastTextOf } from './messages.js'
@@ -19,12 +19,12 @@ export function emitsAnswers({ emitAnswers }: Rules, context: StepContext): bool
   if (!(emitAnswers === true || formats?.hasRecordedChange?.(CHANGE)) || callerOf(self) !== undefined)
     return false
   // `adoptsChange` records the decision in the entry. In a replay, it returns what was recorded.
-  return mayUse(context, FORMAT_OF.answerEvents) && (formats?.adoptsChange(CHANGE) ?? true)
+  return tryRecordFormat(context, FORMAT_OF.answerEvents) && (formats?.adoptsChange(CHANGE) ?? true)
 }
 
 /** Returns a warning if an answer should have been emitted, but the cluster's format does not allow that yet. */
 export function unemittedWarnings({ emitAnswers }: Rules, context: StepContext): LogLine[] {
-  if (emitAnswers !== true || mayUse(context, FORMAT_OF.answerEvents)) return []
+  if (emitAnswers !== true || tryRecordFormat(context, FORMAT_OF.answerEvents)) return []
   const message = `an answer was not emitted: emitAnswers needs format ${FORMAT_OF.answerEvents}. Upgrade all members of the cluster`
   return [{ level: 'warn', fields: {}, message }]
 }

@@ -16,7 +16,7 @@
 import { toErrorValue } from '#actors/codec/codec.js'
 import type { ErrorValue } from '#actors/errors/errors.js'
 import type { Address } from '#actors/model/address.js'
-import { FORMAT_OF, mayUse } from '#actors/model/formats.js'
+import { FORMAT_OF, tryRecordFormat } from '#actors/model/formats.js'
 import type { Effect, StepContext } from '#actors/model/logic.js'
 import { defined } from '#actors/util/defined.js'
 import { required } from '#actors/util/invariant.js'
@@ -101,8 +101,12 @@ export class OpenCalls {
     const ready = this.open.filter(call => call.state === 'ready' && call.runner !== 'event')
     for (const { toolCallId, toolName, runner, unchecked } of ready.slice(0, Math.max(0, free))) {
       // The tool's schema may have changed while the call waited for approval. The activity of an `execute` tool checks
-      // that itself, but an actor needs the activity `check` first. `mayUse` records its use, so keep it last.
-      if (runner === 'actor' && unchecked !== undefined && mayUse(context, FORMAT_OF.checkedApprovals)) {
+      // that itself, but an actor needs the activity `check` first. `tryRecordFormat` records its use, so keep it last.
+      if (
+        runner === 'actor' &&
+        unchecked !== undefined &&
+        tryRecordFormat(context, FORMAT_OF.checkedApprovals)
+      ) {
         this.#effects.push({ type: 'invoke', id: toolCallId, src: 'check', input: { toolCallId } })
         this.#change(toolCallId, { state: 'running', isChecking: true })
         continue

@@ -4,7 +4,7 @@
  *
  * Invariant: a run that fits without late patches gets none.
  */
-import { FORMAT_OF, mayUse } from '#actors/model/formats.js'
+import { FORMAT_OF, tryRecordFormat } from '#actors/model/formats.js'
 import type { StepContext } from '#actors/model/logic.js'
 import type { Body } from './body.js'
 import type { Recorded } from './recorded-steps.js'
@@ -70,7 +70,7 @@ export function withLatePatches(replay: (isLate: IsLate) => Body, isExact: (body
 export function recordLatePatches(recorder: Recorder, context: StepContext): void {
   const patches = recorder.latePatches
   recorder.log({ level: 'warn', fields: { patches }, message: FITTED, isOnce: true })
-  if (!mayUse(context, FORMAT_OF.latePatches)) return
+  if (!tryRecordFormat(context, FORMAT_OF.latePatches)) return
   const due = patches.filter(change => context.formats?.adoptsChange(LATE + change) ?? true)
   // Each patch is recorded twice: under its own name, which makes it true from now on, and with the prefix `LATE`.
   recorder.patches = [...recorder.patches, ...due.flatMap(change => [change, LATE + change])]

@@ -14,7 +14,7 @@
 import type { ErrorValue } from '#actors/errors/errors.js'
 import { errorOf } from '#actors/errors/wire-error.js'
 import type { ActorEvent } from '#actors/model/command.js'
-import { FIRST_FORMAT, FORMAT_OF, mayUse } from '#actors/model/formats.js'
+import { FIRST_FORMAT, FORMAT_OF, tryRecordFormat } from '#actors/model/formats.js'
 import type { StepContext } from '#actors/model/logic.js'
 import { Body, type BodyDefinition, type BodyStart } from './body.js'
 import { ABANDONED, type Branch, RUNNING, type Turn, type Wait, type WaitTimer } from './branch.js'
@@ -31,8 +31,8 @@ import { Waits } from './waits.js'
 
 /** The newest rules that a step may use: the rules 6 (`RULES`), 5 (`workflowRules`) or 1 (`FIRST_FORMAT`). */
 export function rulesFor(context: StepContext): Rules {
-  if (mayUse(context, RULES)) return RULES
-  return mayUse(context, FORMAT_OF.workflowRules) ? FORMAT_OF.workflowRules : FIRST_FORMAT
+  if (tryRecordFormat(context, RULES)) return RULES
+  return tryRecordFormat(context, FORMAT_OF.workflowRules) ? FORMAT_OF.workflowRules : FIRST_FORMAT
 }
 
 /**

@@ -7,7 +7,7 @@
  */
 
 import type { Address, InstanceId } from '#actors/model/address.js'
-import { FORMAT_OF, mayUse } from '#actors/model/formats.js'
+import { FORMAT_OF, tryRecordFormat } from '#actors/model/formats.js'
 import type { StepContext } from '#actors/model/logic.js'
 import { childInstance } from '#actors/model/record.js'
 import { setOwn } from '#actors/util/objects.js'
@@ -31,7 +31,7 @@ export class SpawnEpochs {
 
   /** Whether sends to a new child come after its start, as in XState. In older formats the start is moved forward. */
   get areSentAfterSpawns(): boolean {
-    return mayUse(this.#context, FORMAT_OF.sortKeys)
+    return tryRecordFormat(this.#context, FORMAT_OF.sortKeys)
   }
 
   of(actor: SpawnedActor): number {
@@ -57,7 +57,7 @@ export function spawnEpochs(
   const { incarnation, epoch } = context
   if (incarnation === undefined || epoch === undefined) return undefined
   if (spawns.actors.every(({ src }) => isTask(src as string)) && isKnownByName(recorded)) return undefined
-  return mayUse(context, FORMAT_OF.instances)
+  return tryRecordFormat(context, FORMAT_OF.instances)
     ? new SpawnEpochs(spawns, context, incarnation, epoch)
     : undefined
 }

@@ -1,6 +1,6 @@
 /** Reports a schedule that keeps skipping its ticks: in the log, and as a problem until it starts an actor again or is paused. */
 
-import { FORMAT_OF, mayUse } from '#actors/model/formats.js'
+import { FORMAT_OF, tryRecordFormat } from '#actors/model/formats.js'
 import type { Step, StepContext, Stimulus } from '#actors/model/logic.js'
 import { TICKS_SKIPPED } from '#actors/model/problem.js'
 import type { Started } from './activities.js'
@@ -28,7 +28,7 @@ export function trackSkippedTicks(
     return { failedTask: undefined }
   }
   const { skipped = 0, skippedFor: actor } = result
-  if (actor === undefined || !mayUse(context, FORMAT_OF.skippedTicks)) return {}
+  if (actor === undefined || !tryRecordFormat(context, FORMAT_OF.skippedTicks)) return {}
   const count = (skipping ?? 0) + skipped
   step.context = { ...rest, skipping: count }
   if (count < REPORTED_FROM) return {}

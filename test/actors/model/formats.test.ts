@@ -5,7 +5,7 @@ import { limits } from '#actors/limits/limits.js'
 import type { Command } from '#actors/model/command.js'
 import type { JournalEntry } from '#actors/model/commit.js'
 import { type Behavior, behavior, type Definition } from '#actors/model/definition.js'
-import { CURRENT_FORMAT, mayUse, schemaFormats } from '#actors/model/formats.js'
+import { CURRENT_FORMAT, schemaFormats, tryRecordFormat } from '#actors/model/formats.js'
 import { schemaVersion } from '#journal/index.js'
 import type { ActorInstance } from '#runtime/core/engine/step/actor-instance.js'
 import { applyCommand } from '#runtime/core/engine/step/apply-command.js'
@@ -17,13 +17,16 @@ import { counterMachine } from '#test/support/engine-counter.js'
 
 const target = 'counter/a'
 
-/** A counter that also emits the newest format it may use, except on `NOTE`. On `BREAK` it fails after calling `mayUse`. */
+/**
+ * A counter that also emits the newest format it may use, except on `NOTE`. On `BREAK` it fails after calling
+ * `tryRecordFormat`.
+ */
 function announcing(): Bindings {
   const counter = defineActor({ machine: counterMachine, version: '1' })
   const { logic, ...rest } = counter[behavior]
   const step: typeof logic.step = (state, stimulus, context) => {
     const type = stimulus.type === 'event' ? stimulus.event.type : undefined
-    const newest = type === 'NOTE' ? 0 : ([3, 2].find(format => mayUse(context, format)) ?? 1)
+    const newest = type === 'NOTE' ? 0 : ([3, 2].find(format => tryRecordFormat(context, format)) ?? 1)
     const stepped = logic.step(state, stimulus, context)
     return {
       ...stepped,

@@ -17,7 +17,7 @@ export function updateMarks(draft: Draft): void {
     record.marks !== undefined && record.status === 'active'
       ? marksAfter(record.marks, binding.logic.snapshot(draft.state).value, effects)
       : []
-  if (marks.length > 0 && draft.mayUse(FORMAT_OF.workMarks)) record.marks = marks
+  if (marks.length > 0 && draft.tryRecordFormat(FORMAT_OF.workMarks)) record.marks = marks
   else delete record.marks
 }
 
