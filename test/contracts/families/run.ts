@@ -1,5 +1,6 @@
 /** Runs the walks as a program: `--seeds 1000 --from 1`. Prints which seeds differ, and how. */
 import { inspect, parseArgs } from 'node:util'
+import '#test/support/distinct-clocks.js'
 import { walk } from './walks.js'
 
 const { values } = parseArgs({
