@@ -9,7 +9,7 @@ import type { JournalEntry, PublishedEvent } from '#actors/model/commit.js'
 import type { EntryEvents } from '#actors/ports/journal.js'
 import { EntryPage } from '../../common/query.js'
 import type { Connection } from '../../files/database.js'
-import { entryAt, entryBytes, tailOf } from '../../segment/segment.js'
+import { entryAt, entrySizeAt, tailOf } from '../../segment/segment.js'
 import type { MemTables } from '../memtable/memtables.js'
 import { rowNumberOf } from '../tables/actor-table.js'
 import type { SegmentTable } from '../tables/segment-table.js'
@@ -46,7 +46,7 @@ export class HistoryTable {
   entries(address: Address, afterSeq: number, limit: number, bytesMax: number): readonly JournalEntry[] {
     const page = new EntryPage<JournalEntry>(limit, bytesMax)
     this.#fill(page, address, afterSeq, ({ bytes, index }) =>
-      page.add(entryAt(bytes, index), entryBytes(bytes, index)),
+      page.add(entryAt(bytes, index), entrySizeAt(bytes, index)),
     )
     return page.entries
   }

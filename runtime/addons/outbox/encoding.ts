@@ -12,7 +12,7 @@ import type { Limits } from '#actors/limits/limits.js'
 import type { Command } from '#actors/model/command.js'
 import { required } from '#actors/util/invariant.js'
 import { blobsIn, SPLIT_THE_BLOB } from '#runtime/core/util/blobs.js'
-import type { EncodedCommand, OutboxRow } from './store.js'
+import type { EncodedCommand, OutboxRow } from './database.js'
 
 const BLOB_BYTES_MAX = 16 * 1024 * 1024
 

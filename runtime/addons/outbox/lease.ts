@@ -8,7 +8,7 @@
  */
 
 import type { Clock } from '#actors/ports/clock.js'
-import { type OutboxOwner, type OutboxStore, RELEASED } from './store.js'
+import { type OutboxDatabase, type OutboxOwner, RELEASED } from './database.js'
 
 const RENEW_MS_MAX = 2_000
 
@@ -19,18 +19,18 @@ export class OutboxLease {
    * means that the table of owners is missing, as in an older schema, or may not be used. Any store then delivers.
    */
   standing: 'own' | 'foreign' | 'unrecorded' | undefined
-  readonly #store: OutboxStore
+  readonly #database: OutboxDatabase
   readonly #clock: Clock
   readonly #onTakeover: (() => void) | undefined
   /** The record of the other owner, with the time at which this process first saw its latest renewal. */
   #other: (OutboxOwner & { readonly seenAt: number }) | undefined
   #renewing: Promise<void> | undefined
 
-  constructor(store: OutboxStore, clock: Clock, onTakeover?: () => void) {
+  constructor(database: OutboxDatabase, clock: Clock, onTakeover?: () => void) {
     this.#onTakeover = onTakeover
-    this.#store = store
+    this.#database = database
     this.#clock = clock
-    this.renewMs = Math.min(RENEW_MS_MAX, store.takeoverMs / 10)
+    this.renewMs = Math.min(RENEW_MS_MAX, database.takeoverMs / 10)
   }
 
   get otherHost(): string | undefined {
@@ -47,16 +47,20 @@ export class OutboxLease {
 
   async release(storeId: string): Promise<void> {
     await this.#renewing
-    if (this.standing === 'own') await this.#store.release(storeId)
+    if (this.standing === 'own') await this.#database.release(storeId)
   }
 
   async #claim(storeId: string, host: string): Promise<void> {
     const other = this.#other
-    const isExpired = other !== undefined && this.#clock.elapsed() - other.seenAt >= this.#store.takeoverMs
+    const isExpired = other !== undefined && this.#clock.elapsed() - other.seenAt >= this.#database.takeoverMs
     const expired = isExpired ? other.renewal : undefined
     try {
       // The first claim may replace an owner that has stopped cleanly. Later claims replace only an expired owner.
-      const owner = await this.#store.claim(storeId, host, this.standing === undefined ? RELEASED : expired)
+      const owner = await this.#database.claim(
+        storeId,
+        host,
+        this.standing === undefined ? RELEASED : expired,
+      )
       // The answer is a string unless another store keeps the outbox, in which case it is that store's record. `taken`
       // means that this store has just replaced another one.
       if (owner === 'taken') {

@@ -30,7 +30,7 @@ answering({
     for (let number = 0; number < shards; number++) {
       const here = member.shard(number)
       commands += here?.journal?.position ?? 0
-      waiting += (here?.shard?.inbox.size ?? 0) + (here?.shard?.host.runner.waiting ?? 0)
+      waiting += (here?.running?.inbox.size ?? 0) + (here?.running?.host.runner.waiting ?? 0)
     }
     return { commands, waiting, rssMb: Math.round(process.memoryUsage.rss() / 2 ** 20) }
   },

@@ -114,7 +114,7 @@ test('a blob is not deleted with its last holder while a command that names it w
   const started = member.actor(slow, 's').start(item!)
   // The sender and the shard have touched it, so only the wait for the inbox protects it.
   await until(async () => (await store.state()).last_seq > stored + 1 || undefined)
-  const { blobs, journal } = member.shard(0)!.shard!
+  const { blobs, journal } = member.shard(0)!.running!
   const requests = t.mock.method(blobs, 'handle').mock
   const erased = member.actor(shelf, 'first').erase()
   const confirm = await until(() => requests.calls[1])

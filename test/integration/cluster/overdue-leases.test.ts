@@ -68,7 +68,7 @@ test('activities that get a slot while the lease is overdue begin after its rene
   const orders = Array.from({ length: 10 }, (_, key) => member.actor(order, `${key}`))
   await Promise.all(orders.map(one => one.start()))
   await begun(2)
-  const { runner } = member.shard(0)!.shard!.host
+  const { runner } = member.shard(0)!.running!.host
   await until(() => runner.waiting === 8 || undefined)
   await link.partition()
   await until(() => !member.membership.isValid() || undefined)
@@ -146,7 +146,7 @@ test('a stopping member leaves a new activity to the next owner', async t => {
     memberAwayMsMax: NEVER_MS,
   })
   const handle = (await cluster.client()).actor(order, 'o')
-  const { host } = owner.member.shard(0)!.shard!
+  const { host } = owner.member.shard(0)!.running!
   await standby.link.partition()
   const stopped = owner.member.stop({ graceMs: '20s' })
   await until(() => owner.member.membership.isDraining || undefined)
@@ -166,7 +166,7 @@ test('an attempt that is recorded as started, but still waits at a hand-over, ru
   })
   const orders = ['first', 'second'].map(key => standby.member.actor(order, key))
   await Promise.all(orders.map(one => one.start()))
-  await until(() => owner.member.shard(0)!.shard!.host.runner.waiting === 1 || undefined)
+  await until(() => owner.member.shard(0)!.running!.host.runner.waiting === 1 || undefined)
   await owner.member.drain()
   open()
   assert.deepEqual(
@@ -195,7 +195,7 @@ test('an attempt whose reply to a poll is lost returns to its queue', async t =>
   const member = (await cluster.member('a', {}, {}, { queues: 'elsewhere' })) as ClusterMember
   await owningAll(member)
   const link = await cluster.link()
-  const { queues } = member.shard(0)!.shard!.host
+  const { queues } = member.shard(0)!.running!.host
   const poll = queues.poll.bind(queues)
   let leased = 0
   t.mock.method(queues, 'poll', async (request: Parameters<typeof poll>[0]) => {

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { after, before, type TestContext, test } from 'node:test'
 import { Wakeup } from '#actors/util/listeners.js'
+import { outboxDatabase } from '#runtime/addons/outbox/database.js'
 import { postgresOutbox } from '#runtime/addons/outbox/postgres/index.js'
-import { outboxStore } from '#runtime/addons/outbox/store.js'
 import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
 import { defineWorkflow, type RuntimeOptions } from '#runtime/index.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
@@ -30,7 +30,7 @@ async function setUp(t: TestContext, table: string) {
     logger: { warn() {}, error() {} },
   }
   return {
-    store: outbox[outboxStore],
+    database: outbox[outboxDatabase],
     async start(more: Partial<RuntimeOptions> = {}) {
       const runtime = (await startRuntime({ ...options, ...more })) as EmbeddedRuntime
       t.after(() => runtime.stop().catch(() => {}))
@@ -65,10 +65,10 @@ test('a row whose shard ends before its commit is delivered by the next owner', 
 })
 
 test('a row is not marked while its commit waits for space', async t => {
-  const { store, start, writeRow, pendingRows } = await setUp(t, 'full_log')
+  const { database, start, writeRow, pendingRows } = await setUp(t, 'full_log')
   const runtime = await start()
   const { host, journal } = runtime.shard
-  const marks = t.mock.method(store, 'markDelivered').mock
+  const marks = t.mock.method(database, 'markDelivered').mock
   const append = journal.append.bind(journal)
   const space = new Wakeup()
   const appends = t.mock.method(journal, 'append').mock
@@ -87,11 +87,11 @@ test('a row is not marked while its commit waits for space', async t => {
 })
 
 test('a row that is fetched while a pause begins is left to the successor', async t => {
-  const { store, start, writeRow, pendingRows } = await setUp(t, 'late_pause')
+  const { database, start, writeRow, pendingRows } = await setUp(t, 'late_pause')
   const runtime = await start()
-  const fetch = store.fetch.bind(store)
+  const fetch = database.fetch.bind(database)
   let isPaused = false
-  t.mock.method(store, 'fetch', async (query: Parameters<typeof fetch>[0]) => {
+  t.mock.method(database, 'fetch', async (query: Parameters<typeof fetch>[0]) => {
     const fetched = await fetch(query)
     if (fetched.rows.length > 0) {
       await runtime.pause()
@@ -108,11 +108,11 @@ test('a row that is fetched while a pause begins is left to the successor', asyn
 })
 
 test('a runtime that has not noticed a takeover yet leaves the rows to the new owner', async t => {
-  const { store, start, writeRow, pendingRows } = await setUp(t, 'unnoticed_takeover')
-  await store.claim('the new owner', 'another host', undefined)
+  const { database, start, writeRow, pendingRows } = await setUp(t, 'unnoticed_takeover')
+  await database.claim('the new owner', 'another host', undefined)
   // The runtime believes that it owns the table, as it does between a takeover and its next renewal.
-  t.mock.method(store, 'claim', async () => 'own' as const)
-  const fetches = t.mock.method(store, 'fetch').mock
+  t.mock.method(database, 'claim', async () => 'own' as const)
+  const fetches = t.mock.method(database, 'fetch').mock
   await writeRow()
   await start()
   // The second fetch begins after the rows of the first are marked.
@@ -121,10 +121,10 @@ test('a runtime that has not noticed a takeover yet leaves the rows to the new o
 })
 
 test('an expired actor stays while fetches leave rows behind, since one of those may repeat its start', async t => {
-  const { store, start, writeRow } = await setUp(t, 'backlog')
+  const { database, start, writeRow } = await setUp(t, 'backlog')
   const job = defineWorkflow({ type: 'job', version: '1', retainMs: 1, *run() {} })
-  const fetch = store.fetch.bind(store)
-  const fetches = t.mock.method(store, 'fetch').mock
+  const fetch = database.fetch.bind(database)
+  const fetches = t.mock.method(database, 'fetch').mock
   const firstFetch = new Wakeup()
   const secondFetch = new Wakeup()
   const [mayFetchFirst, mayFetchSecond] = [firstFetch.wait(), secondFetch.wait()]

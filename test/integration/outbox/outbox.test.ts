@@ -8,6 +8,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import pg from 'pg'
 import { z } from 'zod'
+import { outboxDatabase } from '#runtime/addons/outbox/database.js'
 import { OutboxLease } from '#runtime/addons/outbox/lease.js'
 import {
   outboxSchema,
@@ -15,7 +16,6 @@ import {
   type PostgresOutboxOptions,
   postgresOutbox,
 } from '#runtime/addons/outbox/postgres/index.js'
-import { outboxStore } from '#runtime/addons/outbox/store.js'
 import { SystemClock } from '#runtime/core/util/system-clock.js'
 import { activity, defineWorkflow, type RuntimeOptions } from '#runtime/index.js'
 import { ChildProgram } from '#test/support/child-program.js'
@@ -491,10 +491,10 @@ suite('two stores on one table', () => {
   })
 
   test('a redeploy keeps the owner, although the refused store starts first', async t => {
-    const store = (await fixture(t)).outbox[outboxStore]
+    const database = (await fixture(t)).outbox[outboxDatabase]
     const takeovers: string[] = []
     const start = async (name: string) => {
-      const lease = new OutboxLease(store, new SystemClock(), () => takeovers.push(name))
+      const lease = new OutboxLease(database, new SystemClock(), () => takeovers.push(name))
       await lease.renew(name, 'host')
       return lease
     }
@@ -523,10 +523,10 @@ suite('two stores on one table', () => {
 
   test('a silent owner is replaced and fetches no more; renewals and outages begin the wait again', async t => {
     const { outbox, write, pool, table } = await fixture(t)
-    const store = outbox[outboxStore]
+    const database = outbox[outboxDatabase]
     let now = 0
     const clock = Object.assign(new SystemClock(), { elapsed: () => now })
-    const [first, second] = [new OutboxLease(store, clock), new OutboxLease(store, clock)]
+    const [first, second] = [new OutboxLease(database, clock), new OutboxLease(database, clock)]
     const secondAfter = async (ms: number) => {
       now += ms
       await second.renew('second', 'host-2')
@@ -545,17 +545,17 @@ suite('two stores on one table', () => {
     )
     await write(tx => tx.actor(list, 'a').start(OWNER))
     const fetched = async (owner: string) =>
-      (await store.fetch({ relay: owner, owner, shards: [0], shardCount: 1 })).rows.length
+      (await database.fetch({ relay: owner, owner, shards: [0], shardCount: 1 })).rows.length
     assert.deepEqual([await fetched('first'), await fetched('second')], [0, 1])
   })
 
   test('a store keeps the table when one of its processes stops and another polls', async t => {
-    const store = (await fixture(t)).outbox[outboxStore]
+    const database = (await fixture(t)).outbox[outboxDatabase]
     const clock = new SystemClock()
-    const [leaving, second] = [new OutboxLease(store, clock), new OutboxLease(store, clock)]
+    const [leaving, second] = [new OutboxLease(database, clock), new OutboxLease(database, clock)]
     await leaving.renew('first', 'host-1')
     await leaving.release('first')
-    await store.fetch({ relay: 'staying', owner: 'first', shards: [0], shardCount: 1 })
+    await database.fetch({ relay: 'staying', owner: 'first', shards: [0], shardCount: 1 })
     await second.renew('second', 'host-2')
     assert.equal(second.standing, 'foreign')
   })

@@ -1,6 +1,6 @@
 /** `perdure/postgres`: an outbox in the application's database. It uses the application's pool, and imports no database library. */
 
-export type { OutboxStatus } from '../store.js'
+export type { OutboxStatus } from '../database.js'
 export type { OutboxTransaction, Queryable } from './drivers.js'
 export {
   type OutboxHandle,

@@ -23,8 +23,8 @@ import type { Sendable } from '#runtime/core/handle/types.js'
 import { activeTrace } from '#runtime/core/observe/tracing.js'
 import { mintLastingId } from '#runtime/core/util/command-id.js'
 import { quietLogger } from '#runtime/core/util/default-logger.js'
+import { type Outbox, type OutboxStatus, outboxDatabase } from '../database.js'
 import { encodeCommand } from '../encoding.js'
-import { type Outbox, type OutboxStatus, outboxStore } from '../store.js'
 import {
   asPool,
   asTransaction,
@@ -158,7 +158,7 @@ export async function postgresOutbox(
   }
   let hasWarned = false
   return {
-    [outboxStore]: table,
+    [outboxDatabase]: table,
     in(transaction) {
       const client = asTransaction(transaction)
       if (client === undefined || transaction === pool)

@@ -12,13 +12,13 @@ import { SystemClock } from '#runtime/core/util/system-clock.js'
 import {
   type DeliveredRow,
   type EncodedCommand,
+  type OutboxDatabase,
   type OutboxOwner,
   type OutboxRow,
   type OutboxStatus,
-  type OutboxStore,
   RELEASED,
   type RowQuery,
-} from '../store.js'
+} from '../database.js'
 import type { Queryable } from './drivers.js'
 
 export const DEFAULT_TABLE = 'perdure_outbox'
@@ -152,7 +152,7 @@ interface TableOptions {
   readonly takeoverMs: number
 }
 
-export class OutboxTable implements OutboxStore {
+export class OutboxTable implements OutboxDatabase {
   readonly table: string
   readonly pollMs: number
   readonly takeoverMs: number
@@ -193,7 +193,11 @@ export class OutboxTable implements OutboxStore {
    * `renewed_at` is null after a clean stop, and `contested` means that a second store has been refused.
    * @param replaces the `renewal` at which another owner may be replaced; undefined if no owner may be
    */
-  async claim(storeId: string, host: string, replaces: string | undefined): ReturnType<OutboxStore['claim']> {
+  async claim(
+    storeId: string,
+    host: string,
+    replaces: string | undefined,
+  ): ReturnType<OutboxDatabase['claim']> {
     const rights = ['SELECT', 'INSERT', 'UPDATE'].map(
       right => `has_table_privilege(to_regclass($1), '${right}')`,
     )
@@ -257,7 +261,7 @@ export class OutboxTable implements OutboxStore {
     throw new UnavailableError(reason, row.address, false)
   }
 
-  async fetch({ relay, shards, shardCount, owner }: RowQuery): ReturnType<OutboxStore['fetch']> {
+  async fetch({ relay, shards, shardCount, owner }: RowQuery): ReturnType<OutboxDatabase['fetch']> {
     const ifOwner = `AND EXISTS (SELECT FROM ${this.#owners} WHERE outbox = ${this.#oid} AND store = $4)`
     // A process that stops releases the record, although other processes of its store may go on.
     const undoRelease = `kept AS (UPDATE ${this.#owners} SET renewed_at = now() WHERE store = $4 AND renewed_at IS NULL),`
@@ -316,7 +320,7 @@ export class OutboxTable implements OutboxStore {
     await this.#query(`DELETE FROM ${this.#name} WHERE address = $1`, [address])
   }
 
-  async eraseDelivered(all: Parameters<OutboxStore['eraseDelivered']>[0]): Promise<void> {
+  async eraseDelivered(all: Parameters<OutboxDatabase['eraseDelivered']>[0]): Promise<void> {
     const erasures = all.filter(({ ageMs }) => ageMs < this.#options.retainMs)
     if (erasures.length === 0) return
     // This statement reads the whole table, so it runs without the time limit of `#query`.

@@ -17,13 +17,13 @@ import type { HostLogger } from '#runtime/core/util/default-logger.js'
 import type { Endpoint } from '../../embedded/embedded-runtime.js'
 import { type ClusterErasure, ERASURE_VERB } from './cluster-erasure.js'
 import { type JournalTransfers, TRANSFER_VERB } from './journal-transfer.js'
-import { handleMemberVerb, type MemberViews } from './member-views.js'
+import { handleMemberVerb, type MemberVerbDeps } from './member-verbs.js'
 import { WireService } from './wire-service.js'
 
 export interface MemberEndpointsDeps {
   /** The API of the whole cluster, since public requests may be about actors of any shard. */
   readonly api: Transport
-  readonly views: MemberViews
+  readonly verbDeps: MemberVerbDeps
   readonly erasure: ClusterErasure
   readonly transfers: JournalTransfers
   /** The member's id. */
@@ -41,7 +41,7 @@ export interface MemberEndpointsDeps {
 
 /** Resolves once the servers know the subscriptions. */
 export async function openMemberEndpoints(deps: MemberEndpointsDeps): Promise<Endpoint> {
-  const { api, views, member, version, connection, layout, client, clock, limits, logger } = deps
+  const { api, verbDeps, member, version, connection, layout, client, clock, limits, logger } = deps
   const { names } = layout
   const retiring = new AbortController()
   const handler = new WireService({
@@ -58,7 +58,7 @@ export async function openMemberEndpoints(deps: MemberEndpointsDeps): Promise<En
   const service = await PublicService.open({ connection, names, clock, limits, version, member, handler })
   const stopServing = client.requests.serve(names.member(member, '*'), (verb, body) => {
     if (verb === TRANSFER_VERB) return deps.transfers.handle(body)
-    return verb === ERASURE_VERB ? deps.erasure.answer(body) : handleMemberVerb(views, verb, body)
+    return verb === ERASURE_VERB ? deps.erasure.answer(body) : handleMemberVerb(verbDeps, verb, body)
   })
   return {
     // Other members answer from now on. Errors do not matter: without a connection no request arrives.

@@ -7,7 +7,7 @@ import { UnavailableError } from '#actors/errors/errors.js'
 import { limits } from '#actors/limits/limits.js'
 import { STORED_NAME } from '#actors/model/stored-names.js'
 import type { ClusterAccess } from '#runtime/api/nats/connect-cluster.js'
-import type { BackupSettings, Drained, LocalShard, MemberReply } from './member-views.js'
+import type { BackupSettings, Drained, LocalShard, MemberReply } from './member-verbs.js'
 
 type ConnectedCluster = Pick<ClusterAccess, 'client' | 'layout'>
 

@@ -11,7 +11,7 @@ import { pathToFileURL } from 'node:url'
 import { toErrorValue } from '#actors/codec/codec.js'
 import { SetupError } from '#actors/errors/errors.js'
 import { behavior, type Definition } from '#actors/model/definition.js'
-import { type Outbox, outboxStore } from '#runtime/addons/outbox/store.js'
+import { type Outbox, outboxDatabase } from '#runtime/addons/outbox/database.js'
 import { isSource, type StreamSource } from '#runtime/addons/source/definition.js'
 import type { Hooks } from '#runtime/core/engine/index.js'
 
@@ -66,8 +66,8 @@ export async function exportedHooks(module: string): Promise<Hooks> {
 export async function exportedOutbox(module: string): Promise<Outbox | undefined> {
   const exported = await load(module)
   const outbox = (await (exported.outbox ?? Object(exported.default).outbox)) as Outbox | undefined
-  // Only a real outbox has the symbol `outboxStore`.
-  return outbox?.[outboxStore] && outbox
+  // Only a real outbox has the symbol `outboxDatabase`.
+  return outbox?.[outboxDatabase] && outbox
 }
 
 /** Returns the module's export `sources`, unless that is something other than a list of sources. */

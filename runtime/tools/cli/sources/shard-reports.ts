@@ -5,7 +5,7 @@
 import { limits } from '#actors/limits/limits.js'
 import { readCheckpoints, readTail, type ShardRow } from '#cluster/index.js'
 import { copiesOf } from '#runtime/hosts/member/api/member-replies.js'
-import type { LocalShard } from '#runtime/hosts/member/api/member-views.js'
+import type { LocalShard } from '#runtime/hosts/member/api/member-verbs.js'
 import type { ConnectedCluster } from './cluster.js'
 
 /** What is known about one shard. `perdure shards --json` prints it, so the names of its fields must not change. */

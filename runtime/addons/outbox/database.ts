@@ -1,16 +1,19 @@
-/** The interface of an outbox: a table in the application's database, whose rows are commands. */
+/**
+ * The interface of an outbox: a table in the application's database, whose rows are commands. A **store** is the data
+ * directory or the cluster to which the rows are delivered.
+ */
 
 import type { Address } from '#actors/model/address.js'
 
 /**
- * The key under which an outbox has its store. It is a registered symbol, because the command line and a program may
+ * The key under which an outbox has its database. It is a registered symbol, because the command line and a program may
  * each load a copy of Perdure.
  */
-export const outboxStore: unique symbol = Symbol.for('perdure.outbox')
+export const outboxDatabase: unique symbol = Symbol.for('perdure.outbox')
 
 /** What `postgresOutbox` returns, as `createRuntime` needs it. */
 export interface Outbox {
-  readonly [outboxStore]: OutboxStore
+  readonly [outboxDatabase]: OutboxDatabase
 }
 
 export interface EncodedCommand {
@@ -55,7 +58,7 @@ export interface OutboxOwner {
 
 export const RELEASED = 'released'
 
-export interface OutboxStore {
+export interface OutboxDatabase {
   readonly table: string
   readonly pollMs: number
   readonly takeoverMs: number

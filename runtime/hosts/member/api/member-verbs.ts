@@ -78,7 +78,7 @@ export type MemberReply =
   | ({ readonly ok: true } & Drained)
   | { readonly ok: false; readonly message: string }
 
-interface ViewedMember {
+interface ServedMember {
   readonly membership: Membership
   readonly broken: ReadonlyMap<number, unknown>
   readonly historyKeeper: { isFetching(shard: MemberShard): boolean }
@@ -88,24 +88,24 @@ interface ViewedMember {
   drain(): Promise<Drained>
 }
 
-export interface MemberViews extends BackupSettings {
-  readonly member: ViewedMember
+export interface MemberVerbDeps extends BackupSettings {
+  readonly member: ServedMember
   readonly shards: number
   readonly storage: StorageHealth
 }
 
 /** Never rejects. */
 export async function handleMemberVerb(
-  views: MemberViews,
+  verbDeps: MemberVerbDeps,
   verb: string,
   body: Uint8Array,
 ): Promise<Uint8Array> {
   const failure = (error: unknown): MemberReply => ({ ok: false, message: toErrorValue(error).message })
-  return encode(await replyTo(views, verb, body).catch(failure))
+  return encode(await replyTo(verbDeps, verb, body).catch(failure))
 }
 
 async function replyTo(
-  { member, shards, storage, storeId, redact }: MemberViews,
+  { member, shards, storage, storeId, redact }: MemberVerbDeps,
   verb: string,
   body: Uint8Array,
 ): Promise<MemberReply> {
@@ -127,8 +127,8 @@ async function replyTo(
   if (verb === 'confirm')
     return { ok: true, isConfirmed: member.movedJournals.confirm(decodeReceived(body) as JournalExtent) }
   if (verb === 'blobs') {
-    // The doctor checks that a sample of the referenced blobs exists. Only an owned `MemberShard` has a `shard`.
-    const owned = Array.from({ length: shards }, (_, shard) => member.shard(shard)?.shard ?? []).flat()
+    // The doctor checks that a sample of the referenced blobs exists.
+    const owned = Array.from({ length: shards }, (_, shard) => member.shard(shard)?.running ?? []).flat()
     return {
       ok: true,
       blobs: owned.flatMap(({ journal }) => journal.blobs.sample(Math.ceil(SAMPLED_BLOBS / shards))),
@@ -145,7 +145,7 @@ async function replyTo(
   return { ok: true, digest: copyDigest(journal, range) }
 }
 
-function localShard(member: ViewedMember, shard: number, storage: StorageHealth): LocalShard | undefined {
+function localShard(member: ServedMember, shard: number, storage: StorageHealth): LocalShard | undefined {
   const noSpace = storage.problemOfShard(shard)
   const { membership, broken } = member
   const error = broken.get(shard)
@@ -154,8 +154,8 @@ function localShard(member: ViewedMember, shard: number, storage: StorageHealth)
   if (error === undefined && journal === undefined) return undefined
   const epoch = membership.epochs.get(shard)
   const at = journal?.logPosition
-  const held = copy?.shard?.host.heldForCode.summary()
-  const waiting = copy?.shard?.inbox.size
+  const held = copy?.running?.host.heldForCode.summary()
+  const waiting = copy?.running?.inbox.size
   return {
     shard,
     role: error !== undefined ? 'broken' : copy?.isOwned ? 'owner' : 'standby',
