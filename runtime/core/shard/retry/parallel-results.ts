@@ -1,4 +1,9 @@
-/** Keeps the results of calls that began before a failure and succeeded after it, so that a retry does not repeat them. */
+/**
+ * Keeps the results of calls that began before a failure and succeeded after it, so that a retry does not repeat them.
+ *
+ * A retry takes the actor back to its state before the failure. The **undone** steps are the steps that the retry takes
+ * back: the step in which the failure reached the actor, and all later ones.
+ */
 
 import type { ResultCommand } from '#actors/model/command.js'
 import type { Invocation, Task } from '#actors/model/record.js'
@@ -32,7 +37,8 @@ export function withParallelResults(undone: readonly ReplayedStep[]): ParallelRe
     if (own.length === 0 || invocation.tasks.length === 0 || isStart) return invocation
     const tasks: Task[] = [...invocation.tasks]
     // A success marks its task as done, unless it is the last one that the invocation needs. The actor's code must get
-    // that result in a step, so the result is applied again, and `parked` keeps its task from running meanwhile.
+    // that result in a step, so the result is applied again. Meanwhile the task is `parked`, which is the state of a
+    // task that must not run, because its result is on its way.
     let unfinished = tasks.filter(({ state }) => state !== 'done').length
     for (const result of own) {
       const { task: index, attempt } = result.token
