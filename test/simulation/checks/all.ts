@@ -20,7 +20,7 @@ export function checkAll(evidence: Evidence): void {
   checkFamilies(evidence)
   for (const { durableModel } of evidence.shards) checkResults(durableModel, evidence.fail)
   checkWork(evidence)
-  for (const shard of evidence.shards) checkFold(shard, evidence)
+  for (const shard of evidence.shards) checkReplay(shard, evidence)
 }
 
 /** No work, command or timer is pending, no dead letter is unexpected, and every listed actor was committed. */
@@ -41,7 +41,7 @@ function checkRest({ journal, durableModel }: ShardEvidence, fail: Evidence['fai
 }
 
 /** Replaying the journal gives the stored records. */
-function checkFold({ journal, bindings }: ShardEvidence, { limits, fail }: Evidence): void {
+function checkReplay({ journal, bindings }: ShardEvidence, { limits, fail }: Evidence): void {
   const { differences } = verifyJournal(journal, bindings, limits)
   for (const { actor, seq, what } of differences)
     fail(`folded again, ${actor} differs at entry ${seq}: ${what}`)

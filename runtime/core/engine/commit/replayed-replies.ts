@@ -10,7 +10,7 @@ import { NoReplyError } from '#actors/errors/errors.js'
 import type { Outcome } from '#actors/model/command.js'
 import type { CallOutcome } from '../step/call-outcome.js'
 import { type ActorCall, outcomeIn, resultOfCall } from '../step/callers.js'
-import { entriesOf, foldTowards } from '../step/history.js'
+import { entriesOf, replayerTowards } from '../step/history.js'
 import type { OpenCommit } from './open-commit.js'
 
 /** How many entries after a call are searched for its reply. The search blocks the loop. */
@@ -39,13 +39,13 @@ function outcomeInHistory(open: OpenCommit, call: ActorCall, seq: number): CallO
   const { journal, bindings, limits } = open.options
   const { target, commandId } = call
   if (journal === undefined) return undefined
-  // `fold` begins at a stored state before the call, and replays the entries from there. Its `take` returns false if
-  // the entries that it needs were pruned.
-  const fold = foldTowards(target, seq - 1, journal, bindings, limits)
+  // `replayer` begins at a stored state before the call, and replays the entries from there. Its `take` returns false
+  // if the entries that it needs were pruned.
+  const replayer = replayerTowards(target, seq - 1, journal, bindings, limits)
   let failure: CallOutcome | undefined
-  for (const entry of entriesOf(journal, target, fold.seq, limits, seq + ENTRIES_MAX)) {
-    if (!fold.take(entry) || fold.instance === undefined) return undefined
-    const outcome = entry.seq < seq ? undefined : outcomeIn(fold.instance, commandId)
+  for (const entry of entriesOf(journal, target, replayer.seq, limits, seq + ENTRIES_MAX)) {
+    if (!replayer.take(entry) || replayer.instance === undefined) return undefined
+    const outcome = entry.seq < seq ? undefined : outcomeIn(replayer.instance, commandId)
     // An error with the status 'error' says that the workflow failed before it replied. A retry may have resumed the
     // workflow later, so the search goes on, and that failure is returned only if no other outcome follows.
     if (outcome !== undefined && 'error' in outcome && outcome.error.details?.status === 'error')

@@ -37,13 +37,13 @@ export class StrictReplay {
    * since a given entry, which is why each takes an entry. `hasStateOf` compares the replayed state with that entry's
    * digest, and `hasSameState` with another instance. `isAt` compares it with a stored record, and also checks `value`.
    */
-  readonly #fold: ReplayAcrossCode
+  readonly #replay: ReplayAcrossCode
   /** The last entry that was replayed with its recorded outcome. */
   #previous: JournalEntry | undefined
 
   constructor(deps: ReplayDeps) {
     this.#deps = deps
-    this.#fold = new ReplayAcrossCode(deps)
+    this.#replay = new ReplayAcrossCode(deps)
   }
 
   /** Replays the retained entries that have led to this record, up to the first difference. */
@@ -57,7 +57,7 @@ export class StrictReplay {
         break
       } catch (error) {
         this.skipped ??= { actor, seq: entry.seq, what: toErrorValue(error).message }
-        this.#fold.instance = undefined
+        this.#replay.instance = undefined
       }
     }
     return this
@@ -65,42 +65,42 @@ export class StrictReplay {
 
   /** Describes how the entry's result differs. @throws if it cannot be replayed */
   #take(entry: JournalEntry, present: ActorRecord): string | undefined {
-    const fold = this.#fold
+    const replay = this.#replay
     const snapshot = snapshotIn(entry)
     if (snapshot === undefined) this.#resumeBefore(entry)
     else if (this.#hasOtherStateThan(snapshot)) return OTHER_STATE
     this.#assertVersion(entry.address, versionBegunBy(entry))
-    const before = fold.instance
-    const step = fold.take(entry)
+    const before = replay.instance
+    const step = replay.take(entry)
     if (step === undefined)
-      return `the outcome was '${entry.outcome}', and is now ${describeOutcome(fold.lastResult!)}`
+      return `the outcome was '${entry.outcome}', and is now ${describeOutcome(replay.lastResult!)}`
     this.#previous = entry
     this.counts.add(entry, step, before)
     if (snapshot !== undefined) return undefined
-    // `value` is what today's code gives, and `fold.value` is the recorded value. An edit may have added substates.
+    // `value` is what today's code gives, and `replay.value` is the recorded value. An edit may have added substates.
     const { value } = snapshotOf(step.instance)
-    if (!extendsValue(value, fold.value))
-      return `it leads to state ${JSON.stringify(value)} now, and led to ${JSON.stringify(fold.value)}`
+    if (!extendsValue(value, replay.value))
+      return `it leads to state ${JSON.stringify(value)} now, and led to ${JSON.stringify(replay.value)}`
     const inDigest = digestDifference(entry, step.entry)
     // If only the digest of the state differs, `hasStateOf` compares again without the fields that edits have added.
-    if (inDigest && (effectsDiffer(entry, step.entry) || !fold.hasStateOf(entry))) return inDigest
-    // After a start or a reset, the fold continues from the stored record if there is one.
-    if (fold.instance !== step.instance && !fold.hasSameState(step.instance, entry)) return OTHER_STATE
+    if (inDigest && (effectsDiffer(entry, step.entry) || !replay.hasStateOf(entry))) return inDigest
+    // After a start or a reset, the replay continues from the stored record if there is one.
+    if (replay.instance !== step.instance && !replay.hasSameState(step.instance, entry)) return OTHER_STATE
     return entry.seq === present.seq && this.#hasOtherStateThan(present) ? OTHER_STATE : undefined
   }
 
   /** Begins with the stored record before the entry, if the entries before it were pruned or skipped. */
   #resumeBefore({ address, seq }: JournalEntry): void {
-    if (seq === (this.#fold.instance?.record.seq ?? 0) + 1) return
+    if (seq === (this.#replay.instance?.record.seq ?? 0) + 1) return
     const base = this.#deps.journal.recordAt(address, seq - 1)
     if (base?.seq !== seq - 1) throw new Error('the state before that entry is not kept')
     this.#assertVersion(address, base.version)
-    this.#fold.begin(base)
+    this.#replay.begin(base)
   }
 
   #hasOtherStateThan(stored: ActorRecord): boolean {
-    const isComparable = this.#fold.instance?.record.version === stored.version
-    return isComparable && this.#previous !== undefined && !this.#fold.isAt(stored, this.#previous)
+    const isComparable = this.#replay.instance?.record.version === stored.version
+    return isComparable && this.#previous !== undefined && !this.#replay.isAt(stored, this.#previous)
   }
 
   #assertVersion(address: Address, version: string | undefined): void {
