@@ -44,7 +44,7 @@ export {
   surveyLog,
 } from './log/survey-log.js'
 export { verifyPosition } from './log/verify-position.js'
-export { ClusterNotes } from './members/buckets.js'
+export { ClusterMetadata } from './members/buckets.js'
 export {
   agreeOnIdentity,
   agreeOnStoreId,

@@ -8,7 +8,7 @@ import type { Commit } from '#actors/model/commit.js'
 import type { LogPosition } from '#actors/ports/journal.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import type { Names } from '../connection/names.js'
-import { ClusterNotes } from '../members/buckets.js'
+import { ClusterMetadata } from '../members/buckets.js'
 import { followCommits, type ReaderDeps } from './commit-reader.js'
 import { logState } from './stream-reads.js'
 
@@ -114,7 +114,7 @@ class Comparison implements LogSurvey {
 /** Where a journal ends. Commits without entries, such as those of dead letters, advance only `end`. */
 export interface JournalLength {
   readonly position: number
-  /** Its last commit's place in the log. Absent in the notes of older members. */
+  /** Its last commit's place in the log. Absent if an older member wrote it. */
   readonly end?: Pick<LogPosition, 'incarnation' | 'sequence'> | undefined
 }
 
@@ -124,7 +124,7 @@ export function isLongerJournal(a: JournalLength, b: JournalLength): boolean {
   return (a.end.incarnation - b.end.incarnation || a.end.sequence - b.end.sequence) > 0
 }
 
-/** A note that a member's journal holds entries of a shard that the log has lost. */
+/** Says that a member's journal holds entries of a shard that the log has lost. */
 export interface LostTail extends JournalLength {
   /** The member that has the lost part. */
   readonly member: string
@@ -139,24 +139,24 @@ const key = (shard: number) => `lost.${shard}`
  * with a shorter journal must not continue such a shard, or acknowledged commits would be lost silently.
  */
 export class LostTails {
-  readonly #notes: ClusterNotes
+  readonly #metadata: ClusterMetadata
 
   constructor(connection: ClusterConnection, names: Names) {
-    this.#notes = new ClusterNotes(connection, names)
+    this.#metadata = new ClusterMetadata(connection, names)
   }
 
   get(shard: number): Promise<LostTail | undefined> {
-    return this.#notes.get<LostTail>(key(shard))
+    return this.#metadata.get<LostTail>(key(shard))
   }
 
-  /** Keeps the note of the longest journal. */
+  /** Stores the tail, unless a longer journal is known. */
   async note(shard: number, tail: LostTail): Promise<void> {
-    await this.#notes.update<LostTail>(key(shard), known =>
+    await this.#metadata.update<LostTail>(key(shard), known =>
       isLongerJournal(tail, known ?? { position: 0 }) ? tail : undefined,
     )
   }
 
   forget(shard: number): Promise<void> {
-    return this.#notes.delete(key(shard))
+    return this.#metadata.delete(key(shard))
   }
 }

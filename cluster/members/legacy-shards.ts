@@ -6,7 +6,7 @@
 import type { ClusterConnection } from '../connection/connection.js'
 import type { Names } from '../connection/names.js'
 import { DEFAULT_SHARDS } from '../streams/setup.js'
-import type { ClusterNotes } from './buckets.js'
+import type { ClusterMetadata } from './buckets.js'
 
 const FORMER_DEFAULT_SHARDS = 64
 
@@ -15,12 +15,12 @@ export async function exceedsDefaultShards(
   { jsm }: ClusterConnection,
   names: Names,
   hasLog: boolean,
-  notes: ClusterNotes | undefined,
+  metadata: ClusterMetadata | undefined,
 ): Promise<boolean | undefined> {
   const wasOwned = async (shard: number) => {
     const last = { last_by_subj: names.commits(shard) }
     if (hasLog && (await jsm.streams.getMessage(names.journalStream, last)) !== null) return true
-    return (await notes?.get(String(shard))) !== undefined
+    return (await metadata?.get(String(shard))) !== undefined
   }
   // Shards are numbered from 0, so the shard with the number `DEFAULT_SHARDS` exists only in a larger cluster. If shard
   // 0 has left no trace either, the servers tell nothing.

@@ -12,7 +12,7 @@ import { type KV, Kvm } from '@nats-io/kv'
 import { STORED_NAME } from '#actors/model/stored-names.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import type { Names } from '../connection/names.js'
-import { ClusterNotes, openBucket, updateKey } from './buckets.js'
+import { ClusterMetadata, openBucket, updateKey } from './buckets.js'
 
 /** The keys of the two settings in the members bucket. No member can have them as its id. */
 export const PAUSE_KEY = STORED_NAME.clusterPause
@@ -46,14 +46,14 @@ export interface SettingsDeps {
 
 export class OperatorSettings {
   readonly #deps: SettingsDeps
-  readonly #notes: ClusterNotes
+  readonly #metadata: ClusterMetadata
   #newest: Settings
   #saved: Settings
   #isRepairing = false
 
   constructor(deps: SettingsDeps) {
     this.#deps = deps
-    this.#notes = new ClusterNotes(deps.connection, deps.names)
+    this.#metadata = new ClusterMetadata(deps.connection, deps.names)
     this.#newest = deps.localSettings?.settings ?? {}
     this.#saved = this.#newest
   }
@@ -80,14 +80,14 @@ export class OperatorSettings {
     now: number,
     change: (known: Value | undefined) => Value | undefined,
   ): Promise<Value | undefined> {
-    this.observe(key, await this.#notes.get(key))
+    this.observe(key, await this.#metadata.get(key))
     const { value } = await updateKey<Value>(await this.#membersBucket(), key, stored => {
       const known = this.#observeAndPickNewer(key, stored) ?? stored
       const changed = change(known)
       return changed && { ...changed, changedAt: Math.max(now, (known?.changedAt ?? 0) + 1) }
     })
     this.observe(key, value)
-    await this.#updateNote(key)
+    await this.#updateMetadata(key)
     return value
   }
 
@@ -99,9 +99,9 @@ export class OperatorSettings {
     const { connection, names } = this.#deps
     const kv = await openBucket(connection.nc, names.membersBucket, replicas)
     for (const key of SETTING_KEYS) {
-      const note = await this.#notes.get<Setting>(key)
-      this.observe(key, note)
-      if (note === undefined && this.get(key) !== undefined && (await kv.get(key))?.operation !== 'PUT')
+      const copy = await this.#metadata.get<Setting>(key)
+      this.observe(key, copy)
+      if (copy === undefined && this.get(key) !== undefined && (await kv.get(key))?.operation !== 'PUT')
         this.#deps.onWarning?.(
           `NATS has lost the setting of the ${key === PAUSE_KEY ? 'pause' : 'format hold'}, so it is restored from this member's directory ` +
             "and may be outdated: check it with 'perdure doctor'",
@@ -126,11 +126,11 @@ export class OperatorSettings {
     const keys = Object.keys(this.#newest)
     for (const key of keys)
       await updateKey<Setting>(kv, key, stored => this.#observeAndPickNewer(key, stored))
-    for (const key of keys) await this.#updateNote(key)
+    for (const key of keys) await this.#updateMetadata(key)
   }
 
-  async #updateNote(key: string): Promise<void> {
-    await this.#notes.update<Setting>(key, stored => this.#observeAndPickNewer(key, stored))
+  async #updateMetadata(key: string): Promise<void> {
+    await this.#metadata.update<Setting>(key, stored => this.#observeAndPickNewer(key, stored))
   }
 
   /** The value that must replace a stored one, if any. */

@@ -3,11 +3,10 @@
  * the replica's newest state. Two things tell whose the replica is:
  * - The mark is a random value that a journal stores for each location that it was replicated to. The replica is a copy
  *   of the journal, so it has the same mark.
- * - The note is a file in the directory with the time of the last write to that location. A restored directory has
- *   none.
+ * - A file in the directory has the time of the last write to that location. A restored directory has none.
  *
- * The replica is downloaded and compared only if it has files of unknown origin that are later than the note, or if
- * there is no note.
+ * The replica is downloaded and compared only if it has files of unknown origin that are later than that time, or if
+ * there is no such file.
  */
 import { constants, existsSync, readFileSync, rmSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
@@ -61,8 +60,8 @@ export class ReplicaGuard {
   readonly #replicaId: string
   readonly #files: JournalFiles
   readonly #db: () => Connection
-  readonly #note: string
-  #hasNoteFailed = false
+  readonly #lastWriteFile: string
+  #hasRecordingFailed = false
   /**
    * The comparison that all calls of `check` share. A refusal stays here. After another failure the next call retries.
    */
@@ -73,7 +72,7 @@ export class ReplicaGuard {
     this.#replicaId = replicaId
     this.#files = journalFiles(directory)
     this.#db = db
-    this.#note = join(directory, `replicated-${replicaId.slice(0, 16)}`)
+    this.#lastWriteFile = join(directory, `replicated-${replicaId.slice(0, 16)}`)
   }
 
   /**
@@ -101,18 +100,18 @@ export class ReplicaGuard {
   }
 
   /**
-   * Notes the time at which this directory last wrote to the replica. A lost or outdated note costs only a download.
+   * Notes the time at which this directory last wrote to the replica. A lost or outdated file costs only a download.
    */
   async noteWrite(onError: (reason: string) => void): Promise<void> {
     const flag = constants.O_WRONLY | constants.O_CREAT
     if (!this.isPassed) return
     try {
-      await writeFile(this.#note, String(Date.now()), { flag })
-      this.#hasNoteFailed = false
+      await writeFile(this.#lastWriteFile, String(Date.now()), { flag })
+      this.#hasRecordingFailed = false
     } catch (error) {
-      if (!this.#hasNoteFailed)
+      if (!this.#hasRecordingFailed)
         onError(`could not note the upload, so the next start downloads the replica: ${String(error)}`)
-      this.#hasNoteFailed = true
+      this.#hasRecordingFailed = true
     }
   }
 
@@ -120,7 +119,7 @@ export class ReplicaGuard {
   async #compare(): Promise<void> {
     const { state, files } = await this.#litestream.replica()
     this.hasFoundGaps = state === 'incomplete'
-    const isRestored = !existsSync(this.#note)
+    const isRestored = !existsSync(this.#lastWriteFile)
     // An empty or incomplete replica cannot be restored, so there is nothing to download and compare.
     if (state !== 'complete' || (!isRestored && this.#hasWrittenAll(files))) return
     // A restored directory may give up the replica's later commits, unless the restore has left the file `keepReplica`.
@@ -150,11 +149,11 @@ export class ReplicaGuard {
 
   /**
    * Returns whether this directory has written all files of the replica. A file is its own if it is not later than the
-   * note. The last uploads before a crash are later, but Litestream's local files still have them. Another directory
-   * would have begun with a copy of its whole journal and a snapshot, and would have the newest transaction.
+   * last noted write. The last uploads before a crash are later, but Litestream's local files still have them. Another
+   * directory would have begun with a copy of its whole journal and a snapshot, and would have the newest transaction.
    */
   #hasWrittenAll(files: readonly ReplicaFile[]): boolean {
-    const notedAt = Number(readFileSync(this.#note, 'utf8'))
+    const notedAt = Number(readFileSync(this.#lastWriteFile, 'utf8'))
     if (Number.isNaN(notedAt)) return false
     const isLocal = ({ level, name, bytes }: ReplicaFile) =>
       level === 0 && bytes > 0 && fileBytes(join(this.#files.litestreamPages, '0', name)) === bytes

@@ -6,7 +6,7 @@ import { sourcesIn } from '#actors/model/source.js'
 import type { Journal } from '#actors/ports/journal.js'
 import {
   assertRestoreComplete,
-  ClusterNotes,
+  ClusterMetadata,
   OperatorSettings,
   Reservation,
   readTables,
@@ -69,9 +69,9 @@ async function whileReserved<Result>(
   work: (reservation: Reservation) => Promise<Result>,
 ): Promise<Result> {
   const { connection, layout, clock, signal, onProgress } = deps
-  const notes = new ClusterNotes(connection, layout.names)
-  await waitForServers(deps, () => assertRestoreComplete(notes, layout.names.name))
-  const reservation = await Reservation.takeWhenFree(notes, clock, () => {
+  const metadata = new ClusterMetadata(connection, layout.names)
+  await waitForServers(deps, () => assertRestoreComplete(metadata, layout.names.name))
+  const reservation = await Reservation.takeWhenFree(metadata, clock, () => {
     signal.throwIfAborted()
     onProgress('waiting for another backup to end, or to expire if it was killed')
   })

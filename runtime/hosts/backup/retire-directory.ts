@@ -13,7 +13,7 @@ import {
 } from '#journal/index.js'
 import { readPause, writePause } from '#runtime/core/shard/pause-file.js'
 import { readRetiredAt, readRetiredBy, writeRetiredBy } from '#runtime/core/shard/retired-file.js'
-import { sourceNote } from '#runtime/core/shard/source-note.js'
+import { sourceMarker } from '#runtime/core/shard/source-marker.js'
 import type { Move } from './move-file.js'
 import { PendingDeadlines } from './pending-deadlines.js'
 import type { RebuildDeps } from './rebuild.js'
@@ -63,10 +63,10 @@ function readFacts(path: string): Omit<Move, 'runId'> {
       })
     const deadlines = new PendingDeadlines()
     deadlines.addJournal(journal)
-    // A source goes on after the move only if it has run in this very directory, which its note shows, and does not
-    // still wait for an operator after an earlier restore.
+    // A source goes on after the move only if it has run in this very directory, which its marker file shows, and does
+    // not still wait for an operator after an earlier restore.
     const sources = [...sourcesIn(journal.taken())]
-      .filter(([name, { isRestored }]) => !isRestored && sourceNote(path, name).exists())
+      .filter(([name, { isRestored }]) => !isRestored && sourceMarker(path, name).exists())
       .map(([name]) => name)
     return { sources, pause: readPause(path), deadlines: deadlines.list(), warnings: [] }
   } finally {

@@ -1,7 +1,7 @@
 /** A member's metrics as text: those of the engine, over all its shards, and those of its part in the cluster. */
 import type { Clock } from '#actors/ports/clock.js'
 import { within } from '#actors/ports/timers.js'
-import type { ClusterCommitLog, ClusterNotes, StreamRow } from '#cluster/index.js'
+import type { ClusterCommitLog, ClusterMetadata, StreamRow } from '#cluster/index.js'
 import { groupLags } from '#runtime/api/verbs/system/group-lags.js'
 import { LagCounter, type ReadEvents } from '#runtime/api/verbs/system/lag.js'
 import { stuckCounts } from '#runtime/api/verbs/system/stuck-counts.js'
@@ -13,7 +13,7 @@ import { suspendedCounts } from '#runtime/core/shard/suspended-counts.js'
 import type { HostLogger } from '#runtime/core/util/default-logger.js'
 import { RepeatedFailures } from '#runtime/core/util/repeated-failures.js'
 import type { StorageHealth } from '#runtime/core/util/storage-health.js'
-import { lastClusterBackupAt } from './api/backup-notes.js'
+import { lastClusterBackupAt } from './api/backup-metadata.js'
 import type { MemberCounts, WatchedMember } from './member-health.js'
 import type { MemberShard } from './shards/member-shard.js'
 
@@ -33,7 +33,7 @@ export class MemberMetrics {
   readonly engine: EngineMetrics
   readonly cluster: ClusterMetrics
   readonly #load = new MemberLoad()
-  readonly #notes: ClusterNotes
+  readonly #metadata: ClusterMetadata
   readonly #clock: Clock
   readonly #failures: RepeatedFailures
   readonly #lags: LagCounter
@@ -44,7 +44,7 @@ export class MemberMetrics {
   constructor(
     engine: EngineMetrics,
     cluster: ClusterMetrics,
-    notes: ClusterNotes,
+    metadata: ClusterMetadata,
     clock: Clock,
     logger: HostLogger,
     readEvents: ReadEvents,
@@ -53,7 +53,7 @@ export class MemberMetrics {
     this.#readStreams = readStreams
     this.#lags = new LagCounter(readEvents)
     this.#failures = new RepeatedFailures(logger)
-    this.#notes = notes
+    this.#metadata = metadata
     this.#clock = clock
     this.engine = engine
     this.cluster = cluster
@@ -64,7 +64,7 @@ export class MemberMetrics {
       stateOf(member, deps.log),
       member.isConnected ? this.#countMissingReplicas() : new Map<string, number>(),
       member.isConnected
-        ? this.#failures.watch('read the time of the last backup', lastClusterBackupAt(this.#notes))
+        ? this.#failures.watch('read the time of the last backup', lastClusterBackupAt(this.#metadata))
         : undefined,
     ])
     // If the time cannot be read now, the last known one is reported.

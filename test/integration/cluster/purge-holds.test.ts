@@ -6,7 +6,7 @@ import { ClusterCut } from '#cluster/backup/cut.js'
 import { BlobBucket } from '#cluster/blobs/blob-bucket.js'
 import { SentRetention } from '#cluster/checkpoints/sent-retention.js'
 import { namesOf } from '#cluster/connection/names.js'
-import { CheckpointStore, ClusterNotes, isNeededByBackup, Reservation } from '#cluster/index.js'
+import { CheckpointStore, ClusterMetadata, isNeededByBackup, Reservation } from '#cluster/index.js'
 import { SystemClock } from '#runtime/core/util/system-clock.js'
 import { HistoryKeeper } from '#runtime/hosts/member/history/history-keeper.js'
 import { connect } from '#runtime/index.js'
@@ -33,7 +33,11 @@ test('commands, messages, commits and blobs stay until a backup releases its res
   const fixture = await RepairFixture.open(t)
   const member = await fixture.start('a', {}, PURGE_OFTEN)
   const connection = await connectionFor(t, fixture.server.url)
-  const reservation = await Reservation.take('backup', new ClusterNotes(connection, names), new SystemClock())
+  const reservation = await Reservation.take(
+    'backup',
+    new ClusterMetadata(connection, names),
+    new SystemClock(),
+  )
   t.after(() => reservation.abandon())
   await reservation.needMessages(true)
 
@@ -75,11 +79,11 @@ test('a backup holds commands and messages back before it makes its cut', async 
   const fixture = await RepairFixture.open(t)
   const member = await fixture.start('a')
   await add(member, 's-1', 1)
-  const notes = new ClusterNotes(await connectionFor(t, fixture.server.url), names)
+  const metadata = new ClusterMetadata(await connectionFor(t, fixture.server.url), names)
   const { make } = ClusterCut
   let wereHeld = false
   t.mock.method(ClusterCut, 'make', async (deps: Parameters<typeof make>[0]) => {
-    wereHeld = await isNeededByBackup('messages', { notes, clock: new SystemClock() })
+    wereHeld = await isNeededByBackup('messages', { metadata, clock: new SystemClock() })
     return make(deps)
   })
   await using client = await connect({

@@ -1,11 +1,11 @@
-/** The notes by which a backup or a restore reserves a cluster, and lost notes of settings. */
+/** The keys by which a backup or a restore reserves a cluster, and lost copies of settings. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TimeoutError } from '@nats-io/transport-node'
 import { limits } from '#actors/limits/limits.js'
 import { namesOf } from '#cluster/connection/names.js'
 import { NewCluster } from '#cluster/index.js'
-import { ClusterNotes, openBucket } from '#cluster/members/buckets.js'
+import { ClusterMetadata, openBucket } from '#cluster/members/buckets.js'
 import { OperatorSettings, PAUSE_KEY } from '#cluster/members/operator-settings.js'
 import { isBeingRestored, Reservation } from '#cluster/members/reservations.js'
 import { commitForm } from '#journal/index.js'
@@ -25,7 +25,7 @@ test('a reservation says why it could not be renewed, once it has expired', asyn
     renew = callback
     return () => {}
   })
-  const reservation = await Reservation.take('backup', new ClusterNotes(connection, names), clock)
+  const reservation = await Reservation.take('backup', new ClusterMetadata(connection, names), clock)
   const warningAfter = async (ms: number) => {
     now += ms
     renew()
@@ -59,25 +59,25 @@ test('a restore that stood still leaves the cluster to the one that took over, a
   timers[0]?.()
   await assert.rejects(first.remove(), lost)
   assert.match(String(first.warning), lost)
-  assert.equal(await isBeingRestored(second.notes), false)
+  assert.equal(await isBeingRestored(second.metadata), false)
   assert.equal(
     (await connection.jsm.streams.info(namesOf().journalStream)).created,
     second.layout.journalCreated,
   )
 
-  const backup = await Reservation.take('backup', second.notes, clock)
+  const backup = await Reservation.take('backup', second.metadata, clock)
   now += 31_000
   await backup.needMessages(true)
   assert.match(String(backup.warning), /stood still/)
 
-  const ending = await Reservation.take('restore', second.notes, clock)
-  const note = await second.notes.get('restore')
+  const ending = await Reservation.take('restore', second.metadata, clock)
+  const stored = await second.metadata.get('restore')
   now += 31_000
-  await Reservation.take('restore', second.notes, clock)
+  await Reservation.take('restore', second.metadata, clock)
   // Its release had read the note before it stood still.
-  t.mock.method(second.notes, 'get', async () => note, { times: 1 })
+  t.mock.method(second.metadata, 'get', async () => stored, { times: 1 })
   await assert.rejects(ending.release(), lost)
-  assert.equal(await isBeingRestored(second.notes), true)
+  assert.equal(await isBeingRestored(second.metadata), true)
 })
 
 test('a restore that completes just after another has read its note is not deleted', async t => {
@@ -162,16 +162,16 @@ test('a restore that stood still before its reservation writes nothing to a clus
 test('a release that arrives late leaves the reservation of the next restore', async t => {
   const connection = await connectionFor(t, (await serverFor(t)).url)
   await openBucket(connection.nc, namesOf().shardsBucket, 1)
-  const notes = new ClusterNotes(connection, namesOf())
-  const reservation = await Reservation.takeUnused(notes, new SystemClock())
+  const metadata = new ClusterMetadata(connection, namesOf())
+  const reservation = await Reservation.takeUnused(metadata, new SystemClock())
   assert.ok(reservation)
   const request = connection.nc.request.bind(connection.nc)
   t.mock.method(connection.nc, 'request', async (...args: Parameters<typeof request>) => {
-    if (args[2]?.headers?.has('KV-Operation')) await notes.update('restore', () => ({ id: 'next' }))
+    if (args[2]?.headers?.has('KV-Operation')) await metadata.update('restore', () => ({ id: 'next' }))
     return request(...args)
   })
   await assert.rejects(reservation.release(), /has lost its reservation/)
-  assert.equal(await isBeingRestored(notes), true)
+  assert.equal(await isBeingRestored(metadata), true)
 })
 
 test('a restore waits for a bucket that does not respond yet', async t => {
@@ -179,7 +179,10 @@ test('a restore waits for a bucket that does not respond yet', async t => {
   await openBucket(connection.nc, namesOf().shardsBucket, 1)
   const request = connection.nc.request.bind(connection.nc)
   t.mock.method(connection.nc, 'request', () => request('nobody'), { times: 1 })
-  const reservation = await Reservation.takeUnused(new ClusterNotes(connection, namesOf()), new SystemClock())
+  const reservation = await Reservation.takeUnused(
+    new ClusterMetadata(connection, namesOf()),
+    new SystemClock(),
+  )
   assert.ok(reservation)
   await reservation.release()
 })
@@ -193,9 +196,9 @@ test('a restore whose first write got no reply does not take its own note for th
     throw new TimeoutError()
   }
   t.mock.method(connection.nc, 'request', loseReply, { times: 1 })
-  const notes = new ClusterNotes(connection, namesOf())
-  const reservation = await Reservation.takeUnused(notes, new SystemClock())
+  const metadata = new ClusterMetadata(connection, namesOf())
+  const reservation = await Reservation.takeUnused(metadata, new SystemClock())
   assert.ok(reservation)
-  assert.equal(await Reservation.takeUnused(notes, new SystemClock()), undefined)
+  assert.equal(await Reservation.takeUnused(metadata, new SystemClock()), undefined)
   await reservation.release()
 })

@@ -8,8 +8,8 @@ import type { Command } from '#actors/model/command.js'
 import type { Journal, StoredDeadLetter } from '#actors/ports/journal.js'
 import { awaits } from '../step/apply-result.js'
 
-/** The scope of this module's notes in the journal's metadata. */
-const NOTES = '$deadLetters'
+/** The scope of this module's values in the journal's metadata. */
+const METADATA_SCOPE = '$deadLetters'
 const WARNING_MS = 7 * 86_400_000
 /** How many letters `expiresSoonAt` reads at most, while it skips held and awaited ones. */
 const SEARCHED_MAX = 100
@@ -44,17 +44,18 @@ export class DeadLetterAges {
     now: number,
     runtime?: { readonly ageMs: number; readonly isEventTime: boolean },
   ) {
-    // The first runtime that has limits notes the position and time of its start. A reader writes no note, and assumes
+    // The first runtime that has limits notes the position and time of its start. A reader writes nothing, and assumes
     // the present if there is none.
     const first = JSON.stringify({ position: journal.position, at: now })
     const since = runtime
-      ? journal.putMetadataOnce(NOTES, 'limited since', first)
-      : journal.getMetadata(NOTES, 'limited since')
+      ? journal.putMetadataOnce(METADATA_SCOPE, 'limited since', first)
+      : journal.getMetadata(METADATA_SCOPE, 'limited since')
     const noted = notedAge(journal)
     this.#journal = journal
     this.#since = JSON.parse(since ?? first)
     this.#ageMs = runtime?.ageMs ?? noted.ageMs
-    if (this.#ageMs !== noted.ageMs) journal.putMetadataOnce(NOTES, `age ${noted.count}`, `${this.#ageMs}`)
+    if (this.#ageMs !== noted.ageMs)
+      journal.putMetadataOnce(METADATA_SCOPE, `age ${noted.count}`, `${this.#ageMs}`)
     // The first period begins before any position, so the letters that exist already age from this start.
     this.#periods = runtime?.isEventTime ? [{ from: -1, began: now, ended: now }] : undefined
   }
@@ -116,14 +117,14 @@ export function lettersExpireAt(journal: Journal, now: number): number | undefin
 }
 
 /**
- * Returns the age limit that the journal noted last, and the number of notes. A note cannot be changed, so each change
- * of the limit adds one.
+ * Returns the age limit that the journal noted last, and the number of stored limits. A stored limit cannot be changed,
+ * so each change of the limit adds one.
  */
 function notedAge(journal: Journal): { readonly ageMs: number; readonly count: number } {
   let ageMs: number = limits.deadLetterAgeMsMax
   for (let count = 0; ; count++) {
-    const note = journal.getMetadata(NOTES, `age ${count}`)
-    if (note === undefined) return { ageMs, count }
-    ageMs = Number(note)
+    const stored = journal.getMetadata(METADATA_SCOPE, `age ${count}`)
+    if (stored === undefined) return { ageMs, count }
+    ageMs = Number(stored)
   }
 }

@@ -12,7 +12,7 @@ import {
   type ClusterCommitLog,
   type ClusterConnection,
   type ClusterLayout,
-  type ClusterNotes,
+  type ClusterMetadata,
   type LostTails,
   streamInfo,
 } from '#cluster/index.js'
@@ -25,7 +25,7 @@ interface EmptyShardsDeps {
   readonly connection: ClusterConnection
   readonly layout: ClusterLayout
   readonly log: Pick<ClusterCommitLog, 'last'>
-  readonly notes: ClusterNotes
+  readonly metadata: ClusterMetadata
   readonly lostTails: LostTails
   readonly logger: HostLogger
   readonly acceptShardLoss: boolean
@@ -61,8 +61,8 @@ export class EmptyShards {
     const readable = new Set(copies.map(({ shard }) => shard))
     // `file.copies` lists the journals that the directory should have, and `shardsIn` those that it has.
     const missing = [...file.copies, ...shardsIn(path)].filter(shard => !readable.has(shard))
-    await this.#deps.notes.update<Recovery>(RECOVERY, note => {
-      const known = note?.incarnation === incarnation ? note : undefined
+    await this.#deps.metadata.update<Recovery>(RECOVERY, stored => {
+      const known = stored?.incarnation === incarnation ? stored : undefined
       if (known?.directories.includes(id)) return undefined
       return {
         incarnation,
@@ -79,7 +79,7 @@ export class EmptyShards {
    * @throws UnavailableError when the shard would start empty, and may have had actors.
    */
   async assertNothingLost(shard: number, wasOwned: boolean): Promise<void> {
-    const { layout, log, lostTails, notes, logger, acceptShardLoss } = this.#deps
+    const { layout, log, lostTails, metadata, logger, acceptShardLoss } = this.#deps
     const { incarnation } = layout
     const [last, { messages, last_seq: written }] = await Promise.all([
       log.last(shard),
@@ -109,14 +109,14 @@ export class EmptyShards {
       )
     if (doubt !== undefined)
       logger.error({ shard, reason: doubt }, 'a shard starts empty, and may have had actors')
-    // A member may still come back with a journal from the earlier log. This note keeps that journal from being given
+    // A member may still come back with a journal from the earlier log. This key keeps that journal from being given
     // up for the shard that starts empty now.
-    if (incarnation > 1) await notes.update(emptyKey(shard), () => ({ incarnation }))
+    if (incarnation > 1) await metadata.update(emptyKey(shard), () => ({ incarnation }))
   }
 
   async wasStartedEmpty(shard: number): Promise<boolean> {
-    const note = await this.#deps.notes.get<{ readonly incarnation: number }>(emptyKey(shard))
-    return note?.incarnation === this.#deps.layout.incarnation
+    const stored = await this.#deps.metadata.get<{ readonly incarnation: number }>(emptyKey(shard))
+    return stored?.incarnation === this.#deps.layout.incarnation
   }
 
   /** @throws UnavailableError when the log was lost while this member ran: the new one says nothing about the shard. */
@@ -132,9 +132,9 @@ export class EmptyShards {
 
   /** Returns why the shard may have had actors before the log was recreated, or undefined if nothing suggests that. */
   async #doubtAfterLoss(shard: number): Promise<string | undefined> {
-    const { layout, notes } = this.#deps
+    const { layout, metadata } = this.#deps
     if (layout.incarnation === 1) return undefined
-    const recovery = await notes.get<Recovery>(RECOVERY)
+    const recovery = await metadata.get<Recovery>(RECOVERY)
     if (recovery?.incarnation !== layout.incarnation || recovery.roster === undefined)
       return 'the log was recreated, and no started member knows which members the cluster had'
     const absent = Object.entries(recovery.roster.members).filter(

@@ -3,7 +3,7 @@ import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { syncDirectory } from '#journal/index.js'
 
-export function sourceNote(directory: string, source: string): { exists(): boolean; write(): void } {
+export function sourceMarker(directory: string, source: string): { exists(): boolean; write(): void } {
   const file = join(directory, `source-${source}`)
   return {
     exists: () => existsSync(file),
