@@ -232,8 +232,8 @@ export function parseJsonWithBlobs(json: string): unknown {
 }
 
 /** An encoded reference begins with its kind, followed by the headers of its list and of its hash. */
-const MARK = Buffer.from('\xa4blob', 'latin1')
-const HASH_AT = MARK.length + 3
+const MARKER = Buffer.from('\xa4blob', 'latin1')
+const HASH_AT = MARKER.length + 3
 
 /**
  * The hashes of the blobs that encoded bytes refer to, also within nested encodings, without decoding them. Bytes that only look like a
@@ -242,8 +242,8 @@ const HASH_AT = MARK.length + 3
 export function blobHashesIn(encoded: Uint8Array): string[] {
   const bytes = Buffer.from(encoded.buffer, encoded.byteOffset, encoded.length)
   const hashes = new Set<string>()
-  for (let at = bytes.indexOf(MARK); at !== -1; at = bytes.indexOf(MARK, at + MARK.length)) {
-    // A reference is encoded as `{ '\0': ['blob', [hash, …]] }`, so its key NUL is two bytes before the mark.
+  for (let at = bytes.indexOf(MARKER); at !== -1; at = bytes.indexOf(MARKER, at + MARKER.length)) {
+    // A reference is encoded as `{ '\0': ['blob', [hash, …]] }`, so its key NUL is two bytes before the marker.
     const hash = bytes[at - 2] === 0 && bytes.toString('latin1', at + HASH_AT, at + HASH_AT + HASH_CHARS)
     if (isBlobHash(hash)) hashes.add(hash)
   }

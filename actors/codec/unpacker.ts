@@ -4,7 +4,7 @@
  */
 import type { Packr } from 'msgpackr'
 
-const MARK = Buffer.from('\uFEFF')
+const BYTE_ORDER_MARK = Buffer.from('\uFEFF')
 
 /** The size of the header for each of the type bytes 0xc0 to 0xdf. A value of a fixed size counts as all header. */
 export const HEADER_BYTES = [
@@ -40,7 +40,7 @@ export function unpackerOf(packr: Packr): (bytes: Uint8Array) => unknown {
   if (!drops(packr.pack('\uFEFF'.padEnd(1_000)))) return bytes => packr.unpack(bytes)
   return given => {
     const bytes = Buffer.isBuffer(given) ? given : Buffer.from(given.buffer, given.byteOffset, given.length)
-    return packr.unpack(bytes.includes(MARK) ? withDoubledMarks(bytes, drops) : given)
+    return packr.unpack(bytes.includes(BYTE_ORDER_MARK) ? withDoubledMarks(bytes, drops) : given)
   }
 }
 
@@ -60,10 +60,14 @@ function withDoubledMarks(bytes: Buffer, drops: (string: Uint8Array) => boolean)
     const shortLength = type >= 0xa0 && type < 0xc0 ? type - 0xa0 : 0
     const end = data + (lengthBytes === undefined ? shortLength : bytes.readUIntBE(at + 1, lengthBytes))
     const isString = type >= STRING_8 && type <= STRING_32 && end <= bytes.length
-    if (isString && MARK.equals(bytes.subarray(data, data + MARK.length)) && drops(bytes.subarray(at, end))) {
+    if (
+      isString &&
+      BYTE_ORDER_MARK.equals(bytes.subarray(data, data + BYTE_ORDER_MARK.length)) &&
+      drops(bytes.subarray(at, end))
+    ) {
       const header = Buffer.of(STRING_32, 0, 0, 0, 0)
-      header.writeUInt32BE(end - data + MARK.length, 1)
-      parts.push(bytes.subarray(copied, at), header, MARK)
+      header.writeUInt32BE(end - data + BYTE_ORDER_MARK.length, 1)
+      parts.push(bytes.subarray(copied, at), header, BYTE_ORDER_MARK)
       copied = data
     }
     at = end

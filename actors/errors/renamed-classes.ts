@@ -24,7 +24,7 @@ function isMinified(name: string): boolean {
  * Removes what a bundler adds to a name even if it does not minify. A class that refers to itself becomes `_Expired`,
  * and the second of two classes with one name becomes `Declined2` or `Declined$1`.
  */
-function withoutBundlerMarks(name: string): string {
+function withoutBundlerMarkers(name: string): string {
   return name.replace(/^_|(?<=[a-z])[2-9]$|\$\d+$/g, '')
 }
 
@@ -62,7 +62,7 @@ export function minifiedClass(stored: ErrorValue): string | undefined {
 export function unmatchedName(error: ErrorValue | undefined, names: readonly string[]): string | undefined {
   if (error === undefined || names.length === 0) return undefined
   const { name, cause } = error
-  if (!isMinified(name) && !names.includes(withoutBundlerMarks(name))) return unmatchedName(cause, names)
+  if (!isMinified(name) && !names.includes(withoutBundlerMarkers(name))) return unmatchedName(cause, names)
   const quoted = names.map(listed => `'${listed}'`).join(', ')
   return `the error class '${name}' seems to be minified or renamed by a bundler, so it cannot match ${quoted} in 'nonRetryable', and its errors are retried. ${KEEP_NAMES}`
 }
@@ -74,7 +74,7 @@ export function renamedClassesIn(value: unknown): string[] {
   // The loop also visits the parts that it adds.
   for (const part of parts) {
     if (!(part instanceof Error || Array.isArray(part) || isPlainObject(part))) continue
-    const renamed = listedNamesOf(part).find(name => isMinified(name) || withoutBundlerMarks(name) !== name)
+    const renamed = listedNamesOf(part).find(name => isMinified(name) || withoutBundlerMarkers(name) !== name)
     if (renamed !== undefined) notes.add(renamedNote(renamed, part as ErrorValue))
     for (const inner of Object.values(part)) if (typeof inner === 'object') parts.add(inner)
   }

@@ -115,8 +115,8 @@ function messageId(target: Address, commandId: string, repeat: number): string {
 }
 
 /** First character of the key in a group's subject. */
-const GROUP_MARK = '+'
-const AT_KEY = `.${GROUP_MARK}`
+const GROUP_MARKER = '+'
+const AT_KEY = `.${GROUP_MARKER}`
 
 export interface PackedCommand {
   /** Key of the actor's root, as in an address. */
@@ -135,7 +135,7 @@ const LENGTH_BYTES = 4 + 4 + 4
  */
 export function commandGroupAddress(type: string, shard: number, shards: number): Address {
   for (let number = 0; ; number++) {
-    const address = `${type}/${GROUP_MARK}${number}` as Address
+    const address = `${type}/${GROUP_MARKER}${number}` as Address
     if (shardOf(address, shards) === shard) return address
   }
 }

@@ -1,8 +1,8 @@
 /**
  * Keeps a journal from overwriting a replica that another directory has written. Litestream would take the journal for
  * the replica's newest state. Two things tell whose the replica is:
- * - The mark is a random value that a journal stores for each location that it was replicated to. The replica is a copy
- *   of the journal, so it has the same mark.
+ * - The marker is a random value that a journal stores for each location that it was replicated to. The replica is a
+ *   copy of the journal, so it has the same marker.
  * - A file in the directory has the time of the last write to that location. A restored directory has none.
  *
  * The replica is downloaded and compared only if it has files of unknown origin that are later than that time, or if
@@ -20,8 +20,8 @@ import { readFingerprint } from '../sqlite/tables/facts.js'
 import { SegmentTable } from '../sqlite/tables/segment-table.js'
 import { Litestream, type LitestreamOptions, type ReplicaFile, SNAPSHOT_LEVEL } from './litestream.js'
 
-/** The scope of the metadata that holds the marks. Backups and restores carry metadata along. */
-const MARK = '$replica'
+/** The scope of the metadata that holds the markers. Backups and restores carry metadata along. */
+const MARKER_SCOPE = '$replica'
 
 const ADVICE =
   "restore the replica into an empty directory with 'perdure restore REPLICA_URL DIRECTORY', or name an empty replica to continue with this directory"
@@ -76,14 +76,14 @@ export class ReplicaGuard {
   }
 
   /**
-   * Gives a journal its mark for this location, if it has none yet.
+   * Gives a journal its marker for this location, if it has none yet.
    * @throws SetupError `JournalMissing` if it has none and the replica is not empty; Litestream's errors
    */
-  async claim(journal: Pick<Journal, 'putMetadataOnce'>, mark: string): Promise<void> {
-    if (this.#markIn(this.#db()) !== undefined) return
+  async claim(journal: Pick<Journal, 'putMetadataOnce'>, marker: string): Promise<void> {
+    if (this.#markerIn(this.#db()) !== undefined) return
     if ((await this.#litestream.replica()).state !== 'empty')
       throw this.#refusal('was never replicated to this location, but its replica is not empty')
-    journal.putMetadataOnce(MARK, this.#replicaId, mark)
+    journal.putMetadataOnce(MARKER_SCOPE, this.#replicaId, marker)
     this.isPassed = true
   }
 
@@ -134,7 +134,7 @@ export class ReplicaGuard {
       rmSync(folder, { recursive: true, force: true })
       await this.#litestream.download(file)
       replica = openDatabase(file, { fileMustExist: true })
-      if (this.#markIn(replica) !== this.#markIn(this.#db()))
+      if (this.#markerIn(replica) !== this.#markerIn(this.#db()))
         throw this.#refusal('was replicated to this location, but the replica is now that of another journal')
       if (this.#hasCommitsOf(replica)) return
       if (!isRestored) throw this.#refusal('lacks commits that another directory has added to its replica')
@@ -165,8 +165,8 @@ export class ReplicaGuard {
     })
   }
 
-  #markIn(db: Connection): string | undefined {
-    return readFingerprint(db, MARK, this.#replicaId)
+  #markerIn(db: Connection): string | undefined {
+    return readFingerprint(db, MARKER_SCOPE, this.#replicaId)
   }
 
   /** Returns whether this journal has the replica's newest commit, and so all commits before it. */

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { brotliDecompressSync, constants } from 'node:zlib'
 import Database from 'better-sqlite3'
-import { COMPRESSED_HEAD_BYTES, COMPRESSED_MARK, decompressed } from '#journal/segment/compression.js'
+import { COMPRESSED_HEAD_BYTES, COMPRESSED_MARKER, decompressed } from '#journal/segment/compression.js'
 
 const PAGE_BYTES = 8192
 const COMPRESSED_VALUES = `SELECT bytes FROM segment_entries UNION ALL SELECT record FROM actor
@@ -37,7 +37,7 @@ function contains(file: string, text: string): boolean {
   // In a block file of NATS a message lies in one piece.
   const span = file.endsWith('.blk') ? bytes.length : PAGE_BYTES
   // Finds streams in deleted rows, free pages and the write-ahead log too, as far as they lie in one page.
-  for (let at = bytes.indexOf(COMPRESSED_MARK); at !== -1; at = bytes.indexOf(COMPRESSED_MARK, at + 1))
+  for (let at = bytes.indexOf(COMPRESSED_MARKER); at !== -1; at = bytes.indexOf(COMPRESSED_MARKER, at + 1))
     if (beginningOf(bytes.subarray(at + COMPRESSED_HEAD_BYTES, at + span)).includes(text)) return true
   return basename(file) === 'journal.db' && valuesIn(bytes).some(value => decompressed(value)?.includes(text))
 }
@@ -60,7 +60,7 @@ function beginningOf(stream: Buffer): Buffer {
 
 /** Reads the rows from a copy in memory, so that a running program is not disturbed. */
 function valuesIn(file: Buffer): Buffer[] {
-  if (!file.includes(COMPRESSED_MARK)) return []
+  if (!file.includes(COMPRESSED_MARKER)) return []
   // The header's two bytes that ask for a write-ahead log.
   const db = new Database(file.fill(1, 18, 20))
   try {

@@ -2,13 +2,13 @@
  * Stores the large record of an active actor in chunks, so that a step writes only those that it has changed. The content decides where
  * a chunk ends, so an insertion moves no other boundary.
  *
- * The actor's row then holds `CHUNKED_MARK` and the hashes of the chunks as JSON, with the checksum of the whole record. Triggers delete
- * the chunks that a row no longer names (schema.ts).
+ * The actor's row then holds `CHUNKED_MARKER` and the hashes of the chunks as JSON, with the checksum of the whole
+ * record. Triggers delete the chunks that a row no longer names (schema.ts).
  */
 
 import { hash } from 'node:crypto'
 import type { Connection } from '../../files/database.js'
-import { CHUNKED_MARK, chunksNamedIn, isChunkedIn } from './schema.js'
+import { CHUNKED_MARKER, chunksNamedIn, isChunkedIn } from './schema.js'
 
 export const CHUNKED_BYTES_MIN = 64 * 1024
 const CHUNK_BYTES_MIN = 4 * 1024
@@ -36,7 +36,7 @@ export function chunked(record: Buffer): ChunkedRecord {
     at += chunk.length
   }
   const names = JSON.stringify(chunks.map(([name]) => name))
-  return { list: Buffer.concat([CHUNKED_MARK, Buffer.from(names)]), chunks: new Map(chunks) }
+  return { list: Buffer.concat([CHUNKED_MARKER, Buffer.from(names)]), chunks: new Map(chunks) }
 }
 
 /**
@@ -66,7 +66,7 @@ export function writeChunks(db: Connection, actor: number, chunks: ChunkedRecord
 }
 
 export function isChunked(record: Buffer): boolean {
-  return record.length > CHUNKED_MARK.length && record.readUInt32LE(0) === CHUNKED_MARK.readUInt32LE(0)
+  return record.length > CHUNKED_MARKER.length && record.readUInt32LE(0) === CHUNKED_MARKER.readUInt32LE(0)
 }
 
 /** Returns whether the table of chunks exists. It does not while a downgrade to a release without it is possible. */

@@ -36,8 +36,8 @@ export function stateName(path: string): string {
   return path === '[]' ? 'the machine' : `the state '${JSON.parse(path).join('.')}'`
 }
 
-/** Makes the note in an actor's record that an `invoke` or `after` of an active state has never been started. */
-export function markOf(kind: WorkMark['kind'], { id, state, name }: StateWork): WorkMark {
+/** Makes the work mark in an actor's record that an `invoke` or `after` of an active state has never been started. */
+export function workMarkOf(kind: WorkMark['kind'], { id, state, name }: StateWork): WorkMark {
   return { kind, id, state, name, status: 'unbegun' }
 }
 
@@ -54,7 +54,7 @@ export function missedAtImport({
   const unbegun = invokesOf(nodes).filter(({ id }) => !Object.hasOwn(children, id))
   const transient = nodes.filter(node => node.always?.some(({ guard, target }) => !guard && target))
   return {
-    marks: unbegun.map(invoke => markOf('invoke', invoke)),
+    marks: unbegun.map(invoke => workMarkOf('invoke', invoke)),
     logs: transient.map(node => ({ level: 'warn', fields: {}, message: alwaysNote(node), isOnce: 'type' })),
   }
 }

@@ -11,7 +11,7 @@ import type { ActorLogic, Effect, Step, StepContext } from '#actors/model/logic.
 import { childInstance, type PlainRecord } from '#actors/model/record.js'
 import type { WorkMark } from '#actors/model/work-mark.js'
 import { runDeterministically } from '../../common/deterministic-window.js'
-import { markOf, type StateWork, stateName } from '../interpreter/state-work.js'
+import { type StateWork, stateName, workMarkOf } from '../interpreter/state-work.js'
 import { readStored, storedNodes } from '../interpreter/stored-state.js'
 import { machineOf } from '../machine-of.js'
 import { delaysOf, type Pairs } from './pairing.js'
@@ -42,7 +42,7 @@ export function editedMarks<Work extends StateWork>(
     ...marks.filter(({ status }) => status === 'removed'),
     ...begun
       .filter(old => !successors.has(old) && !running.has(old.id))
-      .map((old): WorkMark => ({ ...markOf(kind, old), status: 'removed' })),
+      .map((old): WorkMark => ({ ...workMarkOf(kind, old), status: 'removed' })),
   ]
   // Added work may be removed work that has come back, if the two have the same name or their states are nested.
   const mayHaveRun = (work: Work): boolean =>
@@ -52,10 +52,10 @@ export function editedMarks<Work extends StateWork>(
     ...new Map(removed.map(mark => [`${mark.state} ${mark.name}`, mark])).values(),
     ...[...successors].flatMap(([old, next]) => {
       const status = statusOf(old)
-      return status === undefined ? [] : { ...markOf(kind, next), status }
+      return status === undefined ? [] : { ...workMarkOf(kind, next), status }
     }),
     ...added.map(
-      (work): WorkMark => ({ ...markOf(kind, work), status: mayHaveRun(work) ? 'unclear' : 'unbegun' }),
+      (work): WorkMark => ({ ...workMarkOf(kind, work), status: mayHaveRun(work) ? 'unclear' : 'unbegun' }),
     ),
   ]
 }

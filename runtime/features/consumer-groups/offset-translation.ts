@@ -134,8 +134,8 @@ export class OffsetTranslation {
   move(event: OldEvent, shard: number, write: Write): void {
     const { inLog, inJournal } = event
     const originalId = (inLog ?? inJournal)?.originalId
-    // Before the write: find the groups that still need the event, and the marks that must be stored with it.
-    const marks: Record<string, { isRead?: boolean; id?: string }> = {}
+    // Before the write: find the groups that still need the event, and the annotations that must be stored with it.
+    const annotations: Record<string, { isRead?: boolean; id?: string }> = {}
     const neededIn = new Set<keyof NewOffsets>()
     for (const group of this.#groups.values()) {
       const { source, key, log, stopped } = group
@@ -147,14 +147,18 @@ export class OffsetTranslation {
       if (unread !== undefined) stopped.add(log === 'stream' ? 0 : shard)
       if (needed !== undefined) neededIn.add(log)
       if (log === 'stream') continue
-      // A redelivery must keep its idempotency key. So the event gets a mark if this group knows it by another id than
-      // `originalId`.
+      // A redelivery must keep its idempotency key. So the event gets an annotation if this group knows it by another
+      // id than `originalId`.
       const id = needed && (event.groups?.[key]?.id ?? needed.originalId)
-      if (id !== undefined && id !== originalId) marks[key] = { id }
-      // The group has read this event, but its offset has stopped at an earlier one. The mark makes it skip the event.
-      if (unread === undefined && stopped.has(shard)) marks[key] = { ...marks[key], isRead: true }
+      if (id !== undefined && id !== originalId) annotations[key] = { id }
+      // The group has read this event, but its offset has stopped at an earlier one. The annotation makes it skip the
+      // event.
+      if (unread === undefined && stopped.has(shard)) annotations[key] = { ...annotations[key], isRead: true }
     }
-    const written = write({ originalId, groups: Object.keys(marks).length > 0 ? marks : undefined }, neededIn)
+    const written = write(
+      { originalId, groups: Object.keys(annotations).length > 0 ? annotations : undefined },
+      neededIn,
+    )
     for (const group of this.#groups.values()) {
       // After the write: note the new offset of a pending event or a dead letter, and advance each group that has not
       // stopped.

@@ -14,7 +14,7 @@ import {
 import type { Command } from '#actors/model/command.js'
 import { shardOf } from '#cluster/connection/names.js'
 import { ClusterCommitLog, type ShardLog } from '#cluster/log/commit-log.js'
-import { COMPRESSED_MARK, compressed } from '#journal/segment/compression.js'
+import { COMPRESSED_MARKER, compressed } from '#journal/segment/compression.js'
 import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
 import { commitsOf, type LogMember, memberFor } from '#test/support/cluster-log.js'
 import { Link } from '#test/support/faults/link.js'
@@ -472,7 +472,10 @@ test('commits are compressed once all members read format 6, and a search of the
     const commit = maker.make([{ address: 'order/o-1', event: { type: 'NOTE', text } }])
     await log.append(commit)
     const { body } = (await stored(member)).at(-1)!
-    assert.deepEqual([body.indexOf(COMPRESSED_MARK) === 0, body.includes(text)], [format === 6, format === 5])
+    assert.deepEqual(
+      [body.indexOf(COMPRESSED_MARKER) === 0, body.includes(text)],
+      [format === 6, format === 5],
+    )
     assert.deepEqual(member.form.unpack(body).entries, commit.entries)
     await until(
       () =>
@@ -554,7 +557,7 @@ test('a commit is one message, and is compressed unless it has only a few small 
     const commit = maker.make(Array.from({ length: entries }, (_, n) => ({ address: `order/o-${n}`, event })))
     await log.append(commit)
     const { body } = (await stored(member)).at(-1)!
-    assert.equal(body.indexOf(COMPRESSED_MARK) === 0, isCompressed, `${entries} entries`)
+    assert.equal(body.indexOf(COMPRESSED_MARKER) === 0, isCompressed, `${entries} entries`)
     assert.deepEqual(member.form.unpack(body).entries, commit.entries)
   }
   assert.equal((await stored(member)).length, 1 + cases.length)

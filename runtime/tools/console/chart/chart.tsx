@@ -6,7 +6,7 @@ import { useLoaded } from '../api/queries.js'
 import { Badge, Button } from '../ui/controls.js'
 import { Loading, Notice } from '../ui/states.js'
 import { Text } from '../ui/text.js'
-import { countText, Drawing, type Marks, type StateCount } from './drawing.js'
+import { countText, Drawing, type Highlights, type StateCount } from './drawing.js'
 import { type Box, boxesAt, type Graph, graphOf, labelOf, trailOf } from './graph.js'
 import { type Layout, layoutOf } from './layout.js'
 
@@ -43,7 +43,7 @@ export function Chart({ chart, label, active = [], trail = [], counts, href }: C
   })
   const [wantsList, setWantsList] = useState(false)
   const [zoom, setZoom] = useState(1)
-  const marks: Marks = {
+  const highlights: Highlights = {
     ...useMemo(() => trailOf(graph, trail), [graph, JSON.stringify(trail)]),
     active: boxesAt(graph, active),
     // A state without any actors, not even failed ones, is drawn as if it had no count.
@@ -80,12 +80,12 @@ export function Chart({ chart, label, active = [], trail = [], counts, href }: C
       )}
       {wantsList || !canDraw ? (
         <section class="chart-viewport" tabIndex={0} aria-label={`${label}, as a list`}>
-          <StateList boxes={isDrawable ? graph.root.children : [graph.root]} marks={marks} />
+          <StateList boxes={isDrawable ? graph.root.children : [graph.root]} highlights={highlights} />
         </section>
       ) : layout.data === undefined ? (
         <Loading />
       ) : (
-        <Viewport graph={graph} layout={layout.data} marks={marks} label={label} zoom={zoom} />
+        <Viewport graph={graph} layout={layout.data} highlights={highlights} label={label} zoom={zoom} />
       )}
       {isDrawable && graph.root.lines.length > 0 && (
         <p class="chart-root muted small">
@@ -102,13 +102,13 @@ const FITTED_SCALE_MIN = 0.75
 interface ViewportProps {
   readonly graph: Graph
   readonly layout: Layout
-  readonly marks: Marks
+  readonly highlights: Highlights
   readonly label: string
   readonly zoom: number
 }
 
 /** Scrolls to the first active, failing or occupied state, and again when the active ones change. */
-function Viewport({ graph, layout, marks, label, zoom }: ViewportProps) {
+function Viewport({ graph, layout, highlights, label, zoom }: ViewportProps) {
   const frame = useRef<HTMLElement>(null)
   const [width, setWidth] = useState(0)
   useLayoutEffect(() => {
@@ -121,12 +121,12 @@ function Viewport({ graph, layout, marks, label, zoom }: ViewportProps) {
   }, [])
   const scale = zoom * Math.min(1, Math.max(FITTED_SCALE_MIN, (width - 1) / layout.width))
   const leaves = graph.boxes.filter(box => box.children.length === 0)
-  const current = leaves.find(box => marks.active.has(box))
+  const current = leaves.find(box => highlights.active.has(box))
   useEffect(() => {
     const first =
       current ??
-      leaves.find(box => marks.countOf(box)?.retrying || marks.countOf(box)?.failed) ??
-      leaves.find(box => marks.countOf(box)) ??
+      leaves.find(box => highlights.countOf(box)?.retrying || highlights.countOf(box)?.failed) ??
+      leaves.find(box => highlights.countOf(box)) ??
       leaves[0]!
     const rect = layout.rects.get(first.id)!
     const { clientWidth, clientHeight } = frame.current!
@@ -137,17 +137,17 @@ function Viewport({ graph, layout, marks, label, zoom }: ViewportProps) {
   }, [layout, current, zoom, width > 0])
   return (
     <section ref={frame} class="chart-viewport" tabIndex={0} aria-label={`${label}, scrollable`}>
-      <Drawing graph={graph} layout={layout} marks={marks} scale={scale} label={label} />
+      <Drawing graph={graph} layout={layout} highlights={highlights} scale={scale} label={label} />
     </section>
   )
 }
 
-function StateList({ boxes, marks }: { boxes: readonly Box[]; marks: Marks }) {
+function StateList({ boxes, highlights }: { boxes: readonly Box[]; highlights: Highlights }) {
   return (
     <ul class="chart-list">
       {boxes.map(box => {
         const { path, key, type, invokes, transitions } = box.state
-        const count = marks.countOf(box)
+        const count = highlights.countOf(box)
         return (
           <li key={box.id}>
             <div class="row">
@@ -156,12 +156,12 @@ function StateList({ boxes, marks }: { boxes: readonly Box[]; marks: Marks }) {
               </strong>
               {type !== 'atomic' && type !== 'compound' && <Badge>{type}</Badge>}
               {box.parent?.state.initial === path && <Badge>initial</Badge>}
-              {marks.active.has(box) ? (
+              {highlights.active.has(box) ? (
                 <Badge tone="info">active</Badge>
               ) : (
-                marks.visited.has(box) && <Badge>visited</Badge>
+                highlights.visited.has(box) && <Badge>visited</Badge>
               )}
-              {count && <a href={marks.href?.(path)}>{countText(count)}</a>}
+              {count && <a href={highlights.href?.(path)}>{countText(count)}</a>}
             </div>
             {[
               ...invokes.map(name => `invoke ${name}`),
@@ -173,7 +173,7 @@ function StateList({ boxes, marks }: { boxes: readonly Box[]; marks: Marks }) {
                 <Text>{text}</Text>
               </div>
             ))}
-            {box.children.length > 0 && <StateList boxes={box.children} marks={marks} />}
+            {box.children.length > 0 && <StateList boxes={box.children} highlights={highlights} />}
           </li>
         )
       })}

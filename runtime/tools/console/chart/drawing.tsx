@@ -25,7 +25,7 @@ export interface StateCount {
 }
 
 /** What a chart says about its states, besides their structure. */
-export interface Marks extends Trail {
+export interface Highlights extends Trail {
   readonly active: ReadonlySet<Box>
   countOf(box: Box): StateCount | undefined
   readonly href: ((path: string) => string) | undefined
@@ -34,7 +34,7 @@ export interface Marks extends Trail {
 interface DrawingProps {
   readonly graph: Graph
   readonly layout: Layout
-  readonly marks: Marks
+  readonly highlights: Highlights
   readonly scale: number
   readonly label: string
 }
@@ -43,13 +43,13 @@ interface DrawingProps {
  * SVG paints later elements over earlier ones. So the order is: states with children, the arrows to their initial
  * states, the other arrows, their labels, and last the states without children.
  */
-export function Drawing({ graph, layout, marks, scale, label }: DrawingProps) {
+export function Drawing({ graph, layout, highlights, scale, label }: DrawingProps) {
   const { width, height, rects, routes } = layout
-  const isTaken = (arrow: Arrow) => arrow.links.some(link => marks.taken.has(link))
+  const isTaken = (arrow: Arrow) => arrow.links.some(link => highlights.taken.has(link))
   const boxes = (isLeaf: boolean) =>
     graph.boxes
       .filter(box => box.parent !== undefined && (box.children.length === 0) === isLeaf)
-      .map(box => <State key={box.id} box={box} rect={rects.get(box.id)!} marks={marks} />)
+      .map(box => <State key={box.id} box={box} rect={rects.get(box.id)!} highlights={highlights} />)
   // Taken arrows come last, to lie above the others.
   const arrows = graph.arrows.toSorted((a, b) => Number(isTaken(a)) - Number(isTaken(b)))
   return (
@@ -89,11 +89,11 @@ export function Drawing({ graph, layout, marks, scale, label }: DrawingProps) {
   )
 }
 
-function State({ box, rect, marks }: { box: Box; rect: Rect; marks: Marks }) {
+function State({ box, rect, highlights }: { box: Box; rect: Rect; highlights: Highlights }) {
   const { state, parent, children } = box
-  const count = marks.countOf(box)
-  const isActive = marks.active.has(box)
-  const link = count === undefined ? undefined : marks.href?.(state.path)
+  const count = highlights.countOf(box)
+  const isActive = highlights.active.has(box)
+  const link = count === undefined ? undefined : highlights.href?.(state.path)
   const name = [state.path, isActive && 'active', count && countText(count)].filter(Boolean).join(', ')
   // A line that is only `→ target` does not name its events, so the tooltip adds them.
   const details = box.lines.map(({ text, link }) =>
@@ -104,7 +104,7 @@ function State({ box, rect, marks }: { box: Box; rect: Rect; marks: Marks }) {
     'data-path': state.path,
     'data-kind': children.length === 0 ? 'leaf' : parent?.state.type === 'parallel' ? 'region' : 'parent',
     'data-active': isActive || undefined,
-    'data-visited': marks.visited.has(box) || undefined,
+    'data-visited': highlights.visited.has(box) || undefined,
     'data-occupied': count !== undefined || undefined,
     'data-problem': count?.failed ? 'failed' : count?.retrying ? 'retrying' : undefined,
   }
@@ -114,7 +114,7 @@ function State({ box, rect, marks }: { box: Box; rect: Rect; marks: Marks }) {
       {state.type === 'history' ? (
         <History isDeep={state.isDeepHistory} />
       ) : (
-        <Contents {...{ box, rect, marks, count }} />
+        <Contents {...{ box, rect, highlights, count }} />
       )}
     </g>
   )
@@ -167,12 +167,12 @@ function History({ isDeep }: { isDeep: boolean | undefined }) {
 function Contents({
   box,
   rect,
-  marks,
+  highlights,
   count,
 }: {
   box: Box
   rect: Rect
-  marks: Marks
+  highlights: Highlights
   count?: StateCount | undefined
 }) {
   const { width, height } = rect
@@ -190,7 +190,7 @@ function Contents({
         <text
           key={index}
           class="chart-line"
-          data-taken={(link && marks.taken.has(link)) || undefined}
+          data-taken={(link && highlights.taken.has(link)) || undefined}
           x={SIZES.padding}
           y={SIZES.title + index * SIZES.line + 2}
         >

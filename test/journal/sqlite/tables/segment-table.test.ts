@@ -4,7 +4,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import Database from 'better-sqlite3'
-import { COMPRESSED_MARK } from '#journal/segment/compression.js'
+import { COMPRESSED_MARKER } from '#journal/segment/compression.js'
 import { createRuntime } from '#runtime/index.js'
 import { counter } from '#test/support/control-child.js'
 import { CommitMaker, noise } from '#test/support/journal-commits.js'
@@ -98,7 +98,7 @@ for (const allowsDowngrade of [false, true])
       values.map(bytes => bytes.length > text.length),
       [allowsDowngrade, allowsDowngrade],
     )
-    assert.equal(readFileSync(join(path, 'journal.db')).includes(COMPRESSED_MARK), !allowsDowngrade)
+    assert.equal(readFileSync(join(path, 'journal.db')).includes(COMPRESSED_MARKER), !allowsDowngrade)
     const second = open()
     assert.deepEqual(second.read('order/1')?.record.state, state)
     assert.deepEqual((second.entries('order/1', 0, 1)[0]!.command as { event: unknown }).event, event)
