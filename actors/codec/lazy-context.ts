@@ -22,28 +22,28 @@ export function decodeLazily<Snapshot extends { readonly context: unknown }>(
   decode: (bytes: Uint8Array) => Snapshot,
 ): Snapshot {
   if (root === undefined) return decode(bytes)
-  // A part has `SLOTS` slots for each item. `place` is the first slot of the context, and `start` is the position in
-  // `bytes` at which the context's value begins.
-  const place =
+  // A part has `SLOTS` slots for each item. `contextSlot` is the first slot of the context, and `start` is the position
+  // in `bytes` at which the context's value begins.
+  const contextSlot =
     root.kind === 'list' ? SLOTS : root.slots.findIndex((key, at) => at % SLOTS === 0 && key === 'context')
-  const context = root.slots[place + VALUE]
+  const context = root.slots[contextSlot + VALUE]
   if (!isPart(context) || context.kind !== 'object') return decode(bytes)
-  const start = bytes.length - root.length + root.offsetOf(place + SLOTS) - context.length
-  // `pieces` collects the bytes, with null in place of each large field's value. `omitted` has the slots of those
+  const start = bytes.length - root.length + root.offsetOf(contextSlot + SLOTS) - context.length
+  // `chunks` collects the bytes, with null in place of each large field's value. `omitted` has the slots of those
   // fields.
-  const pieces: Uint8Array[] = []
+  const chunks: Uint8Array[] = []
   const omitted: number[] = []
   let from = 0
   for (let at = 0; at < context.slots.length; at += SLOTS) {
     // `copyOf` builds no special values other than dates, so a field with any other is decoded. Such a value may be a
     // reference to a child, which only the actor's logic can restore.
     if (!isLarge(context, at) || (flagsOf(context.slots[at + VALUE]) & HAS_OTHER_SPECIAL) !== 0) continue
-    pieces.push(bytes.subarray(from, start + context.offsetOf(at) + encodedLength(context.slots[at])), NULL)
+    chunks.push(bytes.subarray(from, start + context.offsetOf(at) + encodedLength(context.slots[at])), NULL)
     omitted.push(at)
     from = start + context.offsetOf(at + SLOTS)
   }
   if (omitted.length === 0) return decode(bytes)
-  const snapshot = decode(Buffer.concat([...pieces, bytes.subarray(from)]))
+  const snapshot = decode(Buffer.concat([...chunks, bytes.subarray(from)]))
   for (const at of omitted) setField(snapshot.context as Record<string, unknown>, context, at)
   return snapshot
 }

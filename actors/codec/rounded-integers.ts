@@ -4,7 +4,7 @@ const PATH_CHARS_MAX = 200
 
 export const ROUNDED = 'is an integer beyond 2^53, and may have been rounded: send it as a string'
 
-interface Place {
+interface Located {
   readonly value: unknown
   readonly path: string
 }
@@ -14,14 +14,14 @@ interface Place {
  * may have any depth.
  */
 export function roundedIntegerIn(parsed: unknown): string | undefined {
-  const places: Place[] = [{ value: parsed, path: '' }]
-  for (const { value, path } of places) {
+  const found: Located[] = [{ value: parsed, path: '' }]
+  for (const { value, path } of found) {
     if (isUnsafe(value)) return path.replace(/^\./, '').slice(0, PATH_CHARS_MAX)
     if (typeof value !== 'object' || value === null) continue
     const isList = Array.isArray(value)
     for (const [name, field] of isList ? value.entries() : Object.entries(value))
       if (typeof field === 'object' || isUnsafe(field))
-        places.push({ value: field, path: isList ? `${path}[${name}]` : `${path}.${name}` })
+        found.push({ value: field, path: isList ? `${path}[${name}]` : `${path}.${name}` })
   }
   return undefined
 }

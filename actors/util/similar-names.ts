@@ -66,6 +66,6 @@ function isMistyped(written: string, name: string): boolean {
 
 /** Whether two adjacent letters are swapped. */
 function isSwapped(written: string, name: string): boolean {
-  const at = [...name].findIndex((letter, index) => letter !== written[index])
+  const at = [...name].findIndex((character, index) => character !== written[index])
   return written === `${name.slice(0, at)}${name[at + 1]}${name[at]}${name.slice(at + 2)}`
 }

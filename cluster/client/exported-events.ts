@@ -35,8 +35,8 @@ export interface MissingEvents {
   readonly hasGap: boolean
 }
 
-/** The place of an event in the journal, and in the commit log. Its offset is `<position>.<number>`. */
-interface Place {
+/** The position of an event in the journal, and in the commit log. Its offset is `<position>.<number>`. */
+interface EventPosition {
   /** The position of the entry that has published the event. */
   readonly position: number
   /** The event's number among those of that entry, from 1. */
@@ -49,7 +49,7 @@ interface Cursor {
   /** Reading continues after this sequence of the stream. */
   sequence: number
   /** The last event of the shard up to there. */
-  last?: Place
+  last?: EventPosition
   /** Whether no event is missing between the reader's offset and that sequence. */
   isComplete: boolean
 }
@@ -124,7 +124,7 @@ export class ExportedEvents {
     for (let high = state.last_seq; high - cursor.sequence > PAGE_MESSAGES_MAX; ) {
       const middle = Math.floor((cursor.sequence + high) / 2)
       for (const message of (await fetchAfter(middle, type, this.#deps)).messages) {
-        const last = this.#placeOf(message, cursor.last)
+        const last = this.#positionOf(message, cursor.last)
         if (last === undefined) continue
         if (last.position >= position) break
         cursor = { sequence: message.seq, last, isComplete: true }
@@ -146,14 +146,15 @@ export class ExportedEvents {
     for (const message of messages) {
       if (bytes >= PAGE_BYTES_MAX) return { events, isAtEnd: false }
       const { headers, data } = message
-      const place = this.#placeOf(message, cursor.last)
-      if (place !== undefined && place.position >= until.position) return { events, isAtEnd: true }
+      const eventPosition = this.#positionOf(message, cursor.last)
+      if (eventPosition !== undefined && eventPosition.position >= until.position)
+        return { events, isAtEnd: true }
       cursor.sequence = message.seq
-      // An event that a restore has written has no place in this journal. It is skipped, so the reader may miss it.
+      // An event that a restore has written has no position in this journal. It is skipped, so the reader may miss it.
       if (headers?.has(HEADER.originalId)) cursor.isComplete = false
-      if (place === undefined || headers === undefined) continue
-      cursor.last = place
-      const offset = `${place.position}.${place.number}`
+      if (eventPosition === undefined || headers === undefined) continue
+      cursor.last = eventPosition
+      const offset = `${eventPosition.position}.${eventPosition.number}`
       const address = headers.get(HEADER.address)
       // An event that the reader already has proves that no later one has expired. Of the later events, only those of
       // root actors are returned.
@@ -168,11 +169,11 @@ export class ExportedEvents {
   }
 
   /**
-   * Returns the place of a message's event in the shard's journal. It is undefined for a notice, for another shard's
+   * Returns the position of a message's event in the shard's journal. It is undefined for a notice, for another shard's
    * event, and for a second copy. It is also undefined for an event from before a restore or a loss of the log, whose
    * position may belong to another entry now.
    */
-  #placeOf({ headers }: JsMsg, last: Place | undefined): Place | undefined {
+  #positionOf({ headers }: JsMsg, last: EventPosition | undefined): EventPosition | undefined {
     const { incarnation, shards } = this.#deps.layout
     if (headers === undefined || isNotice(headers) || headers.has(HEADER.originalId)) return undefined
     const source = sourceOf(headers)

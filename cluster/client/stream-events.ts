@@ -70,7 +70,7 @@ async function* pages(request: Input<'eventLog'>, deps: Deps): AsyncGenerator<Ev
           request.unexported === 'skip' ? undefined : messages.find(message => isNewNotice(message, offset))
         if (notice !== undefined) {
           const { events } = pageOf(messages.slice(0, messages.indexOf(notice)), offset, created, deps)
-          yield { events, offset: `${placeBefore(notice)}.${notice.seq - 1}.${created}` }
+          yield { events, offset: `${positionBefore(notice)}.${notice.seq - 1}.${created}` }
           throw unexportedError(request.type)
         }
         const page = pageOf(messages, offset, created, deps)
@@ -83,8 +83,10 @@ async function* pages(request: Input<'eventLog'>, deps: Deps): AsyncGenerator<Ev
   }
 }
 
-/** Returns the place in the log just before an omission notice. A notice follows its commit, so no event is there. */
-function placeBefore({ headers }: JsMsg): string {
+/**
+ * Returns the position in the log just before an omission notice. A notice follows its commit, so no event is there.
+ */
+function positionBefore({ headers }: JsMsg): string {
   const { incarnation, sequence } = required(headers && sourceOf(headers), 'a notice was copied from the log')
   return `${incarnation}.${sequence - 1}`
 }

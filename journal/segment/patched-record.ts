@@ -175,8 +175,8 @@ export function withoutPatch(bytes: Buffer, applied: StateAt): Buffer {
     }
   // Only the state was patched. So the stored row is kept, and its prefix is written again without the flags.
   const { state } = applied
-  const pieces = state instanceof SplitBytes ? [state.head.bytes, state.tail] : [state]
-  const whole = Buffer.concat([bytes.subarray(0, stateAt(bytes)), ...pieces])
+  const parts = state instanceof SplitBytes ? [state.head.bytes, state.tail] : [state]
+  const whole = Buffer.concat([bytes.subarray(0, stateAt(bytes)), ...parts])
   whole.writeUInt32LE(stateAt(bytes) - RECORD_HEAD_BYTES, 0)
   return whole
 }

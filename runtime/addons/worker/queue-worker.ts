@@ -11,7 +11,7 @@ import type { LeasedTask } from '#actors/contract/queues.js'
 import type { ActivitySource } from '#actors/model/logic.js'
 import { within } from '#actors/ports/timers.js'
 import { ListenerList } from '#actors/util/listeners.js'
-import { KEPT_PLACE_MS } from '#runtime/core/engine/index.js'
+import { KEPT_SLOT_MS } from '#runtime/core/engine/index.js'
 import { reconnectDelayMs } from '#runtime/core/util/backoff.js'
 import { type LeaseDeps, LeasedAttempt } from './leased-attempt.js'
 import { Reporter } from './reporter.js'
@@ -54,7 +54,7 @@ export class QueueWorker {
       if (this.#wanted > 0) this.#wake()
     }
     const closed = (attempt: LeasedAttempt) => {
-      this.#attempts.leave(attempt.place!)
+      this.#attempts.leave(attempt.slot!)
       this.#wake()
     }
     this.#leaseDeps = {
@@ -68,7 +68,7 @@ export class QueueWorker {
 
   /**
    * Takes a slot for a function that has timed out but still runs, and returns the function that frees the slot. The
-   * timed-out function may never return, so the slot is freed after `KEPT_PLACE_MS` at the latest.
+   * timed-out function may never return, so the slot is freed after `KEPT_SLOT_MS` at the latest.
    */
   #keepSlot(): (() => void) | undefined {
     if (this.#isStopping) return undefined
@@ -77,7 +77,7 @@ export class QueueWorker {
       cancelTimer()
       this.#leaseDeps.freed()
     }
-    const cancelTimer = this.#options.clock.after(KEPT_PLACE_MS, free)
+    const cancelTimer = this.#options.clock.after(KEPT_SLOT_MS, free)
     this.#takenSlots++
     this.#keptSlots.add(free)
     return free
@@ -160,7 +160,7 @@ export class QueueWorker {
     // attempt is then released without running, and any activity will do for the constructor.
     const source = activities.get(task.activity)
     const leased = new LeasedAttempt(task, source ?? [...activities.values()][0]!, this.#leaseDeps)
-    leased.place = this.#attempts.enter(leased)
+    leased.slot = this.#attempts.enter(leased)
     this.#takenSlots++
     if (this.#isStopping || source === undefined) leased.release()
     else leased.attempt.start(clock.now())

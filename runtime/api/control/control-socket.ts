@@ -185,11 +185,11 @@ function unlessReplaced(socket: string, remove: () => void): () => void {
 }
 
 /** Creates the socket where no other user has access, then moves it in place, over one left by a killed process. */
-async function publishSocket(server: Server, made: string, placed: string): Promise<void> {
+async function publishSocket(server: Server, made: string, destination: string): Promise<void> {
   removeSocket(made)
   await listening(server, made)
   chmodSync(made, 0o600)
-  renameSync(made, placed)
+  renameSync(made, destination)
 }
 
 function listening(server: Server, path: string): Promise<void> {

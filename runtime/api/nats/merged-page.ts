@@ -32,7 +32,7 @@ export async function mergedPage<Row extends object>(
     const page = source.sort(parts.flatMap(part => part.rows)).slice(0, limit)
     unread = []
     for (const part of parts) {
-      const more = placesAfter(part, page, limit)
+      const more = roomAfter(part, page, limit)
       if (more === 0) continue
       part.limit += more
       unread.push(part)
@@ -58,7 +58,7 @@ function shareOf(limit: number, shards: number): number {
 }
 
 /** Counts the places of the page that further rows of this shard could take. */
-function placesAfter<Row>(part: Part<Row>, page: readonly Row[], limit: number): number {
+function roomAfter<Row>(part: Part<Row>, page: readonly Row[], limit: number): number {
   // A shard can add nothing if it has no more rows, or if its last row is already beyond the page.
   if (part.rows.length < part.limit) return 0
   const index = page.indexOf(part.rows.at(-1)!)

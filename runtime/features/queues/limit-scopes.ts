@@ -14,15 +14,19 @@ import { taskSource } from '#runtime/core/engine/index.js'
 export function limitScopes(versions: readonly Behavior[]): ReadonlyMap<ActivityPolicy, string> {
   const scopes = new Map<ActivityPolicy, string>()
   const usedAt = new Map<string, ActivityPolicy>()
-  for (const [place, policy] of versions.flatMap(({ type, logic }) => placesIn(logic, [type], []))) {
-    // Each use merges up to three scopes: its own place, the scope that this activity has from another place, and the
-    // scope of the activity that another version has at this place. The name that sorts first names the merged scope,
+  for (const [usePath, policy] of versions.flatMap(({ type, logic }) => usesIn(logic, [type], []))) {
+    // Each use merges up to three scopes: its own path, the scope that this activity has from another path, and the
+    // scope of the activity that another version has at this path. The name that sorts first names the merged scope,
     // so the order of the versions does not matter.
-    const joined = [place, scopes.get(policy) ?? place, scopes.get(usedAt.get(place) ?? policy) ?? place]
-    const [scope = place] = joined.toSorted()
+    const joined = [
+      usePath,
+      scopes.get(policy) ?? usePath,
+      scopes.get(usedAt.get(usePath) ?? policy) ?? usePath,
+    ]
+    const [scope = usePath] = joined.toSorted()
     for (const [other, its] of scopes) if (joined.includes(its)) scopes.set(other, scope)
     scopes.set(policy, scope)
-    usedAt.set(place, policy)
+    usedAt.set(usePath, policy)
   }
   return withGroups(scopes)
 }
@@ -39,15 +43,15 @@ function withGroups(scopes: ReadonlyMap<ActivityPolicy, string>): ReadonlyMap<Ac
   )
 }
 
-/** The place is the type, the names of the children that lead to the activity, and its own name. */
-type Use = readonly [place: string, policy: ActivityPolicy]
+/** The path is the type, the names of the children that lead to the activity, and its own name. */
+type Use = readonly [usePath: string, policy: ActivityPolicy]
 
-function placesIn(logic: ActorLogic, path: readonly string[], parents: readonly ActorLogic[]): Use[] {
+function usesIn(logic: ActorLogic, path: readonly string[], parents: readonly ActorLogic[]): Use[] {
   // A logic may be its own child, directly or further down.
   if (parents.includes(logic)) return []
   return (logic.sourceNames ?? []).flatMap((name): Use[] => {
     const source = logic.source(name)
-    if (source?.kind === 'child') return placesIn(source.logic, [...path, name], [...parents, logic])
+    if (source?.kind === 'child') return usesIn(source.logic, [...path, name], [...parents, logic])
     const task = taskSource(source)
     const isPerKey = task?.kind === 'activity' && typeof task.policy.throttle?.key === 'function'
     return isPerKey ? [[JSON.stringify([...path, name]), task.policy]] : []

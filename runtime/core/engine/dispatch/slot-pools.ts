@@ -15,7 +15,7 @@ import { nameOf, type PoolKind } from '../step/attempt-commands.js'
 import type { Attempt } from './attempt.js'
 
 /** The longest time that a plain promise, or a function that has timed out, keeps its slot. It may never return. */
-export const KEPT_PLACE_MS = 60_000
+export const KEPT_SLOT_MS = 60_000
 
 export class SlotPool {
   running = 0
@@ -68,8 +68,8 @@ export class SlotPools {
   readonly #limits: Limits
   readonly #clock: Clock
   readonly #onFreed: (pool: SlotPool) => void
-  /** Each frees the place of an attempt that has timed out, and whose function still runs. */
-  readonly #keptPlaces = new Set<() => void>()
+  /** Each frees the slot of an attempt that has timed out, and whose function still runs. */
+  readonly #keptSlots = new Set<() => void>()
   /** The plain promises that still hold a slot, each with the function that cancels its timer. */
   readonly #slotTimers = new Map<Attempt, () => void>()
 
@@ -115,11 +115,11 @@ export class SlotPools {
   }
 
   /**
-   * Frees the slot of a plain promise after `KEPT_PLACE_MS`. Such a promise may run for as long as its state lasts, and
+   * Frees the slot of a plain promise after `KEPT_SLOT_MS`. Such a promise may run for as long as its state lasts, and
    * a thousand of them would otherwise block every activity.
    */
   #freeLater(attempt: Attempt): void {
-    const cancelTimer = this.#clock.after(KEPT_PLACE_MS, () => {
+    const cancelTimer = this.#clock.after(KEPT_SLOT_MS, () => {
       this.free(attempt)
       this.#onFreed(this.of(attempt.request.token.actor))
     })
@@ -138,29 +138,29 @@ export class SlotPools {
 
   /**
    * Keeps a slot taken for an attempt that has timed out while its function still runs. The slot is freed when the
-   * returned function is called, at the latest after `KEPT_PLACE_MS`.
+   * returned function is called, at the latest after `KEPT_SLOT_MS`.
    * @param freeInQueue called at the same time, so that the attempt stops counting toward its activity's own limits
    */
-  keepPlace(actor: Address, freeInQueue: () => void): () => void {
+  keepSlot(actor: Address, freeInQueue: () => void): () => void {
     const pool = this.of(actor)
     const free = (): void => {
-      if (!this.#keptPlaces.delete(free)) return
+      if (!this.#keptSlots.delete(free)) return
       cancelTimer()
       freeInQueue()
       pool.running--
       this.#onFreed(pool)
     }
-    const cancelTimer = this.#clock.after(KEPT_PLACE_MS, free)
+    const cancelTimer = this.#clock.after(KEPT_SLOT_MS, free)
     pool.running++
-    this.#keptPlaces.add(free)
+    this.#keptSlots.add(free)
     return free
   }
 
-  freeKeptPlaces(): void {
-    for (const free of this.#keptPlaces) free()
+  freeKeptSlots(): void {
+    for (const free of this.#keptSlots) free()
   }
 
-  /** Frees all slots. Call `freeKeptPlaces` first. */
+  /** Frees all slots. Call `freeKeptSlots` first. */
   freeAll(): void {
     for (const attempt of this.#slotTimers.keys()) this.free(attempt)
     for (const pool of this.all()) pool.running = 0

@@ -167,7 +167,7 @@ export interface Queues {
    */
   admits(token: InvocationToken, src: string, policy: ActivityPolicy, input: unknown): boolean
   /** Counts a running attempt toward its limits, whatever its record says, until the result is called. */
-  keepPlace(token: InvocationToken): () => void
+  keepSlot(token: InvocationToken): () => void
   /** Gives the later leases of that attempt's call more time, if its policy allows that. */
   returnedLate(token: InvocationToken, tookMs: number): void
   /** Called when an attempt is offered. */

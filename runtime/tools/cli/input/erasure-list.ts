@@ -25,10 +25,10 @@ export function readErasureList(file: string, now: number): ErasureList {
     assertErasable(root)
     return erasureRecord(root, { via: 'cli' }, now)
   }
-  let place = file
+  let location = file
   try {
     for (const [index, text] of readFileSync(file, 'utf8').split('\n').entries()) {
-      place = `line ${index + 1} of ${file}`
+      location = `line ${index + 1} of ${file}`
       const line = text.trim()
       if (line === '') continue
       const record = line.startsWith('{') ? recordOf(JSON.parse(line)) : ofActor(address(line))
@@ -36,7 +36,9 @@ export function readErasureList(file: string, now: number): ErasureList {
       if (record.at >= (list.get(record.actor)?.at ?? record.at)) list.set(record.actor, record)
     }
   } catch (error) {
-    throw new SetupError('InvalidDefinition', `cannot read ${place}: ${(error as Error).message}`, { file })
+    throw new SetupError('InvalidDefinition', `cannot read ${location}: ${(error as Error).message}`, {
+      file,
+    })
   }
   return list
 }
