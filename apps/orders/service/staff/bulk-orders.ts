@@ -15,8 +15,11 @@ export const ordersPerFormMax = 250
 
 const bulkSignals = ['ip', 'card', 'email']
 
-/** An amount is large if it is more than this many times the median of the form's orders. */
+/** An amount is large if it is more than this many times the bot's typical amount. */
 const largeFactor = 3
+
+/** How many of an address's rejected orders count toward the typical amount. A few keep a new attack in the majority. */
+const rejectedOrdersMax = 20
 
 /** How many of a customer's orders are searched for one that has passed the fraud check. */
 const customerOrdersMax = 20
@@ -107,7 +110,7 @@ export async function readWaitingPage(
   return {
     subject,
     total,
-    orders: isOfOnePerson(subject) ? orders : await addCautions(client, orders),
+    orders: isOfOnePerson(subject) ? orders : await addCautions(client, subject, orders),
     end: lastRow && cursorAfter(lastRow, query.orderBy),
     hasMore: found.length > ordersPerFormMax,
     block,
@@ -131,14 +134,35 @@ async function isPaymentAtPlatform(client: Client, { context }: Order): Promise<
 }
 
 /** Strangers can share an IP address, so this marks the orders that do not look like a bot's. */
-function addCautions(client: Client, orders: readonly WaitingOrder[]): Promise<WaitingOrder[]> {
-  const amounts = orders.map(({ purchase }) => purchase.amount).sort((a, b) => a - b)
-  const median = amounts[Math.floor((amounts.length - 1) / 2)] ?? 0
-  return mapInChunks(orders, async (one): Promise<WaitingOrder> => {
+async function addCautions(
+  client: Client,
+  subject: SignalSubject,
+  orders: readonly WaitingOrder[],
+): Promise<WaitingOrder[]> {
+  const typicalAmount = await readTypicalAmount(client, subject, orders)
+  return await mapInChunks(orders, async (one): Promise<WaitingOrder> => {
     const { amount, intake } = one.purchase
     if (await isReturningCustomer(client, one.purchase)) return { ...one, caution: 'returningCustomer' }
-    return intake?.isLarge || amount > largeFactor * median ? { ...one, caution: 'largeAmount' } : one
+    return intake?.isLarge || amount > largeFactor * typicalAmount ? { ...one, caution: 'largeAmount' } : one
   })
+}
+
+/**
+ * Returns the median amount of the form's orders and the address's latest rejected orders. Once the bot's orders are
+ * rejected, the form has only strangers' orders, which would not look large beside each other.
+ */
+async function readTypicalAmount(
+  client: Client,
+  { signal, hash }: SignalSubject,
+  orders: readonly WaitingOrder[],
+): Promise<number> {
+  const amounts = orders.map(({ purchase }) => purchase.amount)
+  const where = { [signalPrefix + signal]: hash }
+  const query = { state: 'rejected', where, order: 'newest', limit: rejectedOrdersMax } as const
+  for await (const { attributes } of client.list<ReturnType<typeof orderAttributes>>(order, query))
+    amounts.push(attributes.amount!)
+  amounts.sort((a, b) => a - b)
+  return amounts[Math.floor((amounts.length - 1) / 2)] ?? 0
 }
 
 /**

@@ -70,6 +70,16 @@ test('returning customers and large amounts begin unselected for an IP address, 
   assert.deepEqual((await shop.show('/bulk?id=large&signal=card')).checked, ['returning', 'large'])
 })
 
+test("a large order still begins unselected after the bot's orders have been rejected", async t => {
+  const shop = await openAttackedShop(t)
+  await shop.place('large', { amount: 80 })
+  await shop.submit(byAddress, (await shop.show(byAddress)).fields)
+
+  const { text, checked } = await shop.show(byAddress)
+  assert.deepEqual(checked, [])
+  assert.match(text, /1 order for 80.00.*Large amount/)
+})
+
 test('the form rejects only the selected orders that still wait, and blocks the signal', async t => {
   const shop = await openAttackedShop(t)
   for (const id of ['left-out', 'canceled']) await shop.place(id)
