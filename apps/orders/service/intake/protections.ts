@@ -107,13 +107,14 @@ function listGaps(condition: Condition): Gap[] {
         'condition cannot stop that order. Send a number such as 12.5, or compare the text with =.',
       counter: conditionGaps.labels({ condition: text, cause: 'text' }),
     })
-  if (needsGuestsEmail(condition))
+  const effect = explainGuestsWithoutEmail(condition)
+  if (effect !== undefined)
     gaps.push({
       isIn: ({ isGuest, signals }) => isGuest === true && signals?.email === undefined,
       warnsAfter: 1,
       warning:
-        `REVIEW_IF: ${text} needs the signal 'email', which a guest's purchase lacks. All such guests count as one ` +
-        "customer, so a bot that orders as a guest passes the condition. Send each guest's email address.",
+        `REVIEW_IF: ${text} needs the signal 'email', which a guest's purchase lacks. ${effect} ` +
+        "Send each guest's email address.",
       counter: conditionGaps.labels({ condition: text, cause: 'guest' }),
     })
   return gaps
@@ -126,9 +127,12 @@ function findSource(condition: Condition): { field: 'riskInputs' | 'signals'; na
   return isAboutSignal(condition) ? { field: 'signals', name: input.split('.')[0]! } : undefined
 }
 
-/** A signal's count of customers tells guests apart only by their email addresses. */
-function needsGuestsEmail({ input }: Condition): boolean {
-  return input.startsWith('email.') || input.includes('.customers')
+/** Says what becomes of the condition if guests have no email address. Returns undefined if it does not need one. */
+function explainGuestsWithoutEmail({ input }: Condition): string | undefined {
+  if (input.startsWith('email.')) return 'The condition cannot stop such an order.'
+  if (input.includes('.customers'))
+    return 'All such guests count as one customer, so a bot that orders as a guest passes the condition.'
+  return undefined
 }
 
 const operatorInWords = { '=': 'is', '>=': 'is at least', '<=': 'is at most' }

@@ -85,17 +85,17 @@ test('warns of the first text that is compared with a number, without logging th
 
 test('warns of the first guest without an email address, if a condition needs it', t => {
   const guest = { customer: undefined, signals: { ip: '192.0.2.1' } }
-  for (const [REVIEW_IF, count] of [
-    ['ip.customersDay>=8', 1],
-    ['email.ordersDay>=8', 1],
-    ['ip.ordersDay>=8', 0],
+  for (const [REVIEW_IF, expected] of [
+    ['ip.customersDay>=8', /^.*a guest's purchase lacks. All such guests count as one customer.*$/],
+    ['email.ordersDay>=8', /^.*a guest's purchase lacks. The condition cannot stop such an order.*$/],
+    ['ip.ordersDay>=8', /^$/],
   ] as const) {
     const { warnings, buy } = openIntake(t, { SIGNAL_KEY, REVIEW_IF })
     buy(1, { ...guest, customer: 'ann' })
     buy(1, { ...guest, signals: { ...guest.signals, email: 'bo@example.com' } })
     assert.equal(warnings.length, 0)
     buy(2, guest)
-    assert.equal(warnings.filter(text => text.includes("a guest's purchase")).length, count, REVIEW_IF)
+    assert.match(warnings.join('\n'), expected)
   }
 })
 
