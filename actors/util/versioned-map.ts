@@ -1,21 +1,21 @@
 /**
- * An immutable map in insertion order, in which a change takes constant time. Successive versions share one store, and each
- * sees only the changes up to its own.
+ * An immutable map in insertion order, in which a change takes constant time. Successive versions share one backing
+ * table, and each sees only the changes up to its own.
  *
- * A change copies the entries to a new store if its version is not the newest, as after a discarded step, or if most of the
- * store is outdated. So a store stays proportional to its map.
+ * A change copies the entries to a new table if its version is not the newest, as after a discarded step, or if most of
+ * the table is outdated. So a table stays proportional to its map.
  */
 
 interface Change<Value> {
   readonly version: number
-  /** The index of its key in `Store.keys`, or `REMOVED`. */
+  /** The index of its key in `BackingTable.keys`, or `REMOVED`. */
   readonly index: number
   readonly value: Value | undefined
   /** The previous change of the same key. If the key was removed and added again, that change has another index. */
   readonly before: Change<Value> | undefined
 }
 
-interface Store<Key, Value> {
+interface BackingTable<Key, Value> {
   /** In order of insertion. A key that was removed and added again occurs twice. */
   readonly keys: Key[]
   /** The last index of each key. */
@@ -23,7 +23,7 @@ interface Store<Key, Value> {
   /** The newest change at each index. */
   readonly changes: Change<Value>[]
   /**
-   * The index that each version has changed. Version 0 is the store's initial content, so the length of the log is the
+   * The index that each version has changed. Version 0 is the table's initial content, so the length of the log is the
    * newest version.
    */
   readonly log: number[]
@@ -44,23 +44,23 @@ export interface Difference<Key, Value> {
 }
 
 const REMOVED = -1
-/** Changes that a store may have besides two for each entry. */
+/** Changes that a table may have besides two for each entry. */
 const SPARE_CHANGES = 32
 const GROUP_ENTRIES = 64
 
 export class VersionedMap<Key, Value> {
   readonly size: number
-  readonly #store: Store<Key, Value>
+  readonly #table: BackingTable<Key, Value>
   readonly #version: number
   #values: readonly Value[] | undefined
 
-  private constructor(store: Store<Key, Value>, size: number) {
+  private constructor(table: BackingTable<Key, Value>, size: number) {
     this.size = size
-    this.#store = store
-    this.#version = store.log.length
+    this.#table = table
+    this.#version = table.log.length
   }
 
-  /** Returns the empty map. Its first change makes a new store, so all users can share it. */
+  /** Returns the empty map. Its first change makes a new table, so all users can share it. */
   static empty<Key, Value>(): VersionedMap<Key, Value> {
     return EMPTY as VersionedMap<Key, Value>
   }
@@ -70,8 +70,8 @@ export class VersionedMap<Key, Value> {
     values: readonly Value[],
     keyOf: (value: Value, index: number) => Key,
   ): VersionedMap<Key, Value> {
-    const store = storeOf(values.map(keyOf), values)
-    return new VersionedMap(store, values.length)
+    const table = tableOf(values.map(keyOf), values)
+    return new VersionedMap(table, values.length)
   }
 
   has(key: Key): boolean {
@@ -84,27 +84,27 @@ export class VersionedMap<Key, Value> {
 
   /** A key that exists keeps its place. */
   with(key: Key, value: Value): VersionedMap<Key, Value> {
-    const store = this.#writable()
-    const before = newestChange(store, key)
+    const table = this.#writable()
+    const before = newestChange(table, key)
     const isNew = before === undefined || before.index === REMOVED
-    const index = isNew ? store.keys.push(key) - 1 : before.index
-    if (isNew) store.indexes.set(key, index)
-    store.changes[index] = { version: store.log.push(index), index, value, before }
-    return new VersionedMap(store, isNew ? this.size + 1 : this.size)
+    const index = isNew ? table.keys.push(key) - 1 : before.index
+    if (isNew) table.indexes.set(key, index)
+    table.changes[index] = { version: table.log.push(index), index, value, before }
+    return new VersionedMap(table, isNew ? this.size + 1 : this.size)
   }
 
   without(key: Key): VersionedMap<Key, Value> {
     if (!this.has(key)) return this
     if (this.size === 1) return VersionedMap.empty()
-    const store = this.#writable()
-    const before = newestChange(store, key)!
-    const version = store.log.push(before.index)
-    store.changes[before.index] = { version, index: REMOVED, value: undefined, before }
-    return new VersionedMap(store, this.size - 1)
+    const table = this.#writable()
+    const before = newestChange(table, key)!
+    const version = table.log.push(before.index)
+    table.changes[before.index] = { version, index: REMOVED, value: undefined, before }
+    return new VersionedMap(table, this.size - 1)
   }
 
   keys(): readonly Key[] {
-    return this.#store.keys.filter((_, index) => this.#at(index) !== undefined)
+    return this.#table.keys.filter((_, index) => this.#at(index) !== undefined)
   }
 
   values(): readonly Value[] {
@@ -120,11 +120,11 @@ export class VersionedMap<Key, Value> {
 
   /**
    * The differences that turn `older` into this map when they are applied in order. Takes time in proportion to the changes
-   * between them. Undefined unless `older` is an earlier version in the same store.
+   * between them. Undefined unless `older` is an earlier version in the same table.
    */
   since(older: VersionedMap<Key, Value>): readonly Difference<Key, Value>[] | undefined {
-    const { log, keys } = this.#store
-    if (older.#store !== this.#store || older.#version > this.#version) return undefined
+    const { log, keys } = this.#table
+    if (older.#table !== this.#table || older.#version > this.#version) return undefined
     return [...new Set(log.slice(older.#version, this.#version))]
       .sort((a, b) => a - b)
       .map(index => ({ key: keys[index]!, before: older.#at(index)?.value, after: this.#at(index)?.value }))
@@ -132,23 +132,23 @@ export class VersionedMap<Key, Value> {
   }
 
   /**
-   * Splits the store into groups of `GROUP_ENTRIES` indexes, and returns the result of `map` for the entries of each
+   * Splits the table into groups of `GROUP_ENTRIES` indexes, and returns the result of `map` for the entries of each
    * group. A group whose entries were all removed is mapped as an empty list. The results are cached, and only the
    * groups that differ from the last call are mapped again, so a sum or a minimum over a large map is cheap.
    * @param map a pure function, and the same object in each call
    * @returns a list that the next call changes
    */
   mapGroups<Result>(map: (values: readonly Value[], keys: readonly Key[]) => Result): readonly Result[] {
-    const store = this.#store
-    store.mapped ??= new Map()
-    const mapped = store.mapped.get(map) ?? { version: this.#version, results: [] }
-    store.mapped.set(map, mapped)
+    const table = this.#table
+    table.mapped ??= new Map()
+    const mapped = table.mapped.get(map) ?? { version: this.#version, results: [] }
+    table.mapped.set(map, mapped)
     const { version, results } = mapped
     // The cached results belong to `version`, which may be older or newer than this map.
-    const changed = store.log.slice(Math.min(version, this.#version), Math.max(version, this.#version))
+    const changed = table.log.slice(Math.min(version, this.#version), Math.max(version, this.#version))
     for (const group of new Set(changed.map(index => Math.floor(index / GROUP_ENTRIES))))
       if (group < results.length) results[group] = map(...this.#group(group))
-    while (results.length * GROUP_ENTRIES < store.keys.length)
+    while (results.length * GROUP_ENTRIES < table.keys.length)
       results.push(map(...this.#group(results.length)))
     mapped.version = this.#version
     return results as Result[]
@@ -161,21 +161,21 @@ export class VersionedMap<Key, Value> {
       const change = this.#at(index)
       if (change === undefined) continue
       values.push(change.value as Value)
-      keys.push(this.#store.keys[index]!)
+      keys.push(this.#table.keys[index]!)
     }
     return [values, keys]
   }
 
   #find(key: Key): Change<Value> | undefined {
-    const change = this.#visible(newestChange(this.#store, key))
+    const change = this.#visible(newestChange(this.#table, key))
     return change?.index === REMOVED ? undefined : change
   }
 
   /**
-   * Returns the change that gives the entry at an index of the store, or undefined if this version has no entry there.
+   * Returns the change that gives the entry at an index of the table, or undefined if this version has no entry there.
    */
   #at(index: number): Change<Value> | undefined {
-    const change = this.#visible(this.#store.changes[index])
+    const change = this.#visible(this.#table.changes[index])
     return change?.index === index ? change : undefined
   }
 
@@ -186,22 +186,22 @@ export class VersionedMap<Key, Value> {
     return change
   }
 
-  /** Returns a store to which a change may be added: this version's own, or a copy (see the top of the file). */
-  #writable(): Store<Key, Value> {
-    const store = this.#store
-    // The empty map is shared by all users, so its store is never written.
-    const isNewest = this.size > 0 && store.log.length === this.#version
-    if (isNewest && this.#version <= 2 * this.size + SPARE_CHANGES) return store
-    return storeOf(this.keys() as Key[], this.values())
+  /** Returns a table to which a change may be added: this version's own, or a copy (see the top of the file). */
+  #writable(): BackingTable<Key, Value> {
+    const table = this.#table
+    // The empty map is shared by all users, so its table is never written.
+    const isNewest = this.size > 0 && table.log.length === this.#version
+    if (isNewest && this.#version <= 2 * this.size + SPARE_CHANGES) return table
+    return tableOf(this.keys() as Key[], this.values())
   }
 }
 
-function newestChange<Key, Value>(store: Store<Key, Value>, key: Key): Change<Value> | undefined {
-  const index = store.indexes.get(key)
-  return index === undefined ? undefined : store.changes[index]
+function newestChange<Key, Value>(table: BackingTable<Key, Value>, key: Key): Change<Value> | undefined {
+  const index = table.indexes.get(key)
+  return index === undefined ? undefined : table.changes[index]
 }
 
-function storeOf<Key, Value>(keys: Key[], values: readonly Value[]): Store<Key, Value> {
+function tableOf<Key, Value>(keys: Key[], values: readonly Value[]): BackingTable<Key, Value> {
   const indexes = new Map<Key, number>()
   for (let index = 0; index < keys.length; index++) indexes.set(keys[index]!, index)
   const changes = values.map(

@@ -16,7 +16,7 @@ import { unpackRecord } from '../../segment/rows.js'
 import { lettersBetween } from '../query/dead-letters.js'
 import { storedProblems } from '../query/legacy-problems.js'
 import { FACT, readFact, writeFact } from '../tables/facts.js'
-import type { CommitStore } from './commit-store.js'
+import type { Committer } from './committer.js'
 import type { KindOf } from './kind-rows.js'
 import type { Materializer } from './materializer.js'
 import type { ActorRow } from './summary-rows.js'
@@ -37,13 +37,13 @@ interface RowWithoutKind extends Omit<KindOf, 'retrying'> {
 
 export class Backfill {
   readonly #db: Connection
-  readonly #store: CommitStore
+  readonly #committer: Committer
   readonly #rows: Pick<Materializer, 'kinds' | 'summaries'>
   #hasKinds: boolean
 
-  constructor(db: Connection, store: CommitStore, rows: Pick<Materializer, 'kinds' | 'summaries'>) {
+  constructor(db: Connection, committer: Committer, rows: Pick<Materializer, 'kinds' | 'summaries'>) {
     this.#db = db
-    this.#store = store
+    this.#committer = committer
     this.#rows = rows
     this.#hasKinds = readFact(db, FACT.kindsAfter) === undefined
   }
@@ -52,8 +52,8 @@ export class Backfill {
   slice(): boolean {
     const { kinds, summaries } = this.#rows
     if (!this.#hasKinds)
-      this.#hasKinds = kinds.forgetOnRollback(() => this.#store.unsynced(() => this.#addKinds()))
-    else if (!summaries.derived.isComplete) this.#store.unsynced(() => this.#addSummaries())
+      this.#hasKinds = kinds.forgetOnRollback(() => this.#committer.unsynced(() => this.#addKinds()))
+    else if (!summaries.derived.isComplete) this.#committer.unsynced(() => this.#addSummaries())
     else return false
     return true
   }

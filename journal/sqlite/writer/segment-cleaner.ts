@@ -14,7 +14,7 @@ import type { Connection } from '../../files/database.js'
 import { entryHead } from '../../segment/heads.js'
 import { entryBytesAt, keptIndexes, type SegmentHeader, withEntriesAt } from '../../segment/segment.js'
 import type { SegmentTable } from '../tables/segment-table.js'
-import type { CommitStore } from './commit-store.js'
+import type { Committer } from './committer.js'
 import type { Report } from './journal-writer.js'
 
 /** Limits of one slice, for which a commit may have to wait. */
@@ -33,15 +33,15 @@ export class SegmentCleaner {
   /** The removals of all commits up to this number are applied to segments. It is -1 until that is first known. */
   cleanedUpTo = -1
   readonly #db: Connection
-  readonly #store: CommitStore
+  readonly #committer: Committer
   readonly #segments: SegmentTable
   readonly #notify: (report: Report) => void
   #pass: Pass | undefined
 
-  constructor(db: Connection, store: CommitStore, notify: (report: Report) => void) {
+  constructor(db: Connection, committer: Committer, notify: (report: Report) => void) {
     this.#db = db
-    this.#store = store
-    this.#segments = store.segments
+    this.#committer = committer
+    this.#segments = committer.segments
     this.#notify = notify
   }
 
@@ -58,7 +58,7 @@ export class SegmentCleaner {
     this.#pass ??= { upTo: materialized, after: 0 }
     const pass = this.#pass
     try {
-      if (!this.#store.unsynced(() => this.#clean(pass, materialized))) return true
+      if (!this.#committer.unsynced(() => this.#clean(pass, materialized))) return true
     } catch (error) {
       // The rollback has put the positions of this slice back into the queue, so the pass must look at them again.
       pass.after = 0

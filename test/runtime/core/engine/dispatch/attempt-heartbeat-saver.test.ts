@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { HeartbeatStore } from '#runtime/core/engine/dispatch/attempt.js'
+import { HeartbeatSaver } from '#runtime/core/engine/dispatch/attempt.js'
 import { SystemClock } from '#runtime/core/util/system-clock.js'
 import { VirtualClock } from '#runtime/tools/testing/virtual-clock.js'
 
@@ -14,7 +14,7 @@ function storing(before?: unknown) {
     while (clock.ring(toMs));
     clock.moveTo(toMs)
   }
-  return { stored, advance, heartbeat: new HeartbeatStore({ clock, limits, store }, before) }
+  return { stored, advance, heartbeat: new HeartbeatSaver({ clock, limits, store }, before) }
 }
 
 test('the first heartbeat is stored at once, then the latest every five seconds', () => {

@@ -26,7 +26,7 @@ import { type CopierJob, WalCopier } from './wal-copier.js'
 import { WriteAheadLog } from './write-ahead-log.js'
 import { WriteLock, type WriteLockDeps } from './write-lock.js'
 
-export interface CommitStoreDeps extends WriteLockDeps {
+export interface CommitterDeps extends WriteLockDeps {
   readonly journal: string
   readonly highWater: string
   readonly durability: Durability
@@ -44,11 +44,11 @@ export type Transaction = <Result>(work: () => Result) => Result
 /** What `#immediate` returns, without running its work, if the index must be rebuilt first. */
 const STALE_INDEX = Symbol('stale index')
 
-export class CommitStore {
+export class Committer {
   readonly segments: SegmentTable
   readonly patches = new RecordPatches()
   readonly wal: WriteAheadLog
-  readonly #deps: CommitStoreDeps
+  readonly #deps: CommitterDeps
   readonly #mark: HighWaterFile
   readonly #lock: WriteLock
   readonly #immediate: Transaction
@@ -58,7 +58,7 @@ export class CommitStore {
   #end: HighWaterMark
   #synchronous: Durability
 
-  constructor(deps: CommitStoreDeps) {
+  constructor(deps: CommitterDeps) {
     const { db, journal, limits, startCopier } = deps
     this.#deps = deps
     this.segments = new SegmentTable(db)
