@@ -36,6 +36,5 @@ export { hasEarlierSchema, openJournal, type ReaderOptions, type WriterOptions }
 export { queryJournal } from './sqlite/query/query-journal.js'
 export type { SqliteJournal } from './sqlite/sqlite-journal.js'
 export type { Damage } from './sqlite/tables/actor-table.js'
-export { SCHEMA_WITHOUT_IDS } from './sqlite/tables/legacy-schemas.js'
 export { schemaVersion } from './sqlite/tables/schema.js'
 export { JournalThread } from './sqlite/writer/thread-writer.js'
