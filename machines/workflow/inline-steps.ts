@@ -94,6 +94,8 @@ function assertName(name: string): void {
     throw new WorkflowMistake(
       `step: expected a name of 1 to ${NAME_CHARS_MAX} printable characters, found ${inspect(name, { maxStringLength: 40 })}`,
     )
+  // A workflow's state value is the name of the step that it waits for, and `done` once it has returned. With a step of
+  // that name, `waitFor('done')` would end too early.
   if (name === 'sleep' || name === 'receive' || name === 'done' || isReservedType(name))
     throw new WorkflowMistake(`step: the name '${name}' is reserved: choose another`)
   if (nameOf(name) !== name)

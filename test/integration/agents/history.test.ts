@@ -215,3 +215,31 @@ test("a provider's large metadata is kept for prepareStep, outside the state", a
   await fixture.actor.start({ prompt: 'Go' })
   assert.deepEqual([(await fixture.actor.output()).text, counts], ['Done', [undefined, 200_000]])
 })
+
+test('a file of megabytes is accepted also if messageBytesMax would allow it within the message', async () => {
+  await using fixture = await agentFixture([says('A cat')], () => ({ messageBytesMax: 8 << 20 }))
+  const { messages } = await fixture.say(posted('photo', file('image/png', bytesOf(2 << 20))))
+  assert.match(JSON.stringify(messages.at(-1)), /A cat/)
+})
+
+for (const [place, answerChars] of [
+  ['state', 2_000],
+  ['pages', 20_000],
+] as const)
+  test(`after an edit in the ${place} that no stored window precedes, the summary begins with the first message`, async () => {
+    let firstSent = ''
+    await using fixture = await agentFixture(
+      ({ messages }) => {
+        firstSent = messages[0]!.content!
+        return says('a'.padEnd(answerChars, '.'))
+      },
+      () => ({
+        historyTokens: answerChars * 0.6,
+        summarize: ({ messages }) => `${JSON.stringify(messages).match(/q\d+/g)}`,
+      }),
+    )
+    for (let turn = 0; turn < 8; turn++) await fixture.say(posted(`q${turn}`))
+    const message = 'edited'.padEnd(answerChars * 2, '.')
+    await fixture.actor.ask({ type: 'MESSAGE', message, replaces: 'q1' }, { until: 'idle' })
+    assert.match(firstSent, /^Summary.*\n\nq0$/)
+  })

@@ -1,8 +1,9 @@
-/** Edits while a `fromTransition` child runs. */
+/** Edits while a child runs whose states the outline does not describe, such as a `fromTransition`. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { fromTransition, sendTo } from 'xstate'
-import { Deploys, orderWith } from '#test/support/edited-code.js'
+import { createMachine, fromTransition, sendTo } from 'xstate'
+import { each } from '#runtime/index.js'
+import { Deploys, HOUR_MS, orderWith } from '#test/support/edited-code.js'
 
 /** Each deploy has a reducer with these fields, and adds 1 to each of them. */
 async function counted(t: TestContext, ...builds: readonly string[][]): Promise<Deploys> {
@@ -43,4 +44,20 @@ test('a reducer fits an edit of its parent', async t => {
   await deploys.deploy(orderWith({ open }))
   await deploys.send('o')
   assert.deepEqual(deploys.waiting(orderWith({ open, on: { CANCEL: 'expired' } })).differences, [])
+})
+
+test('an item of an each continues after an edit, although no outline describes its machine', async t => {
+  const deploys = new Deploys(t)
+  const parcel = createMachine({
+    id: 'parcel',
+    initial: 'packing',
+    states: { packing: { after: { [HOUR_MS]: 'sent' } }, sent: { type: 'final' } },
+  })
+  const actors = { ship: each(parcel) }
+  const open = { invoke: { src: 'ship', input: [1], onDone: 'paid' } }
+  await deploys.deploy(orderWith({ actors, open }))
+  await deploys.send('o')
+  await deploys.deploy(orderWith({ actors, open, on: { CANCEL: 'expired' } }))
+  await deploys.runtime.advance(HOUR_MS)
+  assert.equal((await deploys.state('o')).value, 'paid')
 })

@@ -146,6 +146,7 @@ test('a wrong call of step says what to change', async t => {
   const cases: [() => Step<unknown>, RegExp][] = [
     [() => step('', down), /expected a name/],
     [() => step('sleep', down), /reserved/],
+    [() => step('done', down), /reserved/],
     [() => step('charge.2', down), /a dot and a number/],
     [() => step('charge', Promise.reject(new Error()) as never), /expected a plain or async function/],
     [() => step('charge', down, { queue: 'q' } as never), /need an activity/],

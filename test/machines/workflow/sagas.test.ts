@@ -196,3 +196,16 @@ test('the log of a failed compensation is also true of a run that has ended with
     /a saga has failed: the run cannot succeed until that compensation succeeds/,
   )
 })
+
+test('a task ends with its saga, also if beginning the task is the whole body', async t => {
+  const shop = await sagaShop(t, function* ({ act, begin }) {
+    function* remind() {
+      yield* sleep('1s')
+      yield* act('remind')
+    }
+    yield* saga(begin(remind()))
+    yield* sleep('2s')
+    yield* act('ship')
+  })
+  assert.deepEqual(shop.done, ['ship'])
+})

@@ -513,3 +513,20 @@ for (const count of [1, 40])
     for (const actor of seats) assert.equal((await actor.getSnapshot())?.output, 2, actor.id)
     assertRefolds(rt)
   })
+
+test("a machine's deadline of 0 is due when it is set, also while the shard catches up", async t => {
+  const machine = setup({ delays: { deadline: () => 0 - Date.now() } }).createMachine({
+    id: 'bill',
+    initial: 'waiting',
+    states: { waiting: { after: { deadline: 'expired' } }, expired: {} },
+  })
+  const bill = defineMachine({ machine, version: '1' })
+  const { rt } = await fixture(t, [bill])
+  await crashFor(rt, HOUR_MS)
+  await rt.actor(bill, 'b').start()
+  const { timers } = rt.engine.shard.host.read('bill/b')!.record
+  assert.deepEqual(
+    timers.map(({ dueAt }) => dueAt),
+    [rt.clock.now()],
+  )
+})
