@@ -188,6 +188,7 @@ async function invalidFilterReason(
   api: Api,
   { type, state, tag }: BatchInput['query'],
 ): Promise<string | undefined> {
+  // An empty name, as from an unset variable of a script, matches no actor. Such a batch has always succeeded.
   const problem = await unknownFilter(api, { type, state: state || undefined, tag: tag || undefined })
   return problem && (await api.count({ type, ...defined({ state, tag }) })) === 0 ? problem : undefined
 }

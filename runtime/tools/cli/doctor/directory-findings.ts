@@ -102,16 +102,18 @@ export async function directoryFindings(path: string, actors: string | undefined
   ]
 }
 
+/** What only a running runtime knows about. Its other findings would repeat those from its files. */
+const LIVE_SUBJECTS = [REPLICA, OUTBOX, QUEUES, SOURCES, TIMERS, EARLY_EVENTS]
+
 /** Asks the running runtime for the findings that cannot be read from its files. */
 async function liveFindings(path: string): Promise<Finding[]> {
   try {
     const live = await findRuntime(path, new SystemClock())
     const findings = (await live?.doctor().finally(() => live.close())) ?? []
-    return findings.filter(({ about }) =>
-      [REPLICA, OUTBOX, QUEUES, SOURCES, TIMERS, EARLY_EVENTS].includes(about),
-    )
+    return findings.filter(({ about }) => LIVE_SUBJECTS.includes(about))
   } catch (error) {
-    return [{ about: REPLICA, verdict: 'note', found: `not checked: ${toErrorValue(error).message}` }]
+    const found = `not checked (${LIVE_SUBJECTS.join(', ')}): ${toErrorValue(error).message}`
+    return [{ about: 'runtime', verdict: 'note', found }]
   }
 }
 
