@@ -247,8 +247,9 @@ export class FetchHandle {
       try {
         return await this.shared.connection.json(request, deadline.signal)
       } catch (error) {
-        // The server reports a command that is stored but must wait, for a deploy or for room in its actor, as an
-        // error. A `send` needs no state, so that error is turned into a receipt. The other verbs repeat their request.
+        // During a deploy, a cluster stores a command until a member has its actor's code, and reports that by an
+        // error. An embedded runtime never gives a client that error, so the command is `replicated`. A `send` needs no
+        // state, so the error is turned into a receipt. The other verbs repeat their request.
         const held = request.path.endsWith('/send') && heldIn(error)
         if (held)
           return {

@@ -1,7 +1,7 @@
 /** Erasure, retention and pruning reach every copy in a cluster, and the cluster continues with the remaining data. */
 
 import assert from 'node:assert/strict'
-import { cpSync, mkdirSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { decodeReceived } from '#actors/codec/codec.js'
@@ -10,6 +10,7 @@ import { Wakeup } from '#actors/util/listeners.js'
 import { namesOf, shardOf } from '#cluster/connection/names.js'
 import { assign } from '#cluster/members/assignment.js'
 import { Compaction } from '#journal/compaction/compaction.js'
+import { journalFiles } from '#journal/index.js'
 import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
 import { JournalTransfers } from '#runtime/hosts/member/api/journal-transfer.js'
 import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
@@ -48,8 +49,12 @@ test('after an erasure with wait no file of a member or of the server has a byte
     Promise.all(keys.map(key => member.actor(person, key).send({ type: 'NOTE', text: `${key} writes` })))
   await note(await fixture.start('a', SHARDS, LIMITS))
   await fixture.stop('a')
-  for (const shard of [0, 1].map(number => join(fixture.path('a'), `shard-${number}`)))
+  for (const shard of [0, 1].map(number => join(fixture.path('a'), `shard-${number}`))) {
     cpSync(shard, `${shard}.set-aside-1`, { recursive: true })
+    // Without its high-water mark, a journal counts as damaged.
+    cpSync(shard, `${shard}.set-aside-damaged`, { recursive: true })
+    rmSync(journalFiles(`${shard}.set-aside-damaged`).highWater)
+  }
   const [a, b] = [await fixture.start('a', SHARDS, LIMITS), await fixture.start('b', SHARDS, LIMITS)]
   await balanced([a, b])
   for (let round = 1; round < 5; round++) await note(a)

@@ -4,7 +4,9 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { test } from 'node:test'
+import { CommandHeldError } from '#actors/errors/errors.js'
 import { createClient } from '#runtime/addons/web/client.js'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
 import { add, counter } from '#test/contracts/client.contract.js'
 import { localFixture } from '#test/contracts/client-fixtures.js'
 import { note } from '#test/support/contract-requests.js'
@@ -178,4 +180,12 @@ test('a refresh of the token that hangs holds up no later command', async t => {
   const handle = clientWith({ headers }).actor('account', 'a')
   await assert.rejects(handle.send({ type: 'ADD', n: 1 }, { timeoutMs: 1 }), { code: 'Timeout' })
   assert.equal(await handle.call({ type: 'ADD', n: 2 }), 2)
+})
+
+test("a send that waits for a member with its actor's code gets the receipt of a cluster", async t => {
+  const { runtime, client } = await webFixture(t)
+  const error = new CommandHeldError('account/a', 'account@2', 7, false)
+  t.mock.method((runtime as EmbeddedRuntime).api, 'send', () => Promise.reject(error))
+  const { held, position, durability } = await client.actor('account', 'a').send({ type: 'NOTE' })
+  assert.deepEqual([held, position, durability], [true, 7, 'replicated'])
 })

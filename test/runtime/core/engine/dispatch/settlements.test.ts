@@ -676,3 +676,31 @@ suite('an attempt that was handed off after a lost response', () => {
     assert.equal(await actor.output(), 'by token')
   })
 })
+
+test('a paused call that begins again with its first attempt does not count as retrying', async t => {
+  const bank = new Bank()
+  const definition = defineWorkflow({
+    type: 'payout',
+    version: '1',
+    actors: { pay: activity(bank.pay, KEYED) },
+    *run({ pay, race, sleep }) {
+      yield* race({ paid: pay(undefined), late: late() })
+      function* late() {
+        yield* sleep('3h')
+        throw new NonRetryableError('too late')
+      }
+    },
+  })
+  const { rt, actor, api, states } = await started(t, definition)
+  await rt.advance('4h')
+  await actor.retry()
+  assert.equal(await states(), 'paused')
+  bank.hang()
+  const { call } = (await api.why({ address: actor.id }))!
+  await api.settle({ address: actor.id, ...call!, as: 'sameKey', reason })
+  await rt.advance(1)
+  assert.deepEqual(
+    [(await actor.pending())[0]!.attempt, (await api.why({ address: actor.id }))!.kind],
+    [1, 'running'],
+  )
+})

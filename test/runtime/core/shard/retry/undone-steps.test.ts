@@ -426,3 +426,45 @@ test('a call whose old input an earlier retry has stored is left, and a reset co
   await handle.reset({ toSeq: 1, rerun: true, reason: 'a typo' })
   assert.equal(await handle.output(), 'did bob')
 })
+
+test('the failed call may not have a corrected input (deprecated names)', async t => {
+  const outside = new Outside()
+  let payee = 'bbo'
+  const machine = setup({ actors: { pay: outside.activity() } }).createMachine({
+    id: 'payout',
+    initial: 'paying',
+    states: {
+      paying: { invoke: { src: 'pay', input: () => payee, onDone: 'paid' } },
+      paid: { type: 'final' },
+    },
+  })
+  const payout = defineActor({ machine, version: '1' })
+  const runtime = runtimeFor(t, [payout], CHANGED)
+  const handle = runtime.actor(payout, 'may')
+  outside.down.add('bbo')
+  await handle.start(undefined)
+  await assert.rejects(handle.output())
+  payee = 'bob'
+  await runtime.crash()
+  assert.match((await retryAll(runtime, payout)).reason ?? 'resumed', /another (call or )?input/)
+})
+
+test('the history says that a reset was a retry, also if a batch has made it', async t => {
+  const outside = new Outside()
+  const payout = defineWorkflow({
+    type: 'payout',
+    version: '1',
+    actors: { pay: outside.activity() },
+    *run({ pay }) {
+      yield* pay('bob')
+    },
+  })
+  const runtime = runtimeFor(t, [payout])
+  outside.down.add('bob')
+  await runtime.actor(payout, 'may').start(undefined, { until: 'done' })
+  outside.repair()
+  await retryAll(runtime, payout)
+  const entries = await runtime.engine.api.history({ address: 'payout/may' })
+  const reset = entries.map(({ command }) => Object(command).order).find(order => order?.type === 'reset')
+  assert.match(reset.reason, /^retried by .*retry-\d+/)
+})
