@@ -137,6 +137,33 @@ suite('an attempt that is completed externally', () => {
       await rt.stop()
     })
 
+  test('is held once by a suspended actor, also if its repeat was stored before a crash', async () => {
+    let token = ''
+    const work = activity(async call => {
+      token = call.token
+      return call.elsewhere()
+    })
+    const fail = () => {
+      throw new Error('not like this')
+    }
+    const machine = setup({ actors: { work } }).createMachine({
+      id: 'failing',
+      invoke: { src: 'work', onDone: { actions: assign(fail) } },
+    })
+    const failing = NEW_NAMES.defineMachine({ machine, version: '1' })
+    await using rt = await engineFixture([failing])
+    await rt.actor(failing, 'k').start(undefined)
+    await rt.advance(0)
+    await rt.engine.api.complete({ token, output: 1 })
+    const { host, journal } = rt.engine.shard
+    const held = () => journal.read('failing/k')!.record.quarantine!.held
+    // The poison detector leaves a command with `attempts`, and without its delivery.
+    host.submit({ ...held()[0]!, attempts: 1 })
+    await rt.advance(0)
+    assert.equal(held().length, 1)
+    assertRefolds(rt)
+  })
+
   test('fails after heartbeatMs or attemptMs, in the time of the actor and across crashes', async () => {
     const { rt, w, api, tokens, lasts } = await fixture({
       retry: { attempts: 2, initialMs: 1 },
