@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { activity, defineWorkflow } from '#runtime/index.js'
+import { Deploys } from '#test/support/edited-code.js'
 import { engineFixture, gate } from '#test/support/engine-fixture.js'
 import { HOUR, startOld } from '#test/support/versioned-orders.js'
 
@@ -94,6 +95,25 @@ test('any call of a busy workflow may run again', async () => {
   await rt.actor(v2, 'o').waitFor('charge')
   const { status, mayRepeat } = await rt.engine.service.revisions.previewUpgrade('order/o')
   assert.deepEqual([status, mayRepeat], ['busy', ['reserve', 'charge']])
+})
+
+test("any finished call may run again if the old version's code is gone", async t => {
+  const site = new Deploys(t)
+  await site.deploy(v1)
+  await site.send('o')
+  await site.deploy(
+    defineWorkflow({
+      ...shared,
+      version: '2',
+      migrate: () => undefined,
+      *run({ reserve, receive }) {
+        yield* reserve()
+        yield* receive('RATE')
+      },
+    }),
+  )
+  const { status, repeats, mayRepeat } = await site.runtime.engine.service.revisions.previewUpgrade('order/o')
+  assert.deepEqual({ status, repeats, mayRepeat }, { status: 'ready', repeats: [], mayRepeat: ['reserve'] })
 })
 
 /** An order of version 1 has been charged, and waits for its approval. */

@@ -39,14 +39,16 @@ export function failIfInputIsLarge(
   const isOfInput = thrown instanceof TooLargeError && thrown.details?.what === `the input of '${id}'`
   if (!isOfInput || command.kind !== 'result' || deps.format < FORMAT_OF.failureHints) throw thrown
 
-  // Apply the effect again under limits that let this input pass, and then take back what it has sent.
+  // Apply the effect again under limits that let this input pass, and then take back what it has sent. The input of
+  // a child also counts toward all that the step sends, and may exceed that limit too.
   const bytes = Number(thrown.details?.bytes)
-  const limits = { ...deps.limits, payloadBytesMax: bytes, stepSendsBytesMax: outgoingBytes + 2 * bytes }
+  const limits = { ...deps.limits, payloadBytesMax: bytes, stepSendsBytesMax: outgoingBytes + bytes }
   draft.deps = { ...deps, limits }
   apply(draft, call)
   Object.assign(draft, { deps, sends, afterCommit, outgoingBytes })
 
   const count = Number(FAILURE_COUNT.exec(command.commandId)?.[1] ?? 0) + 1
+  // The input stays in the record until the error arrives. If the record cannot hold it, the step cannot be kept.
   if (count > FAILURES_IN_A_ROW_MAX || !handlesError(draft, id) || !draft.fits()) {
     // Edition 1 has no suspension.
     if (draft.decisions.edition() === 1) throw thrown

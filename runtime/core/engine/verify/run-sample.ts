@@ -73,6 +73,8 @@ async function* byPeriod(
       ...(index < periods - 1 && { newerThanMs: boundOf(index + 1) }),
     })
     const count = await owner.count(period())
+    // Changed code often breaks all runs from some age on. A sample from the same end of every period would misjudge
+    // their number, always in the same direction. So the ends take turns.
     const order = index % 2 === 0 ? 'oldest' : 'newest'
     if (count > 0) yield* listed(owner, { ...period(), order, limit: Math.ceil(size / periods) }, count)
   }

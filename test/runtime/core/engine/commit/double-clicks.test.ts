@@ -71,6 +71,19 @@ test('an event that the machine takes only once leaves no dead letter, and a del
   assert.equal(await countRefunds(), 2)
 })
 
+test('a second cancellation leaves no dead letter, even if the machine could take its event again', async t => {
+  const { rt, handle, logged, letters, countRefunds } = await duringOutage(t, { cancelEvent: REFUND })
+  for (const commandId of ['a', 'b']) {
+    const order = { type: 'cancel', reason: 'a test' } as const
+    const command = { kind: 'operator', commandId, target: handle.id, order } as const
+    await new Promise(respond =>
+      rt.engine.shard.inbox.offer({ command, bytes: 1, wantsNoReply: true, respond }),
+    )
+  }
+  assert.deepEqual([await countRefunds(), letters()], [1, []])
+  assert.match(logged.join(), /'REFUND' was ignored as a double click/)
+})
+
 for (const isBusy of [true, false])
   test(`a double click stays one if a bug has made dead letters of both halves (busy: ${isBusy})`, async t => {
     const { world, rt, store, letters, countRefunds } = await duringOutage(t)

@@ -304,6 +304,24 @@ suite('pauseAfterMs', () => {
     assert.equal(await actor.output(), 'by a worker')
   })
 
+  test('pauses a call again whose allowed attempt a worker has given back', async t => {
+    const { rt, api, actor, states } = await started(t, payout(new Bank(), { ...KEYED, queue: 'bank' }))
+    const pollAndGiveBack = async () => {
+      const polled = api.poll({ queue: 'bank', timeoutMs: 500 })
+      await rt.advance('1s')
+      const [task] = await polled
+      if (task !== undefined)
+        await api.report({ reports: [{ type: 'release', token: task.token, lease: task.lease }] })
+      return task?.attempt
+    }
+    assert.equal(await pollAndGiveBack(), 1)
+    await rt.advance('2h')
+    assert.deepEqual([await pollAndGiveBack(), await states()], [undefined, 'paused'])
+    await actor.settle('pay', { as: 'sameKey', reason })
+    assert.equal(await pollAndGiveBack(), 1)
+    assert.deepEqual([await pollAndGiveBack(), await states()], [undefined, 'paused'])
+  })
+
   test('lets overallMs end the call, and a retry leaves it paused', async t => {
     const bank = new Bank()
     const { rt, actor, states } = await started(t, payout(bank, { ...KEYED, overallMs: '2h' }))

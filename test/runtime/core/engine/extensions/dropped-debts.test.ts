@@ -360,3 +360,31 @@ for (const name of ['charge', 'refund'])
     await runtime.advance('1m')
     assert.deepEqual(repeated, ['soon', 'late'])
   })
+
+test('a cancellation is not tried beforehand on a child that only waits', async t => {
+  const cleanups = { waits: 0, owes: 0 }
+  const child = defineWorkflow({
+    type: 'child',
+    *run(_, plan: keyof typeof cleanups) {
+      try {
+        yield* plan === 'waits' ? sleep('1d') : step('transfer', gatewayTimeout, { retry })
+      } finally {
+        cleanups[plan]++
+      }
+    },
+  })
+  const parent = defineWorkflow({
+    type: 'parent',
+    actors: { child },
+    *run({ child, all }) {
+      yield* all([child('waits'), child('owes')])
+    },
+  })
+  const { runtime } = await start(t, { actors: [parent] })
+  await runtime.actor(parent, 'p').start()
+  await runtime.advance('2h')
+  await runtime.actor(parent, 'p').cancel('r')
+  await runtime.advance(1)
+  // A replay runs the `finally` of both children, but a trial runs only that of the child with a call in doubt.
+  assert.ok(cleanups.waits > 0 && cleanups.waits < cleanups.owes, JSON.stringify(cleanups))
+})

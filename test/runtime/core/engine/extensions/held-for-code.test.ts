@@ -5,6 +5,7 @@ import { createMachine } from 'xstate'
 import { limits } from '#actors/limits/limits.js'
 import type { Command } from '#actors/model/command.js'
 import { CURRENT_FORMAT, FORMAT_OF } from '#actors/model/formats.js'
+import type { CommandOutcome } from '#actors/ports/inbox.js'
 import { Followers } from '#runtime/core/engine/dispatch/followers.js'
 import { MemoryInbox } from '#runtime/core/engine/inbox/command-sources.js'
 import { ShardHost } from '#runtime/core/engine/shard-host.js'
@@ -66,7 +67,16 @@ async function heldStart(t: TestContext, format = CURRENT_FORMAT) {
     await new Promise(respond => inbox.offer({ command: start('other'), bytes: 1, respond }))
     return journal.read('parcel/held')?.record.version
   }
-  return { journal, clock, versionUnder }
+  /** Starts an actor on that definition, and then again for a sender with version 2. Returns the second reply. */
+  const startTwice = async (definition: AnyDefinition, owner = definition) => {
+    const offer = (command: Command) =>
+      new Promise<CommandOutcome>(respond => inbox.offer({ command, bytes: 1, isOfOutbox: true, respond }))
+    takeOver(definition, true)
+    await offer(start('ended'))
+    takeOver(owner, true)
+    return offer({ ...start('ended'), commandId: 'again', callerVersion: '2' })
+  }
+  return { journal, clock, versionUnder, startTwice }
 }
 
 test('a held start goes on waiting under another old owner, until its version comes', async t => {
@@ -91,4 +101,22 @@ test('a held start does not wait for a version that a later deploy has replaced'
 test('in an earlier format, a held start names only its type and version', async t => {
   const { journal } = await heldStart(t, FORMAT_OF.heldStarts - 1)
   assert.deepEqual(journal.deadLetters(undefined, 1)[0]?.heldFor, { type: 'parcel', version: '2' })
+})
+
+const ending = createMachine({ id: 'parcel', initial: 'delivered', states: { delivered: { type: 'final' } } })
+
+for (const reopen of ['ended', undefined] as const)
+  test(`the start of an ended actor waits for a newer version only if it would reopen (reopen: ${reopen})`, async t => {
+    const { startTwice } = await heldStart(t)
+    const reply = await startTwice(
+      defineMachine({ machine: ending, version: '1', ...(reopen && { reopen }) }),
+    )
+    assert.equal(reply.ok ? 'answered' : reply.error.name, reopen ? 'CommandHeldError' : 'answered')
+  })
+
+test('an owner that lacks the type of an ended actor refuses its start, and does not hold it', async t => {
+  const { startTwice } = await heldStart(t)
+  const parcel = defineMachine({ machine: ending, version: '1' })
+  const reply = await startTwice(parcel, defineMachine({ machine: ending, type: 'letter', version: '1' }))
+  assert.equal(reply.ok || reply.error.name, 'UnknownTypeError')
 })

@@ -97,3 +97,22 @@ test('while the journal lags behind the removals, expired actors are removed slo
   await runtime.advance(200)
   assert.equal(await runtime.count(task), 0)
 })
+
+test('while the journal lags, as many actors are removed as have just ended, up to a limit', async t => {
+  const ending = setup({}).createMachine({
+    id: 'task',
+    initial: 'closed',
+    states: { closed: { type: 'final' } },
+  })
+  const task = defineMachine({ machine: ending, version: '1', retainMs: 1 })
+  await using runtime = await engineFixture([task], { retentionSweepMs: 1_000 })
+  await runtime.advance(1)
+  const backlog = { segments: 1, bytes: 1, since: 0, removed: 10_000 }
+  t.mock.method(runtime.engine.shard.journal, 'backlog', () => backlog)
+  await Promise.all(Array.from({ length: 2_400 }, (_, n) => runtime.actor(task, `t-${n}`).start(undefined)))
+
+  await runtime.advance(1_200)
+  // The limit is 2,048. After that, one actor is removed every few milliseconds.
+  const removed = 2_400 - (await runtime.count(task))
+  assert.ok(removed >= 2_048 && removed < 2_150, `${removed} were removed`)
+})

@@ -1,13 +1,16 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setup } from 'xstate'
+import { markedId } from '#actors/model/command-id.js'
 import { openJournal } from '#journal/index.js'
 import { ensureStoreId } from '#runtime/core/shard/store-id.js'
 import {
   activity,
   type Client,
   createRuntime,
+  defineActor,
   defineMachine,
+  defineStore,
   defineWorkflow,
   each,
   starts,
@@ -257,6 +260,20 @@ test('an id that a browser has generated does not count as a start id', async ()
   }
   assert.equal(await keyUnder(`random-${'a'.repeat(32)}`), await keyUnder(`random-${'b'.repeat(32)}`))
   assert.notEqual(await keyUnder('order-1'), await keyUnder('order-2'))
+})
+
+test('a store without a start id, and a machine of edition 1 with one, get no seed', async () => {
+  const counter = defineStore({ type: 'counter', store: { context: {}, on: {} } })
+  const idle = setup({}).createMachine({})
+  const older = defineActor({ type: 'older', machine: idle, version: '1' })
+  const newer = defineMachine({ type: 'newer', machine: idle, version: '1' })
+  await using rt = new VirtualTimeRuntime({ actors: [counter, older, newer] })
+  await rt
+    .actor(counter, 'k')
+    .start(undefined, { id: markedId('00000000-0000-4000-8000-000000000000', 'local') })
+  for (const definition of [older, newer]) await rt.actor(definition, 'k').start(undefined, { id: 'order-1' })
+  const hasSeed = (address: string) => rt.engine.shard.journal.read(address)!.record.keys !== undefined
+  assert.deepEqual(['counter/k', 'older/k', 'newer/k'].filter(hasSeed), ['newer/k'])
 })
 
 test('the next actor at an address has other keys: after a reopening, an erasure or retention', async () => {

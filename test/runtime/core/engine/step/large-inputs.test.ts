@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { type AnyActorLogic, createMachine, fromPromise, setup } from 'xstate'
+import { type Limits, limits } from '#actors/limits/limits.js'
 import { activity, asks, defineMachine, defineWorkflow, each, sends, starts } from '#runtime/index.js'
 import { assertNoFailedSteps, assertRefolds, suspendedBy } from '#test/support/engine-fixture.js'
 import { wallet, withWallets } from '#test/support/wallets.js'
@@ -16,7 +17,13 @@ const child = defineMachine({
   machine: createMachine({ id: 'child', entry: () => callCount++ }),
 })
 
-async function startOrder(t: TestContext, next: AnyActorLogic, input: () => unknown, onError?: unknown) {
+async function startOrder(
+  t: TestContext,
+  next: AnyActorLogic,
+  input: () => unknown,
+  onError?: unknown,
+  changed: Partial<Limits> = {},
+) {
   callCount = 0
   const machine = setup({ actors: { charge, next } }).createMachine({
     id: 'order',
@@ -31,7 +38,7 @@ async function startOrder(t: TestContext, next: AnyActorLogic, input: () => unkn
     },
   })
   const order = defineMachine({ machine, version: '1' })
-  const { rt, centsOf } = withWallets(t, [order, child])
+  const { rt, centsOf } = withWallets(t, [order, child], changed)
   const handle = rt.actor(order, 'o')
   await handle.start()
   const settle = async () => {
@@ -73,6 +80,21 @@ for (const [name, onError] of Object.entries({
     await rt.crash()
     assert.deepEqual([await settle(), callCount, rt.calls('charge').length], ['summarized', 1, 1])
   })
+
+test('a child takes its onError also if its input is more than a whole step may send', async t => {
+  const { rt, settle } = await startOrder(t, child.machine, () => text, 'paid', {
+    stepSendsBytesMax: 550_000,
+  })
+  assert.deepEqual([await settle(), callCount], ['paid', 0])
+  assertRefolds(rt)
+})
+
+test('if the record cannot hold the input, the actor is suspended in spite of its onError', async t => {
+  const { rt, settle } = await startOrder(t, summarize, () => 'x'.repeat(limits.recordBytesMax), 'paid')
+  assert.equal(await settle(), 'charging')
+  assert.match(suspendedBy(rt, 'order/o') ?? '', /the input of .* raise limits.payloadBytesMax/)
+  assertRefolds(rt)
+})
 
 test('in a workflow that call throws, and the charge is compensated', async t => {
   const order = defineWorkflow({

@@ -23,3 +23,13 @@ for (const size of [16, 30])
   test(`a sample of ${size} does not depend on the owner's pageRowsMax`, async () => {
     assert.deepEqual(await sampleWith(3, size), await sampleWith(1_000, size))
   })
+
+test('the runs from the periods stand for all runs, and are on average neither older nor newer', async () => {
+  // The other runs of the sample are those at the waiting points, each of which stands only for itself.
+  const runs = (await sampleWith(1_000, 8)).filter(({ weight }) => weight > 1)
+  const sum = (values: number[]) => values.reduce((total, value) => total + value, 0)
+  assert.equal(sum(runs.map(({ weight }) => weight)), ACTORS.count)
+  const meanNumber =
+    sum(runs.map(({ address, weight }) => Number(address.split('-')[1]) * weight)) / ACTORS.count
+  assert.equal(meanNumber, (ACTORS.count - 1) / 2)
+})
