@@ -14,7 +14,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { findNatsServer, userCache } from '../dist/runtime/tools/testing/nats-server/find-server.js'
+import { ensureNatsServer, userCache } from '../dist/runtime/tools/testing/nats-server/find-server.js'
 import { cachedEslint, cachedOrms, cachedProgram, PROGRAMS } from '../dist/test/support/programs.js'
 
 const INSTALLERS = {
@@ -44,7 +44,7 @@ for (const [name, install] of Object.entries(INSTALLERS)) {
 
 async function installNatsServer() {
   try {
-    await findNatsServer()
+    await ensureNatsServer()
   } catch (error) {
     console.log(error.message)
     if (hasApt) await userCache().fill(fetchDebianNatsServer)

@@ -69,7 +69,7 @@ export interface ReplicationDeps extends ReplicationListener {
   /** Opens new connections. False if the journal is in use by a thread or a compaction. */
   lockAgain(): boolean
   /** Whether the files are still this journal's. If not, it accepts no more commits. */
-  hasFiles(): boolean
+  checkFiles(): boolean
 }
 
 export class Replication {
@@ -225,11 +225,11 @@ export class Replication {
     return this.#inTurn(async () => {
       await this.#stop()
       // Litestream was not running, or its last sync has failed, so the replica may lack the last commits.
-      if (this.#failures > 0 && this.#deps.hasFiles())
+      if (this.#failures > 0 && this.#deps.checkFiles())
         await this.#runOnce().catch(({ message }: Error) =>
           this.#report(`the last commits were not uploaded: ${message}`),
         )
-      if (this.#uploadedAt !== undefined && this.#deps.hasFiles())
+      if (this.#uploadedAt !== undefined && this.#deps.checkFiles())
         await this.#repair().catch(({ message }: Error) =>
           this.#report(`could not check or repair the replica at the stop: ${message}`),
         )
@@ -241,7 +241,7 @@ export class Replication {
   async #repair(): Promise<void> {
     const state = await briefly(this.#inspect())
     if (state === undefined) throw new Error(`no response within ${GUARD_MS_MAX} ms`)
-    if ((state === 'intact' && !this.#hadOtherWriter) || !this.#deps.hasFiles()) return
+    if ((state === 'intact' && !this.#hadOtherWriter) || !this.#deps.checkFiles()) return
     this.#report(state === 'incomplete' ? INCOMPLETE : FOREIGN)
     this.#schedule.request()
     await this.#runOnce({ maySnapshot: true })
@@ -321,7 +321,7 @@ export class Replication {
    * commit at which it would notice the loss itself.
    */
   #endIfLost(): boolean {
-    if (this.#deps.hasFiles()) return false
+    if (this.#deps.checkFiles()) return false
     this.#report('it was ended, since this runtime has lost its data directory')
     this.end().catch(({ message }: Error) => this.#report(message))
     return true
@@ -444,7 +444,7 @@ export class Replication {
       if (this.#isEnded) this.#report(`its last sync has failed: ${message}`)
     }
     if (this.#snapshotting !== undefined) {
-      if (this.#deps.hasFiles()) await briefly(this.#snapshotting)
+      if (this.#deps.checkFiles()) await briefly(this.#snapshotting)
       this.#litestream.abortSnapshot()
       await this.#snapshotting
     }
@@ -454,9 +454,9 @@ export class Replication {
     try {
       this.openGate()
     } finally {
-      await (this.#deps.hasFiles() ? this.#litestream.stop(onFailed) : this.#litestream.kill())
+      await (this.#deps.checkFiles() ? this.#litestream.stop(onFailed) : this.#litestream.kill())
       this.#unpin()
-      if (this.#deps.hasFiles()) await this.#guard.noteWrite(this.#deps.onError)
+      if (this.#deps.checkFiles()) await this.#guard.noteWrite(this.#deps.onError)
     }
   }
 

@@ -9,7 +9,7 @@ import { type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { parse, parseAllDocuments } from 'yaml'
-import { findNatsServer } from '#runtime/tools/testing/nats-server/find-server.js'
+import { ensureNatsServer } from '#runtime/tools/testing/nats-server/find-server.js'
 import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { findPromtool, lacks } from '#test/support/programs.js'
@@ -109,7 +109,7 @@ test('the compose file runs a member that passes the health check of the image',
   await run(process.execPath, image.healthCheck.slice(1), { env: { PORT: new URL(service.url).port } })
   await service.assertCharges()
   assert.equal(services['orders-1'].stop_grace_period, `${STOP_SECONDS}s`)
-  const { path } = await findNatsServer()
+  const { path } = await ensureNatsServer()
   await run(path, ['-t', '--config', 'nats.conf'], { cwd: FOLDER, env: services['nats-1'].environment })
   await service.assertStops()
 })

@@ -10,7 +10,7 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { suite, type TestContext, test } from 'node:test'
-import { BinaryCache, findNatsServer } from '#runtime/tools/testing/nats-server/find-server.js'
+import { BinaryCache, ensureNatsServer } from '#runtime/tools/testing/nats-server/find-server.js'
 
 async function directory(t: TestContext): Promise<string> {
   const path = await mkdtemp(join(tmpdir(), 'perdure-find-'))
@@ -40,18 +40,18 @@ suite('finding a nats-server', () => {
     const given = await impostor(join(folder, 'given'), '2.13.4')
     const path = join(folder, 'path')
     await impostor(path, '2.14.0')
-    const found = await findNatsServer({ env: { PERDURE_NATS_SERVER: given, PATH: path } })
+    const found = await ensureNatsServer({ env: { PERDURE_NATS_SERVER: given, PATH: path } })
     assert.deepEqual(found, { path: given, version: '2.13.4' })
   })
 
   test('an unusable PERDURE_NATS_SERVER is an error, with no fallback', async t => {
     const folder = await directory(t)
     const old = await impostor(folder, '2.11.9')
-    await assert.rejects(findNatsServer({ env: { PERDURE_NATS_SERVER: old, PATH: '' } }), {
+    await assert.rejects(ensureNatsServer({ env: { PERDURE_NATS_SERVER: old, PATH: '' } }), {
       name: 'UnavailableError',
       message: `PERDURE_NATS_SERVER=${old}: expected a nats-server 2.12.1 or newer, found version 2.11.9`,
     })
-    await assert.rejects(findNatsServer({ env: { PERDURE_NATS_SERVER: '/nowhere', PATH: '' } }), {
+    await assert.rejects(ensureNatsServer({ env: { PERDURE_NATS_SERVER: '/nowhere', PATH: '' } }), {
       message:
         'PERDURE_NATS_SERVER=/nowhere: expected a nats-server 2.12.1 or newer, found no working nats-server',
     })
@@ -63,13 +63,13 @@ suite('finding a nats-server', () => {
     await impostor(old, '2.10.1')
     const path = await impostor(recent, '2.12.1')
     const env = { PATH: `${old}${delimiter}${recent}`, XDG_CACHE_HOME: folder }
-    assert.deepEqual(await findNatsServer({ env }), { path, version: '2.12.1' })
+    assert.deepEqual(await ensureNatsServer({ env }), { path, version: '2.12.1' })
 
     const cache = join(folder, 'perdure')
     await mkdir(cache)
     for (const version of ['2.9.0', '2.12.9', '2.12.10'])
       await copyFile(await impostor(join(folder, version), version), join(cache, `nats-server-${version}`))
-    const cached = await findNatsServer({ env: { ...env, PATH: old } })
+    const cached = await ensureNatsServer({ env: { ...env, PATH: old } })
     assert.deepEqual(cached, { path: join(cache, 'nats-server-2.12.10'), version: '2.12.10' })
   })
 })
@@ -102,7 +102,7 @@ suite('fetching a nats-server', () => {
     const folder = await directory(t)
     const env = { PATH: '', XDG_CACHE_HOME: folder }
     const wrong = await releases(t, 200, 'not the release')
-    await assert.rejects(findNatsServer({ env, releases: wrong }), (error: Error) => {
+    await assert.rejects(ensureNatsServer({ env, releases: wrong }), (error: Error) => {
       assert.match(error.message, /^no nats-server 2\.12\.1 or newer was found; set PERDURE_NATS_SERVER/)
       assert.match(error.message, /nats-server on PATH: no supported version found/)
       assert.match(error.message, /perdure: no cached binary/)
@@ -111,7 +111,7 @@ suite('fetching a nats-server', () => {
       return true
     })
     const gone = await releases(t, 404, '')
-    await assert.rejects(findNatsServer({ env, releases: gone }), /the official release: http.*: HTTP 404/)
+    await assert.rejects(ensureNatsServer({ env, releases: gone }), /the official release: http.*: HTTP 404/)
     assert.deepEqual(await readdir(join(folder, 'perdure')), [], 'nothing is left behind')
   })
 })

@@ -83,7 +83,10 @@ export class JournalTransfers {
   /** Never rejects. */
   async handle(body: Uint8Array): Promise<Uint8Array> {
     try {
-      return encode({ ok: true, chunk: await this.#read(decodeReceived(body) as Request) } satisfies Reply)
+      return encode({
+        ok: true,
+        chunk: await this.#serveChunk(decodeReceived(body) as Request),
+      } satisfies Reply)
     } catch (error) {
       return encode({ ok: false, message: toErrorValue(error).message } satisfies Reply)
     }
@@ -105,7 +108,7 @@ export class JournalTransfers {
     await remove(this.#directory, this.#deps)
   }
 
-  async #read({ id, shard, file, offset }: Request): Promise<Uint8Array | undefined> {
+  async #serveChunk({ id, shard, file, offset }: Request): Promise<Uint8Array | undefined> {
     if (file === undefined) return void (await this.#end(id))
     if (!Object.hasOwn(FILES, file) || !Number.isSafeInteger(shard))
       throw new Error('the request is malformed')

@@ -21,7 +21,7 @@ export interface FindOptions {
  * Returns a supported server, and downloads one if necessary.
  * @throws UnavailableError that names what was tried.
  */
-export async function findNatsServer(options: FindOptions = {}): Promise<FoundServer> {
+export async function ensureNatsServer(options: FindOptions = {}): Promise<FoundServer> {
   const env = options.env ?? process.env
   const tried: string[] = []
   const installed = await findInstalledServer(env, tried)

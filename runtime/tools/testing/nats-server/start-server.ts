@@ -9,7 +9,7 @@ import { availableParallelism, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { UnavailableError } from '#actors/errors/errors.js'
-import { findNatsServer } from './find-server.js'
+import { ensureNatsServer } from './find-server.js'
 import { cancelReaping, reapLater } from './reaper.js'
 
 const portTriesMax = 5
@@ -38,7 +38,7 @@ export async function startNatsServer(options: ServerOptions = {}): Promise<Nats
  * become ready together.
  */
 export async function launchNatsServer(options: ServerOptions): Promise<NatsServer> {
-  const { path, version } = await findNatsServer()
+  const { path, version } = await ensureNatsServer()
   const directory = await mkdtemp(join(tmpdir(), 'perdure-nats-'))
   for (let tries = 1; ; tries++) {
     const port = options.port ?? (await freePort())
