@@ -313,7 +313,8 @@ export async function replyToCall(
   const outcomeIn = (committed: CommittedState) =>
     committed.seq < applied.seq ? undefined : callOutcome(address, commandId, committed)
   // The present state may only say that no reply will come, as when the reply is no longer kept. The history may still
-  // have the reply then. A failed step in an earlier state (`failure`) does not count as the outcome.
+  // have the reply then. A failed step in an earlier state (`failure`) does not count as the outcome, since the
+  // workflow may have replied afterwards.
   const outcomeUntil = async (now: CommittedState | undefined) => {
     if (now === undefined) throw new RemovedError(address)
     const present = outcomeIn(now)
@@ -325,7 +326,8 @@ export async function replyToCall(
     return present
   }
   let outcome = outcomeIn(applied)
-  // The result of a repeated command may have a later state than its own.
+  // The result of a repeated command has the present state if its own could not be rebuilt at once. That state may no
+  // longer keep a reply that the history has.
   if (outcome === undefined || (!isFromCode(outcome) && applied.duplicate))
     outcome = await deadline.wait<CallOutcome>(
       { what: 'the wait for a reply', commandId },

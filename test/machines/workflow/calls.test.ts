@@ -5,7 +5,15 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { createMachine } from 'xstate'
-import { type AnyDefinition, activity, asks, defineMachine, defineWorkflow, ref } from '#runtime/index.js'
+import {
+  type AnyDefinition,
+  activity,
+  asks,
+  defineMachine,
+  defineWorkflow,
+  ref,
+  workflow,
+} from '#runtime/index.js'
 import { assertRefolds, deadLetters, engineFixture, entriesAt } from '#test/support/engine-fixture.js'
 import { ask } from '#test/support/http-fixture.js'
 
@@ -290,4 +298,40 @@ test('call, cancel and a selector with an argument over HTTP', async t => {
     JSON.stringify((await ask(`${url}/call`, { body: { type: 'HOLD' } })).body),
     /without replying/,
   )
+})
+
+test('a repeated call gets its reply from the history if its result has only the present state', async t => {
+  const { rt, handle } = await fixture(t)
+  const echo = (value: number) => handle.call({ type: 'ECHO', value }, { id: `e${value}` })
+  for (let value = 0; value < 70; value++) await echo(value)
+  const failRead = () => {
+    throw new Error('the disk is busy')
+  }
+  t.mock.method(rt.engine.service.journal, 'recordAt', failRead, { times: 1 })
+  assert.equal(await echo(0), 0)
+})
+
+test('a step that failed between a call and its reply does not hide that reply in the history', async t => {
+  const older = workflow({
+    ...options,
+    *run({ receive, reply, race, sleep }) {
+      const held = yield* receive('HOLD')
+      function* replyToCopy() {
+        yield* sleep('1s')
+        reply({ ...held })
+      }
+      yield* race({ mistake: replyToCopy(), asked: receive('DO') })
+      reply(held, 'answered')
+      for (;;) reply(yield* receive('ECHO'))
+    },
+  })
+  const { rt } = await fixture(t, [older])
+  const handle = rt.actor(older, 'd')
+  const hold = () => handle.call({ type: 'HOLD' }, { id: 'h' })
+  const first = assert.rejects(hold(), /not a copy/)
+  await rt.advance('2s')
+  await first
+  await handle.send({ type: 'DO', what: 'answer' })
+  for (let value = 0; value < 70; value++) await handle.call({ type: 'ECHO', value })
+  assert.equal(await hold(), 'answered')
 })
