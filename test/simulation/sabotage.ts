@@ -206,8 +206,8 @@ function overtake(waiting: Delivery[]): void {
   const at = waiting.findIndex(({ command }) => command.target === target && command.sender === sender)
   if (!target.startsWith('counter/')) return
   const first = waiting[at]!
-  waiting[waiting.length - 1] = { ...first, place: last.place! }
-  waiting[at] = { ...last, place: first.place! }
+  waiting[waiting.length - 1] = { ...first, inboxPosition: last.inboxPosition! }
+  waiting[at] = { ...last, inboxPosition: first.inboxPosition! }
 }
 
 function reading(journal: Journal, change: (record: ActorRecord) => Partial<ActorRecord>): Journal {

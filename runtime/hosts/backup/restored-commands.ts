@@ -54,10 +54,12 @@ export async function applyRestoredCommands(
     const isExternal = command.sender === undefined && command.unheard === undefined
     const refusal = isExternal ? await checkCommand(command, undefined, bindings) : undefined
     const bytes = encodedLength(command)
-    // The commit stores this place as its read position. The hash identifies a message of a stream, so a file has none.
-    const place = { inbox: 'commands', sequence, hash: '' } as const
+    // The commit stores this as its read position. The hash identifies a message of a stream, so a file has none.
+    const inboxPosition = { inbox: 'commands', sequence, hash: '' } as const
     outcomes.push(
-      new Promise(respond => host.deliver({ command, bytes, place, refusal, wantsNoReply: true, respond })),
+      new Promise(respond =>
+        host.deliver({ command, bytes, inboxPosition, refusal, wantsNoReply: true, respond }),
+      ),
     )
     bufferedBytes += bytes
     last = sequence

@@ -44,8 +44,8 @@ test('of a message that its shard has read in part, a backup saves only the unre
   await sendFromOtherShard(fixture, 2, 3)
   const [, second, third] = await inbox.until(5)
   const cut = await makeCut(fixture)
-  assert.deepEqual(await unreadIds(cut, 'sends', second!.place), ['2', '3', '4'])
-  assert.deepEqual(await unreadIds(cut, 'sends', third!.place), ['3', '4'])
+  assert.deepEqual(await unreadIds(cut, 'sends', second!.inboxPosition), ['2', '3', '4'])
+  assert.deepEqual(await unreadIds(cut, 'sends', third!.inboxPosition), ['3', '4'])
 })
 
 test('a backup saves no command that was stored after its cut', async t => {
@@ -68,7 +68,7 @@ test('a backup fails if commands that it must save were purged', async t => {
   const [first] = await inbox.until(3)
   const cut = await makeCut(fixture)
   await fixture.jsm.streams.purge(fixture.layout.names.commandsStream, { seq: 3 })
-  await assert.rejects(unreadIds(cut, 'commands', first!.place), { kind: 'purged' })
+  await assert.rejects(unreadIds(cut, 'commands', first!.inboxPosition), { kind: 'purged' })
 })
 
 test('a backup saves an event once although the servers have copied it twice, and none from after its cut', async t => {

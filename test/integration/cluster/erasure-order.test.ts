@@ -49,7 +49,7 @@ test("an erasure purges only after the event log, the shard's inbox and the stan
     Arrivals.prototype,
     'push',
     function (this: Arrivals, ...[delivery, verdict]: Parameters<typeof push>) {
-      if (delivery.place?.inbox !== 'sends') return push.call(this, delivery, verdict)
+      if (delivery.inboxPosition?.inbox !== 'sends') return push.call(this, delivery, verdict)
       hasWaitingMessage = true
       push.call(
         this,

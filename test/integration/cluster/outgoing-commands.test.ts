@@ -62,7 +62,7 @@ test('commands of one turn form one message per shard, in order; a reader can re
   assert.deepEqual((await other.until(1))[0]?.command, eventsFor(1, 1)[0])
 
   for (const at of [0, 11, 28]) {
-    const { inbox, sequence, hash, index } = deliveries[at]!.place!
+    const { inbox, sequence, hash, index } = deliveries[at]!.inboxPosition!
     const again = fixture.read()
     await again.start({ inbox, sequence, hash, index: index! })
     const rest = await again.until(29 - at)
@@ -71,7 +71,7 @@ test('commands of one turn form one message per shard, in order; a reader can re
       numbers(29 - at, at + 1),
     )
   }
-  assert.equal(deliveries.at(-1)?.place?.index, undefined)
+  assert.equal(deliveries.at(-1)?.inboxPosition?.index, undefined)
 })
 
 test('commands beyond the limit of a message are split into several, and all are read in order', async t => {

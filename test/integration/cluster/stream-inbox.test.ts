@@ -49,7 +49,7 @@ suite('an inbox of commands', () => {
     const [first, second] = await read.until(2)
     assert.deepEqual([first?.command, second?.command], [tell, ask])
     assert.deepEqual([first?.wantsNoReply, second?.wantsNoReply], [true, false])
-    assert.deepEqual([first?.place?.sequence, second?.place?.sequence], [2, 3])
+    assert.deepEqual([first?.inboxPosition?.sequence, second?.inboxPosition?.sequence], [2, 3])
     const refused = { ok: false, error: new InvalidEventError('order/o-1', 'a', 'b') } as const
     first?.respond(refused)
     second?.respond(refused)
@@ -78,9 +78,9 @@ suite('an inbox of commands', () => {
     assert.deepEqual([headers?.wantsNoReply, body?.wantsNoReply, good?.refusal], [true, true, undefined])
     // It can also resume from the position of an unreadable message.
     const next = fixture.read()
-    await next.start(headers?.place)
+    await next.start(headers?.inboxPosition)
     assert.deepEqual(
-      (await next.until(2)).map(one => one.place?.sequence),
+      (await next.until(2)).map(one => one.inboxPosition?.sequence),
       [2, 3],
     )
   })
@@ -175,7 +175,7 @@ suite('an inbox that resumes reading', () => {
     const read = fixture.read()
     await read.start()
     const deliveries = await read.until(100)
-    return { fixture, read, placeOf: (id: number) => deliveries[id]!.place! }
+    return { fixture, read, placeOf: (id: number) => deliveries[id]!.inboxPosition! }
   }
 
   test('starts after the given position', async t => {
@@ -383,7 +383,7 @@ suite('an inbox of commands from other shards', () => {
       commands,
     )
     assert.deepEqual(
-      deliveries.map(({ place }) => [place?.sequence, place?.index]),
+      deliveries.map(({ inboxPosition }) => [inboxPosition?.sequence, inboxPosition?.index]),
       [
         [1, 1],
         [1, 2],
@@ -392,17 +392,17 @@ suite('an inbox of commands from other shards', () => {
         [3, undefined],
       ],
     )
-    for (const [taken, { place }] of deliveries.slice(0, 4).entries()) {
+    for (const [taken, { inboxPosition }] of deliveries.slice(0, 4).entries()) {
       const next = fixture.read({ kind: 'sends' })
-      await next.start(place)
+      await next.start(inboxPosition)
       const rest = await next.until(4 - taken)
       assert.deepEqual(
         rest.map(one => one.command),
         commands.slice(taken + 1),
       )
       assert.deepEqual(
-        rest.map(one => one.place),
-        deliveries.slice(taken + 1).map(one => one.place),
+        rest.map(one => one.inboxPosition),
+        deliveries.slice(taken + 1).map(one => one.inboxPosition),
       )
     }
   })
@@ -415,7 +415,7 @@ suite('an inbox of commands from other shards', () => {
     await fixture.js.publish(SENT, encode(commands))
     const [first] = await read.until(2)
     await fixture.jsm.streams.purge(fixture.layout.names.journalStream)
-    await assert.rejects(fixture.read({ kind: 'sends' }).start(first!.place), { kind: 'purged' })
+    await assert.rejects(fixture.read({ kind: 'sends' }).start(first!.inboxPosition), { kind: 'purged' })
   })
 
   test('delivers an unreadable message as a refused command that can be stored', async t => {
@@ -425,7 +425,7 @@ suite('an inbox of commands from other shards', () => {
     await fixture.js.publish(SENT, 'nothing of ours')
     const [odd] = await read.until(1)
     assert.match(odd?.refusal?.message ?? '', /expected a list of commands from another shard, found/)
-    assert.deepEqual([odd?.place?.sequence, odd?.wantsNoReply], [1, true])
+    assert.deepEqual([odd?.inboxPosition?.sequence, odd?.wantsNoReply], [1, true])
     encode(odd?.command)
   })
 })

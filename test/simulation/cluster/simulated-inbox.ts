@@ -85,7 +85,7 @@ export class SimulatedInbox implements Inbox {
 
   #deliveriesOf(message: Sent | ClientMessage): Delivery[] {
     const { kind, random, process } = this.#deps
-    const place: InboxPosition = { inbox: kind, sequence: message.sequence, hash: hashOf(message) }
+    const inboxPosition: InboxPosition = { inbox: kind, sequence: message.sequence, hash: hashOf(message) }
     if ('command' in message) {
       const { command, refusal, reply, unwanted } = message
       const respond: Delivery['respond'] = answer => {
@@ -95,7 +95,14 @@ export class SimulatedInbox implements Inbox {
       }
       const replying = reply === undefined ? { wantsNoReply: true } : {}
       return [
-        { command, bytes: 100, place, ...replying, ...(refusal === undefined ? {} : { refusal }), respond },
+        {
+          command,
+          bytes: 100,
+          inboxPosition,
+          ...replying,
+          ...(refusal === undefined ? {} : { refusal }),
+          respond,
+        },
       ]
     }
     const { commands } = message
@@ -103,7 +110,7 @@ export class SimulatedInbox implements Inbox {
       command,
       bytes: 100,
       wantsNoReply: true,
-      place: at === commands.length - 1 ? place : { ...place, index: at + 1 },
+      inboxPosition: at === commands.length - 1 ? inboxPosition : { ...inboxPosition, index: at + 1 },
       respond: () => {},
     }))
   }

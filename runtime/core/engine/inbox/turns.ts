@@ -30,7 +30,7 @@ export class Turns {
       const next = inputs[this.#current]!.shift()
       // A message from another shard comes from the inbox `sends`, and ends the turn only as the last of its share. Any
       // other delivery ends the turn at once, and so does an input that is empty.
-      if (next?.place?.inbox !== 'sends' || ++this.#sends === SENDS_PER_TURN) {
+      if (next?.inboxPosition?.inbox !== 'sends' || ++this.#sends === SENDS_PER_TURN) {
         this.#current = (this.#current + 1) % inputs.length
         this.#sends = 0
       }

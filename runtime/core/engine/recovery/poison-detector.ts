@@ -289,7 +289,7 @@ function clearPending({ open }: Steps): void {
 /**
  * Removes the offset of a delivery that is consumed already. Committing it again would rewind the shard's next owner.
  */
-function withoutOffset({ place: _, ...delivery }: Delivery): Delivery {
+function withoutOffset({ inboxPosition: _, ...delivery }: Delivery): Delivery {
   return delivery
 }
 

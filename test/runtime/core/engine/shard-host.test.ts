@@ -167,7 +167,7 @@ suite('a shard host', () => {
         const event = { type: 'WRITE', text: `${n}` }
         const command: Command = { kind: 'message', commandId: `${n}`, target: 'note/n', event }
         const respond = ({ ok }: CommandOutcome) => void settled.push(`${n} ${ok}`)
-        return { command, bytes: 1, place: { inbox: 'commands', sequence: n + 1, hash: '' }, respond }
+        return { command, bytes: 1, inboxPosition: { inbox: 'commands', sequence: n + 1, hash: '' }, respond }
       })
       let appends = 0
       const host = new ShardHost({

@@ -122,7 +122,12 @@ test("a client's late command waits for the messages of other shards that were i
   const stream = (inbox: 'sends' | 'commands', target: string, times: number[]) => {
     const arrivals = new Arrivals(() => {})
     const command = { kind: 'message', commandId: 'c', target, event: { type: 'PAID' } } as const
-    const delivery: Delivery = { command, bytes: 1, place: { inbox, sequence: 1, hash: '' }, respond() {} }
+    const delivery: Delivery = {
+      command,
+      bytes: 1,
+      inboxPosition: { inbox, sequence: 1, hash: '' },
+      respond() {},
+    }
     for (const storedAt of times) arrivals.push({ ...delivery, storedAt }, undefined)
     return Object.assign(arrivals, { size: times.length, onArrival() {} })
   }
@@ -134,7 +139,7 @@ test("a client's late command waits for the messages of other shards that were i
       [sends, stream('commands', target, [storedAt])],
       () => rt.engine.shard.host.catchUp,
     )
-    return Array.from({ length: 201 }, () => inbox.shift()!.place!.inbox).indexOf('commands')
+    return Array.from({ length: 201 }, () => inbox.shift()!.inboxPosition!.inbox).indexOf('commands')
   }
   assert.equal(sendsBefore('auction/open', rt.clock.now()), 32)
   assert.equal(sendsBefore('auction/over', began + 1), 32)
