@@ -70,10 +70,10 @@ export class MemberMetrics {
     // If the time cannot be read now, the last known one is reported.
     this.#backupAt = backupAt ?? this.#backupAt
     this.engine.backedUp('backup', this.#backupAt, this.#clock.now())
-    this.engine.queues.set(member.shards.flatMap(({ shard }) => shard?.host.queues.backlogs() ?? []))
+    this.engine.queues.set(member.shards.flatMap(({ running }) => running?.host.queues.backlogs() ?? []))
     // These are the services of the shards that this member owns, and whose hosts have neither stopped nor failed.
     const owned = member.shards.flatMap(
-      ({ service, shard }) => (shard?.host.isOver === false && service) || [],
+      ({ service, running }) => (running?.host.isOver === false && service) || [],
     )
     this.engine.setSuspended((await Promise.all(owned.map(suspendedCounts))).flat())
     this.engine.setStuck((await Promise.all(owned.map(stuckCounts))).flat())
@@ -111,8 +111,8 @@ export class MemberMetrics {
  */
 function loadsOf({ shards }: MeasuredMember): Map<string, Load> {
   const loads = new Map<string, Load>()
-  for (const { number, epoch, service, shard } of shards)
-    if (service !== undefined && shard?.host.isOver === false) loads.set(`${number} ${epoch}`, service.load())
+  for (const { number, epoch, service, running } of shards)
+    if (service !== undefined && running?.host.isOver === false) loads.set(`${number} ${epoch}`, service.load())
   return loads
 }
 
