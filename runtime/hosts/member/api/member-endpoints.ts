@@ -23,7 +23,7 @@ import { WireService } from './wire-service.js'
 export interface MemberEndpointsDeps {
   /** The API of the whole cluster, since public requests may be about actors of any shard. */
   readonly api: Transport
-  readonly verbDeps: MemberVerbDeps
+  readonly verbs: MemberVerbDeps
   readonly erasure: ClusterErasure
   readonly transfers: JournalTransfers
   /** The member's id. */
@@ -41,7 +41,7 @@ export interface MemberEndpointsDeps {
 
 /** Resolves once the servers know the subscriptions. */
 export async function openMemberEndpoints(deps: MemberEndpointsDeps): Promise<Endpoint> {
-  const { api, verbDeps, member, version, connection, layout, client, clock, limits, logger } = deps
+  const { api, verbs, member, version, connection, layout, client, clock, limits, logger } = deps
   const { names } = layout
   const retiring = new AbortController()
   const handler = new WireService({
@@ -58,7 +58,7 @@ export async function openMemberEndpoints(deps: MemberEndpointsDeps): Promise<En
   const service = await PublicService.open({ connection, names, clock, limits, version, member, handler })
   const stopServing = client.requests.serve(names.member(member, '*'), (verb, body) => {
     if (verb === TRANSFER_VERB) return deps.transfers.handle(body)
-    return verb === ERASURE_VERB ? deps.erasure.answer(body) : handleMemberVerb(verbDeps, verb, body)
+    return verb === ERASURE_VERB ? deps.erasure.answer(body) : handleMemberVerb(verbs, verb, body)
   })
   return {
     // Other members answer from now on. Errors do not matter: without a connection no request arrives.
