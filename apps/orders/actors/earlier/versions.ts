@@ -93,7 +93,7 @@ function machineWith(model: FraudModel): typeof orderMachine {
 /** Versions 1, 2 and 3. `shared` has the options that a program gives to all versions. */
 export function earlierOrders(shared: SharedOptions = {}) {
   const options = { ...orderOptions, ...shared }
-  const v1 = defineMachine({ ...options, machine: machineWith(model1), version: '1', exportEvents: true })
+  const v1 = defineMachine({ ...options, machine: machineWith(model1), version: '1' })
   const v2 = defineMachine({ ...options, machine: machineWith(model2), version: '2', previous: [v1] })
   return [
     v1,
