@@ -266,6 +266,17 @@ test('AMOUNT_SCALE counts for the bundled model alone', async () => {
   assert.throws(() => readOptions(['orders.csv'], { AMOUNT_SCALE: 'yen' }), /AMOUNT_SCALE: /)
 })
 
+test('an invalid REVIEW_FROM_AMOUNT is ignored with a warning, and an empty one without', t => {
+  const warn = t.mock.method(console, 'warn', () => {})
+  const read = (REVIEW_FROM_AMOUNT: string) => readOptions(['orders.csv'], { REVIEW_FROM_AMOUNT })!
+  assert.deepEqual(
+    ['1000', '', '1,000'].map(value => read(value).reviewFromAmount),
+    [1_000, undefined, undefined],
+  )
+  assert.equal(warn.mock.callCount(), 1)
+  assert.match(warn.mock.calls[0]!.arguments[0], /REVIEW_FROM_AMOUNT: .*separator of thousands.*ignores/)
+})
+
 test('a coupon in a file is no seller', async () => {
   const items = [
     { seller: 'a', price: 30, freight: 0 },
