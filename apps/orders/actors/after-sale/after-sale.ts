@@ -73,6 +73,8 @@ export const afterSaleMachine = afterSaleSetup.createMachine({
                 if (check('isWatching') || check('keepsOrder')) enqueue.assign({ hasNews: true })
               }),
             },
+            // The reads are retried without end, so they fail only if an operator settles them. As after a result, an
+            // ask that is due must follow now.
             onError: 'finding',
           },
         },
@@ -94,6 +96,7 @@ export const afterSaleMachine = afterSaleSetup.createMachine({
               // The order does not exist: either its first message has yet to come, or it was deleted.
               { target: 'idle', actions: 'goOnWithoutOrder' },
             ],
+            // `hasNews` is cleared, so `idle` might never ask again. `waiting` always sets a timer.
             onError: 'waiting',
           },
         },
@@ -117,6 +120,8 @@ export const afterSaleMachine = afterSaleSetup.createMachine({
                 enqueue({ type: 'judgeNext', params: sale })
               }),
             },
+            // A bug in the order's code makes the ask fail. `idle` opens the case of a refund that is still unmatched
+            // after a day, and polls while a message waits for the order.
             onError: 'idle',
           },
         },

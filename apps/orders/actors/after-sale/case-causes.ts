@@ -69,6 +69,7 @@ function* findSaleCauses(sale: Sale, context: AfterSale): Generator<CaseId> {
   if (sale.isShippedUnpaid) yield 'shippedUnpaid'
   // A refund that has failed since the order's answer no longer counts, so the full amount is checked again.
   if (sale.isRefundedUnshipped && refunded >= sumAmounts(sale.kept)) yield 'refundedUnshipped'
+  // A payment that is disputed, even in part, takes no refund. What the platform owes is a case when the dispute ends.
   if (disputes.length === 0 && owedByPlatform(context) > 0) yield 'platformRefund'
   if (sale.isRefundUnclear) yield 'unclearRefund'
   // `sale.refunded` is what the order's cancellation has refunded.

@@ -54,7 +54,10 @@ const purchase = {
   riskInputs: z.unknown().optional(),
 }
 
-/** The fields of a message that reports what has happened at the gateway. An invalid `reference` is dropped. */
+/**
+ * The fields of a message that reports what has happened at the gateway. An invalid `reference` is dropped and not
+ * refused: the money has already moved, and release 1.0 accepted a CHARGEBACK with any value in that field.
+ */
 const fact = { orderId: key, id: name, reference: name.optional().catch(undefined) }
 const amount = money.refine(amount => amount > 0, 'expected more than 0')
 const reason = z.string().max(2_000).default('not given')

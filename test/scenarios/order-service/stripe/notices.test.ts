@@ -130,6 +130,24 @@ describe('a full refund before the charge is the release', together, () => {
     await order.decide('APPROVE')
     await order.assertBalance(LARGE - 30)
   })
+
+  story(
+    'and its failure is reported, also if the staff has replaced it before the event',
+    { total: LARGE, intent: captured },
+    async (order, intent) => {
+      await order.buy()
+      await order.decide('REFUSE')
+      await order.reach('RELEASED')
+      await order.deliverEvents()
+      stripe.muted.add(intent.id)
+      stripe.failRefund(stripe.refundsOf(intent)[0]!)
+      stripe.refund(intent)
+      await order.deliverEvents()
+      await order.reach('REFUND_FAILED', { returned: 0 })
+      await order.assertCases()
+      await order.assertBalance(0)
+    },
+  )
 })
 
 describe('a case opens and closes itself for', together, () => {

@@ -70,6 +70,14 @@ test('a rejected order has a case until the platform has refunded all of it', as
   ])
 })
 
+test('a dispute about a part of the payment puts that case off until it has ended', async () => {
+  await using shop = await openTrial()
+  assert.deepEqual(await shop.tell('o', underpaid), ['platformRefund'])
+  assert.deepEqual(await shop.tell('o', chargeback), ['chargeback:cb'])
+  assert.deepEqual(await shop.tell('o', { type: 'CHARGEBACK_LOST', id: 'cb' }), ['platformRefund'])
+  assert.deepEqual(await shop.tell('o', refunded('r', 20)), [])
+})
+
 test('a rejected order gets that case only once it is paid, over HTTP and from the stream', async () => {
   await using shop = await openTrial()
   for (const id of ['http', 'stream']) assert.deepEqual(await shop.tell(id, unapproved), [])

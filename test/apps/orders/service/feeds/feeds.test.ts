@@ -14,6 +14,7 @@ import { readMessage } from '#apps/orders/service/intake/intake.js'
 import type { IntakeOptions } from '#apps/orders/service/intake/options.js'
 import { readSettings } from '#apps/orders/service/settings.js'
 import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { until } from '#test/support/until.js'
 import { handedOver, hourMs, noon } from '../../actors/order-life.js'
 import { bought, openShop } from '../../actors/shop-fixture.js'
 
@@ -169,6 +170,31 @@ test('a feed that is turned off blocks no retention, and begins anew when it is 
   await service.start({ postToShop: async ({ event }) => void posted.push(`${event.orderId} ${event.type}`) })
   await service.tell('new', short)
   assert.deepEqual(posted, ['new DECIDED', 'new SETTLED'])
+})
+
+test('a feed posts nothing from the time in which it was off, also if a crash has left its group', async () => {
+  await using service = await openService()
+  await service.runtime.consumerGroup('shop-orders', order, { events: ['DECIDED'] })
+  await service.tell('while off', short)
+  const posted = new Set<string>()
+  await service.start({ postToShop: async ({ key }) => void posted.add(key) })
+  await service.tell('new', short)
+  assert.deepEqual([...posted], ['new'])
+})
+
+test('a feed that an outgoing member has turned off is turned on again, and misses no entry', async t => {
+  await using service = await openService()
+  const { runtime } = service
+  t.mock.method(Date, 'now', service.now)
+  await service.start({ canRelease: true })
+  await runtime.actor(feed, releasesFeed).send({ type: 'TURN_OFF' })
+  await (await runtime.consumerGroup(releasesFeed, order, { events: ['REJECTED', 'CANCELLED'] })).remove()
+  await runtime.advance('1s')
+  await service.tell('o', short)
+  await until(async () => {
+    await runtime.advance('1s')
+    return service.gateway.released.at(0)
+  })
 })
 
 test('a start without the settings loses no webhook and no release', async t => {
