@@ -191,6 +191,7 @@ export class Compaction {
   /** Adds to a disk-full error of the copy how much space is needed. The writer's errors already say so. */
   #withSpaceNeeded(error: unknown): unknown {
     if (!isJournalFull(error) || error.details?.bytesToCompact !== undefined) return error
+    // Commits continue during the copy, so both the journal and the copy have a write-ahead log.
     const bytesToCompact = compactionBytes(this.#deps.space()) + 2 * this.#deps.limits.walBytesMax
     const message = `${error.message}. Erase and compact need ${megabytes(bytesToCompact)} of free space`
     return new SetupError('JournalFull', message, { ...error.details, bytesToCompact }, error)

@@ -103,8 +103,11 @@ export class ReplicaGuard {
    * Notes the time at which this directory last wrote to the replica. A lost or outdated file costs only a download.
    */
   async noteWrite(onError: (reason: string) => void): Promise<void> {
-    const flag = constants.O_WRONLY | constants.O_CREAT
+    // Replication also stops after a refused or unfinished check. The time of that stop would make the next start take
+    // another directory's files for this one's.
     if (!this.isPassed) return
+    // The file is overwritten without being truncated, so that a crash cannot leave it empty.
+    const flag = constants.O_WRONLY | constants.O_CREAT
     try {
       await writeFile(this.#lastWriteFile, String(Date.now()), { flag })
       this.#hasRecordingFailed = false

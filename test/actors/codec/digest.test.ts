@@ -24,6 +24,11 @@ describe('a digest', () => {
     )
   })
 
+  it('is the same for a plain array and a subclass of Array, which the config of a machine may hold', () => {
+    class Rows extends Array<string> {}
+    assert.equal(digest(Rows.from(['a'])), digest(['a']))
+  })
+
   it('is the same in any process and release', () => {
     assert.equal(
       digest({ b: [1, undefined], a: new Map([['x', new Date(0)]]) }),

@@ -37,6 +37,11 @@ test('an invalid or unknown limit is refused, and the error names it', () => {
   })
 })
 
+test('pauseAfterMs may not be 0 like other durations, and one crash may not make a command poison', () => {
+  assert.throws(() => limitsWith({ pauseAfterMs: 0 }), /'pauseAfterMs': expected a number of at least 1/)
+  assert.throws(() => limitsWith({ poisonAttemptsMax: 1 }), /expected a number of at least 2, found 1/)
+})
+
 test('a limit that is a constant is accepted, has no effect, and is warned of once', () => {
   const warnings: string[] = []
   const logger = { warn: (_: object, message: string) => void warnings.push(message) }

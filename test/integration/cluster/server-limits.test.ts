@@ -7,9 +7,11 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { connect as connectTo } from '@nats-io/transport-node'
 import type { Limits } from '#actors/limits/limits.js'
+import { prepareStreams } from '#cluster/streams/setup.js'
 import type { ClusterSettings } from '#runtime/hosts/member/compose-cluster.js'
 import type { Runtime } from '#runtime/index.js'
 import type { ServerOptions } from '#runtime/tools/testing/nats-server/start-server.js'
+import { connectionFor } from '#test/support/cluster-log.js'
 import { counter } from '#test/support/faulty-actors.js'
 import { startRuntime } from '#test/support/members.js'
 import { managerOf, serverFor } from '#test/support/nats/nats-fixture.js'
@@ -87,6 +89,16 @@ test('small atomic batches: commits wait for the next batch, and a step may publ
   await assertWorks(runtime)
 })
 
+test('small atomic batches: a step that sends too many bytes fails alone', async t => {
+  const { runtime } = await memberOn(t, { jetstream: 'limits { batch { max_msgs: 120 } }' }, { shards: 1 })
+  // A commit on this server holds about 10 MB.
+  await assert.rejects(runtime.actor(talker, 'loud').ask({ type: 'EMIT', times: 30, bytes: 400_000 }), {
+    code: 'StepFailed',
+    message: /bytes/,
+  })
+  await assertWorks(runtime)
+})
+
 test('an atomic batch limit too small for a commit is refused at startup', async t => {
   await assert.rejects(memberOn(t, { jetstream: 'limits { batch { max_msgs: 10 } }' }), {
     code: 'ServerUnfit',
@@ -142,6 +154,18 @@ test('an account with too little storage is refused at startup', async t => {
 test('a server with a file store limit of 1 GiB', async t => {
   const { runtime } = await memberOn(t, { jetstream: 'max_file_store: 1GB' }, { shards: 2 })
   await assertWorks(runtime)
+})
+
+test('commands and events leave space for the other streams, whatever the file store holds', async t => {
+  // Without that space, the commands would take all of 1 GiB, and the events all that the commands leave of 1.5 GiB.
+  for (const storeMib of [1_024, 1_536]) {
+    const { url } = await serverFor(t, { jetstream: `max_file_store: ${storeMib * MIB}` })
+    const connection = await connectionFor(t, url)
+    await prepareStreams(connection, undefined, { shards: 2 })
+    let reserved = 0
+    for await (const { config } of connection.jsm.streams.list()) reserved += Math.max(0, config.max_bytes)
+    assert.ok(reserved < storeMib * MIB, `${reserved} bytes are reserved`)
+  }
 })
 
 test('max_consumers of 50: the default number of shards fits, and 64 shards are refused', async t => {

@@ -1,9 +1,13 @@
 /** Compaction by copying, concurrent with commits and readers; and the reuse of space without compaction. */
 
 import assert from 'node:assert/strict'
+import fs from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import Database from 'better-sqlite3'
+import type { SetupError } from '#actors/errors/errors.js'
+import { limits } from '#actors/limits/limits.js'
 import { runToCompletion } from '#journal/common/query.js'
 import { fileBytes } from '#journal/files/database.js'
 import { openJournal, type WriterOptions } from '#journal/index.js'
@@ -78,6 +82,21 @@ slowTest('the file shrinks by itself when most of it is free', async t => {
   journal.materialize()
   await until(async () => fileBytes(file) < bytesAfter / 4 || undefined)
   assert.equal(journal.entries('order/0', 0, 9).length, 1)
+})
+
+test('a copy that does not fit the disk asks for its own size and two write-ahead logs', async t => {
+  const { journal } = await filled(t, BY_COPY)
+  const statfs = t.mock.method(fs, 'statfsSync', () => ({ bavail: 0, bsize: 4_096 }))
+  syncBuiltinESMExports()
+  t.after(() => {
+    statfs.mock.restore()
+    syncBuiltinESMExports()
+  })
+  await assert.rejects(journal.compact(), ({ message, details }: SetupError) => {
+    assert.match(message, /Erase and compact need \d+ MB of free space$/)
+    assert.equal(details.bytesToCompact, Number(details.needed) + 2 * limits.walBytesMax)
+    return true
+  })
 })
 
 slowTest('compaction is refused while a reader has the file open; commits still work', async t => {

@@ -5,7 +5,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import type { Where } from '#actors/model/attributes.js'
-import { positionOf } from '#actors/model/list.js'
+import { AttributeOrder, positionOf } from '#actors/model/list.js'
+import type { ListedActor } from '#actors/ports/journal.js'
+import { runToCompletion } from '#journal/common/query.js'
+import { orderedPage } from '#journal/sqlite/query/lists.js'
 import { CommitMaker } from '#test/support/journal-commits.js'
 import { openForTest } from '#test/support/journal-files.js'
 
@@ -55,4 +58,34 @@ test('pages have each match once and in order, with ties and unmaterialized comm
         `${orderBy} ${JSON.stringify(where)}`,
       )
     }
+})
+
+/** Makes a page from 10,000 actors of which every `nth` matches, and counts the actors that each way has read. */
+function countReads(nth: number) {
+  const rows = Array.from({ length: 10_000 }, (_, value) => ({ address: `order/${value}`, value }))
+  const matches = new Map<string, ListedActor>()
+  for (const { address, value } of rows)
+    if (value % nth === 0) matches.set(address, { address, attributes: { value } } as unknown as ListedActor)
+  const reads = { byIndex: 0, byFilter: 0 }
+  const paging = orderedPage(new AttributeOrder('value'), 100, {
+    indexed: [rows],
+    inMemory: [],
+    matching(address) {
+      reads.byIndex++
+      return matches.get(address)
+    },
+    *eachMatching(take) {
+      for (const actor of matches.values()) {
+        take(actor)
+        if (++reads.byFilter % 48 === 0) yield
+      }
+    },
+  })
+  assert.equal(runToCompletion(paging).length, Math.min(100, matches.size))
+  return reads
+}
+
+test('a page needs only the index if a third of the actors match, and little of the index if few do', () => {
+  assert.equal(countReads(3).byFilter, 0)
+  assert.ok(countReads(1_000).byIndex < 1_000)
 })

@@ -231,6 +231,13 @@ suite('problems', () => {
       for (const value of values) assert.equal(idOf(`can't find ${value}.`), idOf("can't find 1."), value)
     assert.notEqual(idOf('card 1 expired'), idOf('card 1 declined'))
   })
+
+  test('keep a word that equals a key of one letter, and the words after a long id', () => {
+    const patternOf = (message: string) =>
+      causeOf('failed', 'order/a', undefined, { name: 'Error', message }).message
+    assert.equal(patternOf('not a number'), 'not a number')
+    assert.equal(patternOf(`token ${'x1'.repeat(500)} has expired`), 'token * has expired')
+  })
 })
 
 test('a slow reader gets every actor that was new enough when its list began', async t => {

@@ -1,0 +1,22 @@
+/** When a shard may be claimed. test/integration/cluster/members-faults.test.ts has the claims on a real server. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { limits } from '#actors/limits/limits.js'
+import { OwnedShards, type OwnedShardsDeps } from '#cluster/members/owned-shards.js'
+
+test('a shard whose owner was in a lost members bucket is free only at a heartbeat after two leases', () => {
+  const observedMs = 1_000
+  const failureDetector = { get: () => undefined, isOver: () => false, ownObservedMs: observedMs }
+  const shards = new OwnedShards({
+    me: 'new',
+    limits,
+    failureDetector,
+    clock: { elapsed: () => observedMs + 10 * limits.leaseMs },
+    table: { get: () => ({ value: { owner: 'old', life: 'lost', epoch: 1, since: 0 }, observedMs }) },
+  } as unknown as OwnedShardsDeps)
+  const isFreeAtHeartbeat = (leases: number) => {
+    failureDetector.ownObservedMs = observedMs + leases * limits.leaseMs
+    return shards.isFree(0)
+  }
+  assert.deepEqual([0, 1, 1.9, 2].map(isFreeAtHeartbeat), [false, false, false, true])
+})
