@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'
-import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { get } from 'node:http'
 import { join } from 'node:path'
 import { test } from 'node:test'
@@ -109,14 +109,20 @@ test('the project of perdure init app', async t => {
     },
   )
 
-  await t.test('restarts after an edit under npm run dev, and prints stack traces as lines', async () => {
+  await t.test('restarts after each edit under npm run dev, and prints stack traces as lines', async () => {
     await using dev = startInTerminal(project, ['npm', 'run', 'dev'], { PERDURE_PATH: 'data-dev' })
     const [, api] = await dev.shows(/API +(\S+)\n/)
     await post(`${api}/orders/o-1`, { product: 'piano', cents: 200_000 })
     await post(`${api}/orders/o-1/approve`, { by: 'ann' })
     await dev.shows(/the card was declined\n +at .*src\/payments\.ts:\d+/)
-    appendFileSync(join(project, 'src/stock.ts'), '// edited\n')
-    await dev.shows(/Inspector[\s\S]*Inspector/)
+    // Many editors save a file by replacing it. On Linux, a plain `--watch` notices only the first such save.
+    const source = read('src/stock.ts')
+    for (const edit of ['first edit', 'second edit']) {
+      writeFileSync(join(project, 'src/stock.ts.tmp'), `${source}console.log('${edit}')\n`)
+      renameSync(join(project, 'src/stock.ts.tmp'), join(project, 'src/stock.ts'))
+      await dev.shows(new RegExp(`${edit}[\\s\\S]*Inspector`))
+    }
+    writeFileSync(join(project, 'src/stock.ts'), source)
   })
 
   await t.test(
