@@ -15,6 +15,7 @@ import { correctionRows } from './corrections.js'
 import { DROPPING, dropDebts } from './debts.js'
 import { earlyEventsRow } from './early-events.js'
 import { equalPaymentsRow } from './equal-payments.js'
+import { failedEventRow } from './failed-events.js'
 import { growthRows } from './growth.js'
 import type { ClusterHost, DirectoryHost, HostKind } from './hosts.js'
 import { sendLate } from './late-events.js'
@@ -685,6 +686,7 @@ const table = {
   ...growthRows,
   earlyEvents: earlyEventsRow(machine.crash.run),
   equalPayments: equalPaymentsRow(machine.crash.run),
+  failedEvent: failedEventRow(machine.crash.run),
 }
 
 export type RowName = keyof typeof table
