@@ -44,8 +44,8 @@ export function restoresClassNames(): boolean {
  * anywhere, so only the listed classes and the probe can show a minifier.
  */
 export function minifiedProgram(listed: readonly { readonly name: string }[]): string | undefined {
-  const isSo = !nameOfProbe().includes('ProbeError') || listed.some(({ name }) => isMinified(name))
-  if (!isSo) return undefined
+  const seemsMinified = !nameOfProbe().includes('ProbeError') || listed.some(({ name }) => isMinified(name))
+  if (!seemsMinified) return undefined
   return `the class names of this program seem to be minified. ${WRONG_BRANCH}, and a name in 'nonRetryable' may not match. ${KEEP_NAMES}`
 }
 
