@@ -1,10 +1,17 @@
 /** Reads the files with a NATS user's credentials. They may be renewed while the process runs. */
 import { readFileSync } from 'node:fs'
-import { type Authenticator, credsAuthenticator, nkeyAuthenticator } from '@nats-io/transport-node'
+import {
+  type Authenticator,
+  credsAuthenticator,
+  type NatsConnection,
+  nkeyAuthenticator,
+  PermissionViolationError,
+} from '@nats-io/transport-node'
 import { SetupError } from '#actors/errors/errors.js'
 import type { Clock } from '#actors/ports/clock.js'
 import { repeat } from '#actors/ports/timers.js'
 import { messageOf } from './message-of.js'
+import { isSubscriptionLimit } from './subscriptions.js'
 
 export interface CredentialFiles {
   readonly credentialsFile?: string | undefined
@@ -64,6 +71,33 @@ export function logUnreadableCredentials(
       logger.error({}, `${why}. Repair the file before the credentials in use expire`)
     wasReadable = why === undefined
   })
+}
+
+/**
+ * A user's permissions and limits are part of its JWT, which a server reads only at a login. So when the server refuses
+ * something, and the file has another JWT by then, this logs in again.
+ */
+export async function reconnectWithCorrectedJwt(nc: NatsConnection, files: CredentialFiles): Promise<void> {
+  let jwtInUse = jwtIn(files)
+  for await (const status of nc.status()) {
+    if (status.type === 'reconnecting') jwtInUse = jwtIn(files) ?? jwtInUse
+    if (status.type !== 'error') continue
+    if (!(status.error instanceof PermissionViolationError || isSubscriptionLimit(status.error))) continue
+    const jwt = jwtIn(files)
+    if (jwt === undefined || jwt === jwtInUse) continue
+    jwtInUse = jwt
+    nc.reconnect().catch(() => {})
+  }
+}
+
+/** Undefined if the options name no file with a JWT, or the file cannot be read now. */
+function jwtIn({ credentialsFile }: CredentialFiles): string | undefined {
+  try {
+    const login = readCredentials({ credentialsFile })?.()
+    return login !== undefined && 'jwt' in login ? login.jwt : undefined
+  } catch {
+    return undefined
+  }
 }
 
 function readCredentials({ credentialsFile, nkeySeed }: CredentialFiles): Authenticator | undefined {

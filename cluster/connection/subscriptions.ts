@@ -9,6 +9,9 @@
  * The server handles a connection's messages in order. So a subscription is **confirmed** if no such error arrives
  * before the answer to the next ping. Otherwise the unconfirmed subscriptions are made again one by one, which shows
  * the refused ones.
+ *
+ * A member that has reached the limit gives shards away, which ends the refusals although the limit is as low as before.
+ * So the connection counts as **short of subscriptions** until a trial shows that there is room for all that it needed.
  */
 import { setImmediate as endOfTurn, setTimeout as sleep } from 'node:timers/promises'
 import {
@@ -22,14 +25,22 @@ import { DeniedError } from './permissions.js'
 
 /** The pause between two rounds of repairs. The server logs each denial, so it is not shorter. */
 const RETRY_MS = 2_000
+/** A shortage ends only with this much room to spare, so that short-lived subscriptions do not end it by chance. */
+const SPARE_SUBSCRIPTIONS = 4
 
 export const SUBSCRIPTION_LIMIT =
   'NATS refuses further subscriptions on this connection: raise max_subscriptions of the account or the user'
+
+export function isSubscriptionLimit(error: Error): boolean {
+  return /maximum subscriptions exceeded/i.test(error.message)
+}
 
 export interface SubscriptionOptions {
   readonly queue?: string | undefined
   /** Whether commands cannot be handled without the subscription. A member is unready while it lacks such a one. */
   readonly isEssential?: boolean
+  /** Whether the subscription gets room even before the essential ones, if the limit leaves room for only some. */
+  readonly comesFirst?: boolean
   onMessage(message: Msg): void
   /** Called when the subscription is found to be refused. */
   onRefused?(refusal: UnavailableError): void
@@ -57,8 +68,19 @@ interface Entry {
   isProbe?: boolean
 }
 
+/** During a shortage: how many essential subscriptions were needed at the most, and the subject of a refused one. */
+interface Shortage {
+  readonly needed: number
+  readonly subject: string
+}
+
 /** Told that the limit may have hit a subscription of the NATS client's own. */
 type Guard = (refusal: UnavailableError) => void
+
+function rankOf({ options }: Entry): number {
+  if (options.comesFirst) return 0
+  return options.isEssential ? 1 : 2
+}
 
 const subscriptionsByConnection = new WeakMap<NatsConnection, Subscriptions>()
 
@@ -80,6 +102,7 @@ class Subscriptions {
   /** What the next ping will confirm. Undefined if no ping is due. */
   #unconfirmed: (Entry | Guard)[] | undefined
   #isRepairing = false
+  #shortage: Shortage | undefined
 
   constructor(nc: NatsConnection) {
     this.#nc = nc
@@ -93,7 +116,19 @@ class Subscriptions {
     return undefined
   }
 
-  /** Calls the listener when `problem` or `limitErrors` may have changed. Returns a function that stops it. */
+  /** Whether an essential subscription is missing for lack of a permission. */
+  get lacksPermission(): boolean {
+    return [...this.#toRepair].some(
+      ({ options, refusal }) => options.isEssential && refusal instanceof DeniedError,
+    )
+  }
+
+  /** Whether the limit has refused an essential subscription, and still has no room for all that were needed then. */
+  get isShort(): boolean {
+    return this.#shortage !== undefined
+  }
+
+  /** Calls the listener when a public property may have changed. Returns a function that stops it. */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
@@ -204,14 +239,40 @@ class Subscriptions {
     this.#isRepairing = true
     // The refusals that have arrived together are repaired in one round.
     await endOfTurn()
-    while (this.#toRepair.size > 0 && this.#isOpen) {
-      // If the limit leaves room for only some, the essential subscriptions get it.
-      const isOptional = (entry: Entry) => Number(!entry.options.isEssential)
-      for (const entry of [...this.#toRepair].sort((a, b) => isOptional(a) - isOptional(b)))
-        if (this.#toRepair.has(entry) && this.#isOpen) await this.#repair(entry)
-      if (this.#toRepair.size > 0) await sleep(RETRY_MS, undefined, { ref: false })
+    while (this.#needsRepair) {
+      const round = [...this.#toRepair].sort((a, b) => rankOf(a) - rankOf(b))
+      // The whole round gives up its room first, so that the room goes to the subscriptions by their rank.
+      for (const entry of round) entry.current?.unsubscribe()
+      for (const entry of round) if (this.#toRepair.has(entry) && this.#isOpen) await this.#repair(entry)
+      if (round.length === 0) await this.#endShortageIfThereIsRoom()
+      if (this.#needsRepair) await sleep(RETRY_MS, undefined, { ref: false })
     }
     this.#isRepairing = false
+  }
+
+  get #needsRepair(): boolean {
+    return this.#isOpen && (this.#toRepair.size > 0 || this.isShort)
+  }
+
+  async #endShortageIfThereIsRoom(): Promise<void> {
+    if (this.#shortage === undefined) return
+    const { needed, subject } = this.#shortage
+    const errorsBefore = this.limitErrors
+    const length = Math.max(0, needed - this.#essentialCount) + SPARE_SUBSCRIPTIONS
+    // The trial subscriptions end in the same turn, so they never take the room of a real one.
+    const trials = Array.from({ length }, () => this.#nc.subscribe(subject, { callback() {} }))
+    for (const trial of trials) trial.unsubscribe()
+    if (!(await this.#ping()) || this.limitErrors > errorsBefore) return
+    this.#shortage = undefined
+    this.#notify()
+  }
+
+  #noteShortage({ subject }: Entry): void {
+    this.#shortage = { subject, needed: Math.max(this.#shortage?.needed ?? 0, this.#essentialCount) }
+  }
+
+  get #essentialCount(): number {
+    return [...this.#entries].filter(({ options, isProbe }) => options.isEssential && !isProbe).length
   }
 
   async #repair(entry: Entry): Promise<void> {
@@ -219,8 +280,10 @@ class Subscriptions {
     this.#open(entry)
     const isAnswered = await this.#ping()
     if (!isAnswered || !this.#toRepair.has(entry) || entry.isDenied) return
-    if (this.limitErrors > errorsBefore && !entry.isProbe)
+    if (this.limitErrors > errorsBefore && !entry.isProbe) {
+      if (entry.options.isEssential) this.#noteShortage(entry)
       return this.#noteRefusal(entry, new UnavailableError(SUBSCRIPTION_LIMIT))
+    }
     entry.refusal = undefined
     entry.wasConfirmed = true
     this.#toRepair.delete(entry)
@@ -253,7 +316,7 @@ class Subscriptions {
         // A permission that was there before has probably been lost by mistake, so callers may wait for its return.
         this.#noteRefusal(entry, new DeniedError(error, entry.wasConfirmed))
       }
-    } else if (/maximum subscriptions exceeded/i.test(error.message)) {
+    } else if (isSubscriptionLimit(error)) {
       this.limitErrors++
       this.#notify()
     }

@@ -43,6 +43,8 @@ export class BucketWatch {
     this.#bucket = bucket
     this.#listener = listener
     this.#unsubscribe = subscriptionsOf(nc).subscribe(this.#inbox, {
+      // Without its watches, a member neither hands shards over nor takes them over.
+      comesFirst: true,
       onMessage: message => this.#take(message),
       onRestored: () => this.#lose(),
     }).unsubscribe
@@ -64,10 +66,15 @@ export class BucketWatch {
     if (this.#isStopped) release()
   }
 
+  /** Deletes the consumer. The subscription stays until `close`, to keep its room for the next watch. */
   stop(): void {
     this.#isStopped = true
-    this.#unsubscribe()
     this.#release()
+  }
+
+  close(): void {
+    this.stop()
+    this.#unsubscribe()
   }
 
   #take(message: Msg): void {
@@ -87,6 +94,7 @@ export class BucketWatch {
   }
 
   #lose(): void {
+    if (this.#isStopped) return
     this.stop()
     this.#listener.onLost()
   }

@@ -101,6 +101,20 @@ test('an expiry is an error only if the next dial is refused too', async t => {
   await untilEqual(() => [connection.isConnected, connection.problem], [true, undefined])
 })
 
+test('a permission that returns in the file takes effect without a restart', async t => {
+  const { user, save, open } = await accountFor(t)
+  save(user.issue({ permissions: { publish: ['$JS.API.INFO'], subscribe: ['_INBOX.>'] } }))
+  const { nc } = await open()
+  const reconnects = t.mock.method(nc, 'reconnect')
+  const listStreams = () => nc.request('$JS.API.STREAM.NAMES', '', { timeout: REQUEST_TIMEOUT_MS })
+  await assert.rejects(listStreams(), /Permissions Violation/)
+  await assert.rejects(listStreams(), /Permissions Violation/)
+  assert.equal(reconnects.mock.callCount(), 0)
+  save(user.issue())
+  await until(listStreams)
+  assert.equal(reconnects.mock.callCount(), 1)
+})
+
 test('an Authentication Timeout is no reason to renew the credentials', async t => {
   const { user, server, save, open, errors } = await accountFor(t)
   save(user.creds)

@@ -1,10 +1,14 @@
 /** NATS refuses subscriptions for a while: after a reload with wrong permissions, or for `max_subscriptions`. */
 import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
 import { activity, connect, createWorker, defineWorkflow } from '#runtime/index.js'
 import { strict } from '#test/support/http-fixture.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
 import { owningAll } from '#test/support/members.js'
+import { operatorUser } from '#test/support/nats/credentials.js'
 import { connectionTo, serverFor } from '#test/support/nats/nats-fixture.js'
 import { reload } from '#test/support/nats/reload.js'
 import { add } from '#test/support/repair-fixture.js'
@@ -207,7 +211,52 @@ test('a member names max_subscriptions, and serves all shards once that limit is
   }
 })
 
+test('a member whose max_subscriptions was lowered still sees a new member, and shares its shards', async t => {
+  const cluster = await clusterFor(t, { shards: 8 })
+  const first = await cluster.member('a')
+  await owningAll(first)
+  // This is enough for four shards, but not for eight.
+  await cluster.configure({}, 'max_subscriptions: 46')
+  await untilProbed(first, /^503.*max_subscriptions/)
+  const members = [first, await cluster.member('b')]
+  await untilEqual(() => members.map(member => member.owned.length), [4, 4])
+  for (const member of members) await untilProbed(member, /^200/)
+})
+
+test('a member gets no shards back until its JWT allows enough subscriptions', async t => {
+  const user = operatorUser()
+  const stops: (() => unknown)[] = []
+  const scope = { after: (stop: unknown) => void stops.unshift(stop as () => unknown) }
+  t.after(async () => {
+    for (const stop of stops) await stop()
+  })
+  const server = await serverFor(scope, { config: user.config })
+  const directory = temporaryDirectory()
+  scope.after(directory.remove)
+  const fileOf = (member: string) => join(directory.path, `${member}.creds`)
+  const start = (member: string, creds: string) => {
+    writeFileSync(fileOf(member), creds)
+    const options = { servers: server.url, credentialsFile: fileOf(member), member, shards: 8 }
+    return runningMember(scope, [strict], options, 'elsewhere', { logger: { warn() {}, error() {} } })
+  }
+  const countRefusals = async () => (await server.logs()).split('maximum subscriptions exceeded').length - 1
+  const unlimited = await start('a', user.issue())
+  await owningAll(unlimited)
+  const limited = await start('b', user.issue({ subs: 36 }))
+  await untilMatches(countRefusals, count => count > 0)
+  await untilEqual(() => [unlimited.owned.length, limited.owned.length], [8, 0])
+
+  // The member keeps testing whether there is room, and the server logs one refusal for each test.
+  const { given } = unlimited.counts
+  const refusals = await countRefusals()
+  await untilMatches(countRefusals, count => count > refusals + 2)
+  assert.deepEqual([unlimited.owned.length, unlimited.counts.given], [8, given])
+
+  writeFileSync(fileOf('b'), user.issue())
+  await untilEqual(() => [unlimited.owned.length, limited.owned.length], [4, 4])
+})
+
 test('a start that gets too few subscriptions names max_subscriptions', async t => {
-  const cluster = await clusterFor(t, { limits: 'max_subscriptions: 10' })
+  const cluster = await clusterFor(t, { limits: 'max_subscriptions: 2' })
   await assert.rejects(cluster.member('a'), { code: 'ServerUnfit', message: /max_subscriptions/ })
 })

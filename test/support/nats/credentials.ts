@@ -37,8 +37,8 @@ export interface OperatorUser {
   readonly config: string
   /** The contents of a `.creds` file. */
   readonly creds: string
-  /** Returns another `.creds` file of the user. @param expiresAt in seconds since 1970 */
-  issue(options?: { permissions?: Permissions; expiresAt?: number }): string
+  /** Returns another `.creds` file of the user. `expiresAt` is in seconds since 1970, `subs` limits subscriptions. */
+  issue(options?: { permissions?: Permissions; expiresAt?: number; subs?: number }): string
 }
 
 /**
@@ -73,9 +73,9 @@ resolver_preload: {
   ${account.getPublicKey()}: ${accountJwt}
   ${system.getPublicKey()}: ${systemJwt}
 }`
-  const issue: OperatorUser['issue'] = ({ permissions, expiresAt } = {}) => {
+  const issue: OperatorUser['issue'] = ({ permissions, expiresAt, subs = -1 } = {}) => {
     const allowed = { pub: { allow: permissions?.publish }, sub: { allow: permissions?.subscribe } }
-    const facts = { ...allowed, subs: -1, data: -1, payload: -1, issuer_account: account.getPublicKey() }
+    const facts = { ...allowed, subs, data: -1, payload: -1, issuer_account: account.getPublicKey() }
     const userJwt = jwt(signingKey, user, 'user', facts, { name: 'orders-production', exp: expiresAt })
     return credsFile(userJwt, new TextDecoder().decode(user.getSeed()))
   }
