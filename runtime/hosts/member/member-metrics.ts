@@ -112,7 +112,8 @@ export class MemberMetrics {
 function loadsOf({ shards }: MeasuredMember): Map<string, Load> {
   const loads = new Map<string, Load>()
   for (const { number, epoch, service, running } of shards)
-    if (service !== undefined && running?.host.isOver === false) loads.set(`${number} ${epoch}`, service.load())
+    if (service !== undefined && running?.host.isOver === false)
+      loads.set(`${number} ${epoch}`, service.load())
   return loads
 }
 
