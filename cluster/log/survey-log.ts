@@ -114,7 +114,7 @@ class Comparison implements LogSurvey {
 /** Where a journal ends. Commits without entries, such as those of dead letters, advance only `end`. */
 export interface JournalLength {
   readonly position: number
-  /** Its last commit's place in the log. Absent if an older member wrote it. */
+  /** The position of the journal's last commit in the log. Absent if an older member stored this length. */
   readonly end?: Pick<LogPosition, 'incarnation' | 'sequence'> | undefined
 }
 

@@ -2,8 +2,9 @@
  * Finds the generators of a workflow's own functions that take steps, as `pay(order)` does in `yield* pay(order)`.
  *
  * A generator runs only once. If a workflow keeps `const payment = pay(order)` and yields it again, as in a retry loop,
- * JavaScript runs nothing and gives `undefined`, so the workflow would go on as if it had paid. steps.ts marks the generators
- * that are found here, to report that mistake. pending-stop.ts uses them to tell which `finally` blocks the code is in.
+ * JavaScript runs nothing and gives `undefined`, so the workflow would go on as if it had paid. steps.ts marks the
+ * generators that are found here, to report that mistake. pending-stop.ts uses them to tell which `finally` blocks the
+ * code is in.
  *
  * Such a generator never passes through Perdure's code. But `yield*` asks it for its iterator, and then calls that iterator's
  * `next`. So while a body runs, `Symbol.iterator` of all generators is replaced by one that lets `next` report whether a step
