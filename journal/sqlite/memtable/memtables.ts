@@ -79,7 +79,7 @@ export class MemTables {
   }
 
   /** Size of the memtables, and the time of their oldest commit. */
-  load(): JournalBacklog {
+  backlog(): JournalBacklog {
     return {
       segments: this.#memTables.reduce((sum, memTable) => sum + memTable.segments.length, 0),
       bytes: this.#memTables.reduce((sum, memTable) => sum + memTable.bytes, 0),

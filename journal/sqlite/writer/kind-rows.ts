@@ -53,7 +53,7 @@ export class KindRows {
    * Deletes unused kinds once there are too many. Call it before building rows, not in between: a kind that they are
    * about to use may still have a count of 0.
    */
-  makeSpace(): void {
+  deleteUnusedIfFull(): void {
     if (this.#ids === undefined || this.#ids.size < KINDS_MAX || this.#skips-- > 0) return
     if (this.#db.run('DELETE FROM actor_kind WHERE count = 0').changes > 0) this.#ids = undefined
     this.#skips = SKIPS

@@ -62,7 +62,7 @@ export class Backfill {
   #addKinds(): boolean {
     const db = this.#db
     const { kinds } = this.#rows
-    kinds.makeSpace()
+    kinds.deleteUnusedIfFull()
     const sql = `SELECT no, address, status, version, quarantined, value, tags, kind,
         iif(kind IS NULL AND retry_due_at IS NOT NULL, record, NULL) AS record
       FROM actor WHERE address > ? ORDER BY address LIMIT ${SLICE_ROWS}`

@@ -11,7 +11,7 @@ export const givenFields = (object: object): [string, unknown][] =>
   Object.entries(object).filter(([, value]) => value !== null && value !== '')
 
 const quoteIt = 'expected a text, or a whole number below 2^53: put any other number in quotes'
-export const name = z.union([z.string(), z.int().transform(String)], quoteIt).pipe(
+export const shortText = z.union([z.string(), z.int().transform(String)], quoteIt).pipe(
   z
     .string()
     .trim()
@@ -21,7 +21,7 @@ export const name = z.union([z.string(), z.int().transform(String)], quoteIt).pi
 )
 
 /** Orders and customers are the keys of actors. */
-export const key = name.refine(isKey, 'expected 1 to 256 characters after percent-encoding')
+export const key = shortText.refine(isKey, 'expected 1 to 256 characters after percent-encoding')
 
 export function isKey(text: string): boolean {
   try {

@@ -1,7 +1,7 @@
 /** The schemas of the shop's messages. */
 import { z } from 'zod'
 import { roundToCents } from '../../actors/common/money.js'
-import { key, line, money, name, numeric, signedMoney, time } from './fields.js'
+import { key, line, money, numeric, shortText, signedMoney, time } from './fields.js'
 
 /**
  * An item of a purchase. The order gets the price of the whole line, and the quantity is only shown to the staff. The
@@ -10,8 +10,8 @@ import { key, line, money, name, numeric, signedMoney, time } from './fields.js'
 const item = line(
   z
     .object({
-      sku: name,
-      seller: name.optional(),
+      sku: shortText,
+      seller: shortText.optional(),
       price: signedMoney,
       quantity: numeric(z.number().min(0).max(1e6)).optional(),
       freight: money.default(0),
@@ -29,7 +29,7 @@ const item = line(
 )
 const payment = line(
   z.object({
-    type: name,
+    type: shortText,
     installments: numeric(z.int().min(0)).default(1),
     value: money,
     reference: z.unknown().optional(),
@@ -58,11 +58,11 @@ const purchase = {
  * The fields of a message that reports what has happened at the gateway. An invalid `reference` is dropped and not
  * refused: the money has already moved, and release 1.0 accepted a CHARGEBACK with any value in that field.
  */
-const fact = { orderId: key, id: name, reference: name.optional().catch(undefined) }
+const fact = { orderId: key, id: shortText, reference: shortText.optional().catch(undefined) }
 const amount = money.refine(amount => amount > 0, 'expected more than 0')
 const reason = z.string().max(2_000).default('not given')
 /** The fields of a message by which money goes back to the customer. */
-const claim = { orderId: key, id: name, amount, currency: z.unknown().optional(), reason }
+const claim = { orderId: key, id: shortText, amount, currency: z.unknown().optional(), reason }
 
 /** Other fields are dropped, so a caller cannot set `intake`. The events of the staff are not here. */
 export const Message = z.discriminatedUnion('type', [
@@ -76,21 +76,21 @@ export const Message = z.discriminatedUnion('type', [
   }),
   z.object({ type: z.literal('PURCHASED'), ...purchase, items, payments: z.array(payment).max(100) }),
   z.object({ type: z.literal(['PAYMENT_APPROVED', 'ESTIMATED_DELIVERY_DEADLINE']), ...envelope }),
-  z.object({ type: z.literal('HANDED_TO_CARRIER'), ...envelope, shipment: name.optional() }),
-  z.object({ type: z.literal('DELIVERED'), ...envelope, shipment: name.optional() }),
+  z.object({ type: z.literal('HANDED_TO_CARRIER'), ...envelope, shipment: shortText.optional() }),
+  z.object({ type: z.literal('DELIVERED'), ...envelope, shipment: shortText.optional() }),
   z.object({
     type: z.literal('CANCEL'),
     ...envelope,
     reason,
     // An invalid name is replaced and not dropped, since a CANCEL without `shipment` would cancel all shipments.
-    shipment: name.catch('unnamed').optional(),
+    shipment: shortText.catch('unnamed').optional(),
   }),
   z.object({ type: z.literal('REFUND'), ...claim, reportedAt: time.optional() }),
   z.object({ type: z.literal('REFUNDED'), ...claim, ...fact }),
   z.object({ type: z.literal('REFUND_FAILED'), ...fact, amount: amount.optional(), reason }),
   z.object({ type: z.literal('CHARGEBACK'), ...claim, ...fact, reportedAt: time.optional() }),
   z.object({ type: z.literal('CHARGEBACK_LOST'), ...fact }),
-  z.object({ type: z.literal('CHARGEBACK_REVERSED'), orderId: key, id: name }),
+  z.object({ type: z.literal('CHARGEBACK_REVERSED'), orderId: key, id: shortText }),
 ])
 export type PurchaseMessage = Extract<z.infer<typeof Message>, { type: 'OrderCreated' | 'PURCHASED' }>
 export type Claim = Extract<z.infer<typeof Message>, { id: string }>

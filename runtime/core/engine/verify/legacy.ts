@@ -3,7 +3,7 @@
 import type { Api } from '#actors/contract/contract.js'
 import { hasFailedTimer, type WaitingRun } from '#actors/contract/views.js'
 import { type Address, parentOf } from '#actors/model/address.js'
-import { evenlySpaced, replayable } from './waiting-run.js'
+import { sampleEvenly, stateIfReplayable } from './waiting-run.js'
 
 export type EarlierOwner = Pick<Api, 'get' | 'restorePoint' | 'history' | 'timeline'>
 
@@ -18,11 +18,11 @@ export async function readOfEarlierRelease(
   const view = await owner.get({ address })
   if (view?.status !== 'active' || view.state === undefined) return undefined
   const isRoot = parentOf(address) === undefined
-  const { state } = isRoot && !replayable(view.state) ? await owner.restorePoint({ address }) : view
+  const { state } = isRoot && !stateIfReplayable(view.state) ? await owner.restorePoint({ address }) : view
   const srcs = isRoot ? [] : await namesOfChild(owner, address)
   if (srcs === undefined) return undefined
-  const children = evenlySpaced(view.children ?? [])
-  return { version: view.version, srcs, state: replayable(state), children }
+  const children = sampleEvenly(view.children ?? [])
+  return { version: view.version, srcs, state: stateIfReplayable(state), children }
 }
 
 async function namesOfChild(owner: EarlierOwner, address: Address): Promise<readonly string[] | undefined> {
