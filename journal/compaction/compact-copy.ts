@@ -72,7 +72,9 @@ export async function makeCopy({ from, to, descriptor, synced, upTo, limits }: C
         // This calls `copyNewBlobs(source, db)` within a transaction on each connection.
         source.transaction(db.transaction(copyNewBlobs))(source, db)
         if (round.length > 0) writer.commitAsRows(round, undefined)
-        if (!isLast || ++passes > PASSES_WITH_WAL_CHECKPOINT) continue
+        if (!isLast) continue
+        passes++
+        if (passes > PASSES_WITH_WAL_CHECKPOINT) continue
         // One of the first passes has ended. Without this WAL checkpoint, closing the copy would make a long one, while
         // new commits accumulate.
         checkpointWal(db)
@@ -108,8 +110,9 @@ function nextRound(
  */
 function checkpointWalBeside(source: Connection, descriptor: number): void {
   const db = openDatabase(source.name, { fileMustExist: true })
-  // SQLite syncs the file only in a WAL checkpoint that reaches the last commit, which under load is the writer's.
-  // The open read keeps the writer from that until the pages are on the disk.
+  // SQLite syncs the database file only in a WAL checkpoint that reaches the last commit. Under load, only the writer's
+  // checkpoint gets that far, so commits would wait for the sync of all pages that are written here. An open read
+  // transaction keeps the writer's checkpoint from reaching the last commit until this thread has synced those pages.
   const checkpointAndSync = source.transaction(() => {
     // Any read would do. It makes the transaction take its read lock.
     source.pragma('user_version')

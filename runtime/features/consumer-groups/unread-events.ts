@@ -9,6 +9,11 @@ import { acknowledgedOffsets } from './group-offsets.js'
 import type { GroupSource, GroupState } from './group-state.js'
 
 const GROUPS_AT_ONCE = 100
+/**
+ * Bounds the search for a group's next event. A running consumer stores its progress after about `SKIPPED_MAX` unwanted
+ * entries, so the bound covers those with a margin.
+ */
+const SEARCHED_ENTRIES_MAX = 2 * SKIPPED_MAX
 
 export interface GroupProgress {
   readonly source: GroupSource
@@ -60,7 +65,8 @@ export function firstNeeded(
   const offset = offsets.find(offset => shardIn(offset) === shard)
   if (offset === undefined) return Number.POSITIVE_INFINITY
   const unread = nextWanted(journal, source, offset)
-  // Restored entries cannot be compared with the positions of events, so all are kept until the group has passed them.
+  // Entries that a restore has moved here keep the positions of their former journals, which cannot be compared with
+  // `unread`. So all entries are kept until the group has passed the restored ones.
   return unread <= (journal.rebuiltUpTo ?? 0) ? 0 : unread
 }
 
@@ -94,7 +100,7 @@ function nextWanted(journal: Journal, source: GroupSource, offset: string): numb
       if (position < from || (position === from && ++index <= read)) continue
       if (isRootOfType(address, source.type) && isWanted(source, event.type)) return position
     }
-    if (last - from > 2 * SKIPPED_MAX) return last + 1
+    if (last - from > SEARCHED_ENTRIES_MAX) return last + 1
   }
   return journal.position + 1
 }

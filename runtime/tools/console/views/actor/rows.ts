@@ -162,8 +162,8 @@ export function indexAt(rows: readonly TimelineRow[], entry: number, key: string
 
 /**
  * Moves the steps of parallel states under the state with which they began. In parallel states, `invokedIn` names the
- * state that has a step, and a moved row no longer needs it. A step that began later than its state keeps its place and
- * its `invokedIn`.
+ * state that has invoked a step, and a moved row no longer needs that field. A step that began later than its state
+ * keeps its place and its `invokedIn`.
  */
 export function underOwnStates(rows: readonly TimelineRow[]): TimelineRow[] {
   // A group is a row followed by the rows that were moved under it. `byState` finds a state's group by the entry at
@@ -177,14 +177,20 @@ export function underOwnStates(rows: readonly TimelineRow[]): TimelineRow[] {
       const group = [row]
       groups.push(group)
       // Only innermost states have rows, so the first of them stands for its ancestors.
-      const keys = row.kind === 'state' ? row.name.split('.') : []
-      for (const index of keys.keys()) {
-        const state = `${row.seq} ${keys.slice(0, index + 1).join('.')}`
+      const paths = row.kind === 'state' ? pathsDownTo(row.name) : []
+      for (const path of paths) {
+        const state = `${row.seq} ${path}`
         if (!byState.has(state)) byState.set(state, group)
       }
     }
   }
   return groups.flat()
+}
+
+/** The paths of a state's ancestors and its own: `open` and `open.paying` for the state `open.paying`. */
+function pathsDownTo(state: string): string[] {
+  const keys = state.split('.')
+  return keys.map((_, index) => keys.slice(0, index + 1).join('.'))
 }
 
 const TRAIL_ROWS_MAX = 200
