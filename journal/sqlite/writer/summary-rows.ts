@@ -19,6 +19,7 @@ import { GroupedInsert } from './grouped-insert.js'
 
 export interface ActorRow {
   readonly no: number
+  /** The id of the actor's row in `actor_kind`, which groups actors by type, status and state (kind-rows.ts). */
   readonly kind: number
   readonly address: Address
   readonly status: string
@@ -26,6 +27,7 @@ export interface ActorRow {
 
 export interface WrittenActor {
   readonly actor: MemTableActor
+  /** As in `ActorRow`. */
   readonly kind: number
   /** The times that the actor's entries in the memtable have set. Undefined for a child. */
   readonly times: Partial<ActorTimes> | undefined
@@ -89,7 +91,7 @@ export class SummaryRows {
       for (const cause of [own, messageGroupOf(own), familyOf(own)]) {
         const row = causeRow(cause)
         const sql = 'INSERT OR IGNORE INTO problem VALUES (?, ?, ?, 0)'
-        // A cause without a message is a family: all errors of one kind, type, activity and name.
+        // A cause without a message is a family, which joins the causes that differ only in message and detail.
         this.#db.run(sql, row.id, cause.message === undefined ? 1 : 0, row.cause)
         const member = [row.id, address, letter, firstAt, lastAt, seq]
         this.#db.run('INSERT OR IGNORE INTO problem_member VALUES (?, ?, ?, ?, ?, ?)', member)

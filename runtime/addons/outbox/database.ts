@@ -32,7 +32,10 @@ export interface OutboxRow extends EncodedCommand {
   readonly ageMs: number
   /** Whether a relay has fetched it before, so that it may have been delivered. */
   readonly isRepeat: boolean
-  /** Whether it was delivered, and changed nothing: a start of a running actor, or a cancellation of an ended one. */
+  /**
+   * Whether an earlier delivery changed nothing: a start of a running actor, or a cancellation of an ended one. The
+   * relay stores this with `markDelivered`, so that a repeated delivery does not start or cancel a later run.
+   */
   readonly hadNoEffect: boolean
   /** Whether the row may still wait for a deploy. It is false once the row's postponement has run out. */
   readonly mayWait: boolean
@@ -74,7 +77,7 @@ export interface OutboxDatabase {
   ): Promise<'own' | 'taken' | 'unrecorded' | OutboxOwner>
   /**
    * Gives up the ownership at a clean stop. This does nothing if another store has been refused meanwhile, because that
-   * store may start first after a redeploy, and would take over.
+   * store may start first after a redeploy. It would then take over, and deliver this store's rows to its own actors.
    */
   release(storeId: string): Promise<void>
   /**

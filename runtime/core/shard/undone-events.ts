@@ -1,4 +1,8 @@
-/** Finds the events that a reset undoes, so that they can be sent again under their ids, and those that it brings back from an earlier reset. */
+/**
+ * Finds the command ids that a reset changes. A reset undoes the events after the entry `toSeq` and frees their ids, so
+ * that they can be sent again. It also undoes the resets after that entry, and restores the ids that those had freed
+ * of events up to `toSeq`.
+ */
 
 import type { Address } from '#actors/model/address.js'
 import { originOf } from '#actors/model/command-id.js'
@@ -20,7 +24,8 @@ export async function idsAtReset(
   history: History,
 ): Promise<RestorePoint['ids']> {
   let rows = await rowsAfter(address, toSeq, history)
-  // If an earlier reset went back behind `toSeq`, this one brings back events from before `toSeq`, so all are read.
+  // A reset after `toSeq` may have returned to an entry before `toSeq`. The events between those two entries now count
+  // again, so the whole history is read.
   if (rows.some(row => 'toSeq' in row && row.toSeq < toSeq)) rows = await rowsAfter(address, 0, history)
   const then = eventsInEffect(rows, toSeq)
   const now = eventsInEffect(rows, Number.POSITIVE_INFINITY)

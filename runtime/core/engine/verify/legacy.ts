@@ -8,8 +8,9 @@ import { sampleEvenly, stateIfReplayable } from './waiting-run.js'
 export type EarlierOwner = Pick<Api, 'get' | 'restorePoint' | 'history' | 'timeline'>
 
 /**
- * Reads a waiting run from an owner that lacks the verb `waitingRun`. `get` leaves out long recorded steps, and
- * `restorePoint` serves only roots. So a child with a long history has no state here.
+ * Reads what a new process needs to test whether its code can continue an active actor, from an owner that lacks the
+ * verb `waitingRun`. `get` leaves out long recorded steps, and `restorePoint` serves only roots. So a child with a long
+ * history has no state here.
  */
 export async function readOfEarlierRelease(
   owner: EarlierOwner,
