@@ -144,8 +144,8 @@ describe('a full refund before the charge is the release', together, () => {
       stripe.refund(intent)
       await order.deliverEvents()
       await order.reach('REFUND_FAILED', { returned: 0 })
+      await order.reach('REFUNDED', { amount: LARGE, isExternal: true })
       await order.assertCases()
-      await order.assertBalance(0)
     },
   )
 })
