@@ -10,7 +10,8 @@ import { until, untilCostly } from '#test/support/until.js'
 import { ComposeProject } from './compose.js'
 import { Providers } from './providers.js'
 
-const [startNats, move, addShards] = blocksOf(readPage('docs/orders/cluster.md')).map(({ code }) => code)
+const commandBlocks = blocksOf(readPage('docs/orders/cluster.md')).filter(({ language }) => language === 'sh')
+const [startNats, move, addShards] = commandBlocks.map(({ code }) => code)
 const PAID = { type: 'PAYMENT_APPROVED' }
 
 interface Story {
