@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { instantServices } from '#apps/demo/instant-services.js'
 import { actors, order, riskProfile } from '#apps/orders/service/definitions.js'
-import { sendCheck } from '#apps/orders/service/delivery/purchase-check.js'
+import { askCheck } from '#apps/orders/service/delivery/purchase-check.js'
 import { readMessage } from '#apps/orders/service/intake/intake.js'
 import { deployments, keyOn, owningAll } from '#test/support/deployments.js'
 import { TIMEOUT_MS } from '#test/support/timeouts.js'
@@ -24,7 +24,7 @@ test('a check that waits for missing code is stored once, and its sender does no
     assert.equal(held, true)
     // If the shard moves between the two commands, the purchase is applied, and only the check is held.
     const purchase = orderId.startsWith('both-held') ? { ...receipt, held } : receipt
-    assert.equal(await sendCheck(updated, orderId, message.check, Promise.resolve(purchase)), undefined)
+    assert.equal(await askCheck(updated, orderId, message.check, Promise.resolve(purchase)), undefined)
   }
   assert.match(await old.metrics(), /^perdure_held_commands 4$/m)
 

@@ -13,12 +13,17 @@ import { checkOptions } from '../intake/purchase.js'
  */
 const replyMsMax = 200
 
+/** Resolves once the check is durable, or is refused because the order has another check. */
+export async function sendCheck(client: Client, orderId: string, check: PurchaseCheck): Promise<undefined> {
+  await client.actor(order, orderId).send(check, checkOptions).catch(unlessConflict)
+}
+
 /**
- * Resolves once the check is durable, or is refused because the order has another check.
+ * Like `sendCheck`, but also waits briefly for the order's reply.
  * @param purchase the receipt of the purchase, which must have been sent just before this call
  * @returns the order's snapshot after the check, if that snapshot is new and has a purchase
  */
-export async function sendCheck(
+export async function askCheck(
   client: Client,
   orderId: string,
   check: PurchaseCheck,
@@ -34,10 +39,7 @@ export async function sendCheck(
 
   // Unlike `ask`, `send` resolves as soon as its event is held, and makes a failed order keep the event for its retry.
   // Both use the same command id, so the order gets the check only once.
-  if (reply === undefined || reply.snapshot.status === 'error') {
-    await actor.send(check, checkOptions).catch(unlessConflict)
-    return undefined
-  }
+  if (reply === undefined || reply.snapshot.status === 'error') return await sendCheck(client, orderId, check)
   // The reply to a repeated check has the snapshot from the time of the first check.
   return reply.duplicate || reply.snapshot.context.purchase === undefined ? undefined : reply.snapshot
 }

@@ -39,6 +39,15 @@ test('a new purchase gets its verdict without a read, and a repeat gets the curr
   assert.equal((await deliver(shop.runtime, purchase(41))).status, 409)
 })
 
+test('an embedded service reads the verdict without an ask, and still refuses another purchase', async t => {
+  await using shop = await openShop()
+  const ask = t.mock.method(Object.getPrototypeOf(shop.runtime.actor(order, 'o')), 'ask')
+  const first = await deliver(shop.runtime, purchase(), { waitsForVerdict: true, isEmbedded: true })
+  assert.ok(first.status === 202 && first.scored?.context.verdict)
+  assert.equal((await deliver(shop.runtime, purchase(41), { isEmbedded: true })).status, 409)
+  assert.equal(ask.mock.callCount(), 0)
+})
+
 test('a suspended order holds a purchase and its check', async () => {
   // The order throws a TypeError when it reads this answer.
   await using shop = await openShop(actors, { charge: async () => null as never })
