@@ -11,7 +11,7 @@ import { SetupError } from '#actors/errors/errors.js'
 import type { Clock } from '#actors/ports/clock.js'
 import { repeat } from '#actors/ports/timers.js'
 import { messageOf } from './message-of.js'
-import { isSubscriptionLimit } from './subscriptions.js'
+import { isSubscriptionLimit } from './subscription-limit.js'
 
 export interface CredentialFiles {
   readonly credentialsFile?: string | undefined

@@ -22,6 +22,7 @@ import {
 } from '@nats-io/transport-node'
 import { UnavailableError } from '#actors/errors/errors.js'
 import { DeniedError } from './permissions.js'
+import { isSubscriptionLimit } from './subscription-limit.js'
 
 /** The pause between two rounds of repairs. The server logs each denial, so it is not shorter. */
 const RETRY_MS = 2_000
@@ -30,10 +31,6 @@ const SPARE_SUBSCRIPTIONS = 4
 
 export const SUBSCRIPTION_LIMIT =
   'NATS refuses further subscriptions on this connection: raise max_subscriptions of the account or the user'
-
-export function isSubscriptionLimit(error: Error): boolean {
-  return /maximum subscriptions exceeded/i.test(error.message)
-}
 
 export interface SubscriptionOptions {
   readonly queue?: string | undefined
