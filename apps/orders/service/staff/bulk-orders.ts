@@ -149,20 +149,25 @@ async function addCautions(
 
 /**
  * Returns the median amount of the form's orders and the address's latest rejected orders. Once the bot's orders are
- * rejected, the form has only strangers' orders, which would not look large beside each other.
+ * rejected, the form has only strangers' orders, which would not look large beside each other. Rejected orders
+ * may only lower the result, since an earlier attack with large amounts says nothing about this one.
  */
 async function readTypicalAmount(
   client: Client,
   { signal, hash }: SignalSubject,
   orders: readonly WaitingOrder[],
 ): Promise<number> {
-  const amounts = orders.map(({ purchase }) => purchase.amount)
+  const waiting = orders.map(({ purchase }) => purchase.amount)
+  const rejected: number[] = []
   const where = { [signalPrefix + signal]: hash }
   const query = { state: 'rejected', where, order: 'newest', limit: rejectedOrdersMax } as const
   for await (const { attributes } of client.list<ReturnType<typeof orderAttributes>>(order, query))
-    amounts.push(attributes.amount!)
-  amounts.sort((a, b) => a - b)
-  return amounts[Math.floor((amounts.length - 1) / 2)] ?? 0
+    rejected.push(attributes.amount!)
+  return Math.min(medianOf(waiting), medianOf([...waiting, ...rejected]))
+}
+
+function medianOf(amounts: readonly number[]): number {
+  return amounts.toSorted((a, b) => a - b)[Math.floor((amounts.length - 1) / 2)] ?? 0
 }
 
 /**

@@ -70,6 +70,16 @@ test('returning customers and large amounts begin unselected for an IP address, 
   assert.deepEqual((await shop.show('/bulk?id=large&signal=card')).checked, ['returning', 'large'])
 })
 
+test('large orders that were rejected earlier do not make a large order begin selected', async t => {
+  const shop = await openAttackedShop(t)
+  for (const number of [1, 2, 3, 4, 5]) {
+    await shop.place(`earlier-${number}`, { amount: 80 })
+    await shop.send(`earlier-${number}`, { type: 'REFUSE', by: 'lee', reason: 'a thief' })
+  }
+  await shop.place('large', { amount: 80 })
+  assert.deepEqual((await shop.show(byAddress)).checked, ['bot-1', 'bot-2', 'bot-3'])
+})
+
 test("a large order still begins unselected after the bot's orders have been rejected", async t => {
   const shop = await openAttackedShop(t)
   await shop.place('large', { amount: 80 })
