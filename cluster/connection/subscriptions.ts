@@ -10,8 +10,9 @@
  * before the answer to the next ping. Otherwise the unconfirmed subscriptions are made again one by one, which shows
  * the refused ones.
  *
- * A member that has reached the limit gives shards away, which ends the refusals although the limit is as low as before.
- * So the connection counts as **short of subscriptions** until a trial shows that there is room for all that it needed.
+ * A member that has reached the limit gives shards away, which ends the refusals although the limit is as low as
+ * before. So the connection counts as **short of subscriptions** until a trial shows that there is room for all that it
+ * needed.
  */
 import { setImmediate as endOfTurn, setTimeout as sleep } from 'node:timers/promises'
 import {

@@ -1,6 +1,7 @@
 /**
  * Builds a bench's program as users build their service: its own files are bundled, and `perdure` is the package's
- * bundle. Elsewhere in `dist`, `perdure` resolves to hundreds of compiled files, which take three times as long to load.
+ * bundle. Elsewhere in `dist`, `perdure` resolves to hundreds of compiled files, which take three times as long to
+ * load.
  */
 import { basename, join } from 'node:path'
 import { fileURLToPath } from 'node:url'

@@ -1,4 +1,7 @@
-/** Perdure deletes the consumers that it no longer reads, and waits for room when an account's `max_consumers` is reached. */
+/**
+ * Perdure deletes the consumers that it no longer reads, and waits for room when an account's `max_consumers` is
+ * reached.
+ */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { AckPolicy } from '@nats-io/jetstream'

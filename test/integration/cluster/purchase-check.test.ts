@@ -1,4 +1,7 @@
-/** The order service asks for the reply to a purchase's check. A deploy may hold that check, and must not delay the shop. */
+/**
+ * The order service asks for the reply to a purchase's check. A deploy may hold that check, and must not delay the
+ * shop.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { instantServices } from '#apps/demo/instant-services.js'

@@ -1,6 +1,7 @@
 /**
  * Sends the check that follows a purchase, and takes the order's snapshot from the reply. In a cluster, that saves a
- * request to the order's owner. If the order and its customer's profile share a shard, the snapshot has the verdict too.
+ * request to the order's owner. If the order and its customer's profile share a shard, the snapshot has the verdict
+ * too.
  */
 import type { Client, DurableSnapshot, PerdureError, Receipt } from 'perdure'
 import type { PurchaseCheck } from '../../actors/order/events.js'

@@ -1,4 +1,6 @@
-/** Finds the orders that wait for a review and share an IP address, a card or an email address, as a bot's orders do. */
+/**
+ * Finds the orders that wait for a review and share an IP address, a card or an email address, as a bot's orders do.
+ */
 import type { Client } from 'perdure'
 import { isChargedBack, totalRefunded } from '../../actors/after-sale/context.js'
 import type { Purchase } from '../../actors/common/purchase.js'
@@ -18,7 +20,9 @@ const bulkSignals = ['ip', 'card', 'email']
 /** An amount is large if it is more than this many times the bot's typical amount. */
 const largeFactor = 3
 
-/** How many of an address's rejected orders count toward the typical amount. A few keep a new attack in the majority. */
+/**
+ * How many of an address's rejected orders count toward the typical amount. A few keep a new attack in the majority.
+ */
 const rejectedOrdersMax = 20
 
 /** How many of a customer's orders are searched for one that has passed the fraud check. */
@@ -60,7 +64,9 @@ export function bulkSubjectsOf(purchase: Purchase | undefined): SignalSubject[] 
   })
 }
 
-/** An order acts on an answer or a cancellation only after its request for a review is sent, and keeps the tag so long. */
+/**
+ * An order acts on an answer or a cancellation only after its request for a review is sent, and keeps the tag so long.
+ */
 export function waitsForReview(snapshot: Order): boolean {
   const { review, facts } = snapshot.context
   const isInReview = snapshot.status === 'active' && snapshot.hasTag('review')
@@ -171,8 +177,8 @@ function medianOf(amounts: readonly number[]): number {
 }
 
 /**
- * Whether the customer has bought more than a day earlier, or has an order that has passed the fraud check. Other orders
- * do not count, since a bot may use each of its accounts several times.
+ * Whether the customer has bought more than a day earlier, or has an order that has passed the fraud check. Other
+ * orders do not count, since a bot may use each of its accounts several times.
  */
 async function isReturningCustomer(client: Client, { customer, at, intake }: Purchase): Promise<boolean> {
   if (intake?.isGuest) return false

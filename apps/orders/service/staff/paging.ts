@@ -1,6 +1,6 @@
 /**
- * Lists active actors in pages, sorted by a numeric attribute. A page begins after a cursor, which names the last row of
- * the page before. Unlike a number of rows to skip, a cursor stays right while the staff closes earlier cases.
+ * Lists active actors in pages, sorted by a numeric attribute. A page begins after a cursor, which names the last row
+ * of the page before. Unlike a number of rows to skip, a cursor stays right while the staff closes earlier cases.
  */
 import { HTTPException } from 'hono/http-exception'
 import type { Client } from 'perdure'
@@ -44,7 +44,9 @@ function sortValueOf({ attributes }: Row, orderBy: OrderBy): number {
   return orderBy === '-amount' ? attributes.amount! : attributes.caseSince!
 }
 
-/** Merges the rows of several types in the API's order, where the address breaks a tie. So one cursor fits all types. */
+/**
+ * Merges the rows of several types in the API's order, where the address breaks a tie. So one cursor fits all types.
+ */
 export function mergeRows<Found extends Row>(lists: readonly Found[][], orderBy: OrderBy): Found[] {
   const direction = orderBy.startsWith('-') ? -1 : 1
   const compareValues = (a: Row, b: Row) => direction * (sortValueOf(a, orderBy) - sortValueOf(b, orderBy))

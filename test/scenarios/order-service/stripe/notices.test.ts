@@ -146,7 +146,8 @@ describe('a full refund before the charge is the release', together, () => {
       await order.reach('REFUND_FAILED', { returned: 0 })
       await order.reach('REFUNDED', { amount: LARGE, isExternal: true })
       await order.assertCases()
-      // Nothing is left at Stripe. The entries lack the payment, which was never charged, as docs/orders/stripe.md says.
+      // Nothing is left at Stripe. The entries lack the payment, which was never charged, as docs/orders/stripe.md
+      // says.
       await order.assertBalance(-LARGE, 0)
     },
   )
