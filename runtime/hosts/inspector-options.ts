@@ -22,8 +22,8 @@ export interface InspectOptions {
   /** WebSocket URL of an external inspector (`ws://localhost:8080`). If set, no server is started. */
   readonly url?: string
   /**
-   * Address from which the page `/stately` loads Stately's inspector. The page passes its messages only to the origin of
-   * this address. Default: `https://stately.ai/inspect`.
+   * Address from which the page `/stately` loads Stately's inspector. The page passes its messages only to the origin
+   * of this address. Default: `https://stately.ai/inspect`.
    */
   readonly statelyUrl?: string
   /** Additional origins that may connect, besides localhost and stately.ai. `'null'` allows `file:` pages. */
