@@ -43,6 +43,11 @@ test('a grant admits no other verb, option or actor, even from a hook that gives
     { caller: '', events },
     { events },
     { caller: 'ann', events, keys: ['other'] },
+    { caller: 'ann', events, argument: undefined },
+    { caller: 'ann', events, fields: undefined },
+    { caller: 'ann', events, fields: { by: undefined } },
+    { caller: 'ann', events, fields: { type: 'TRIGGER' } },
+    { caller: 'ann', events, fields: Promise.resolve({ by: 'ann' }) },
   ])
     assert.equal(await statusOf(requestFor('send', send)), 403, JSON.stringify(grant))
 })
