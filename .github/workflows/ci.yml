@@ -23,7 +23,7 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: ${{ matrix.node }}
-      - run: npm ci && npm start
+      - run: npm start
       - run: npm test
       - run: npm test -- fast --rest --no-build
       # Missing programs are installed with apt and conda.

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import { execFileSync, execSync } from 'node:child_process'
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { execFileSync, execSync, spawnSync } from 'node:child_process'
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
@@ -37,6 +37,32 @@ test("'npm run shop' loads the bundle, since Node.js 20 cannot start a thread fr
   const command = script.replace('node scripts/bundle.mjs && ', '').replace('examples/shop/main.ts', probe)
   const env = { ...process.env, PATH: `node_modules/.bin:${process.env.PATH}` }
   assert.match(execSync(command, { env, encoding: 'utf8' }), /dist\/bundle\/index\.js/)
+})
+
+test("'npm start' and 'npm test' install the packages first, unless there is a folder node_modules", t => {
+  const root = mkdtempSync(join(tmpdir(), 'perdure clone-'))
+  t.after(() => rmSync(root, { recursive: true }))
+  cpSync('scripts', join(root, 'scripts'), { recursive: true })
+  const { scripts } = JSON.parse(readFileSync('package.json', 'utf8'))
+  const [install] = scripts.start.split(' && ')
+  assert.ok(scripts.test.startsWith(`${install} && `))
+  // The project's only dependency is a folder of its own, so nothing is downloaded.
+  writePackage(join(root, 'tool'), '1.0.0')
+  writeFileSync(join(root, 'package.json'), JSON.stringify({ devDependencies: { tool: 'file:tool' } }))
+  const env = {
+    ...process.env,
+    NODE_ENV: 'production',
+    npm_config_offline: 'true',
+    npm_config_audit: 'false',
+  }
+  const run = (command: string) => spawnSync(command, { cwd: root, env, shell: true, encoding: 'utf8' })
+
+  assert.equal(run(install).status, 1, 'without a lock file, the installation fails')
+  run('npm install --package-lock-only')
+  assert.match(run(install).stdout, /^The packages are not installed yet/)
+  assert.ok(existsSync(join(root, 'node_modules/tool/package.json')))
+  const { status, stdout } = run(install)
+  assert.deepEqual({ status, stdout }, { status: 0, stdout: '' })
 })
 
 function writePackage(folder: string, version: string): void {

@@ -1,0 +1,13 @@
+/** Lets `npm start` and `npm test` work in a new clone. A checkout that has `node_modules` is left as it is. */
+import { spawnSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
+
+// With NODE_ENV=production, npm would leave out the build tools.
+const INSTALL = 'npm ci --include=dev'
+
+// npm runs its scripts in the root of the project.
+if (!existsSync('node_modules')) {
+  console.log(`The packages are not installed yet, so '${INSTALL}' runs first.`)
+  // On Windows, only a shell can start npm.
+  process.exitCode = spawnSync(INSTALL, { shell: true, stdio: 'inherit' }).status ?? 1
+}
