@@ -139,6 +139,10 @@ export const StateCount = object(
 )
 export type StateCount = Described<typeof StateCount>
 
+/** From the best state to the worst. `failed`: the function `attributes` has thrown for a stored actor. */
+export const INDEX_STATES = ['complete', 'building', 'failed'] as const
+export type IndexState = (typeof INDEX_STATES)[number]
+
 export const Suggestions = object(
   {
     attributes: array(string),
@@ -152,6 +156,11 @@ export const Suggestions = object(
      * runtime, and in a response of release 1.2.
      */
     isIndexed: boolean,
+    /**
+     * Whether the index has the present attributes of all actors whose version is listed. It is absent without a
+     * running runtime, and if any shard's owner is older than release 1.6.
+     */
+    index: oneOf(...INDEX_STATES),
   },
 )
 export type Suggestions = Described<typeof Suggestions>

@@ -9,6 +9,7 @@ import type { UnservedQueue } from '#actors/contract/waits.js'
 import { isOfTasks, type ProblemGroup, SAGA_COMPENSATION, SCHEDULE_TICKS } from '#actors/model/problem.js'
 import { STORED_NAME } from '#actors/model/stored-names.js'
 import type { ActorCount } from '#actors/ports/journal.js'
+import type { Bindings } from '#runtime/core/engine/index.js'
 import { unservedText } from '#runtime/core/views/wait-sentence.js'
 import { PENDING_MAX } from '#runtime/features/consumer-groups/group-offsets.js'
 import { catchUpFindings } from './catching-up.js'
@@ -16,6 +17,7 @@ import { earlyEventFindings } from './early-events.js'
 import { type BatchState, batchFindings, recentBatches } from './failed-batches.js'
 import { queuedEventFindings } from './queued-events.js'
 import { sourceFindings } from './sources.js'
+import { gapFindings } from './version-gaps.js'
 
 /** How many actors a finding names. */
 export const NAMED_MAX = 3
@@ -48,10 +50,14 @@ export const FILES_NOT_CHECKED: Finding = {
   advice: "'perdure doctor --path DIR' reads all files, also while the runtime is running",
 }
 
-/** Runs the checks of actors and versions. It never rejects: a shard that does not respond becomes a finding. */
+/**
+ * Runs the checks of actors and versions. It never rejects: a shard that does not respond becomes a finding.
+ * @param bindings the definitions, if this process has them. The gaps between versions are checked only then.
+ */
 export async function findingsOf(
   api: Pick<Api, 'describe' | 'stats' | 'get' | 'list' | 'count' | 'deadLetters' | 'problems' | 'system'>,
   hasDefinitions = true,
+  bindings?: Bindings,
 ): Promise<Finding[]> {
   const found = async (filter: Input<'count'>): Promise<Found> => {
     const count = await api.count(filter)
@@ -92,6 +98,7 @@ export async function findingsOf(
       ...(queues ?? []).map(queueFinding),
       ...(await groupFindingsOf(api)),
       ...versionFindings(stats.actors, hasDefinitions ? types : undefined),
+      ...gapFindings(bindings, stats.actors),
     ]
   } catch (error) {
     return [

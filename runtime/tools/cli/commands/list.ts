@@ -5,6 +5,7 @@ import type { Api, Input } from '#actors/contract/contract.js'
 import type { ListedView } from '#actors/contract/views.js'
 import { EXPLAINED_MAX } from '#actors/contract/waits.js'
 import type { Attributes } from '#actors/model/attributes.js'
+import { assertComplete } from '#runtime/api/verbs/complete-search.js'
 import { pageReader } from '#runtime/core/handle/service.js'
 import { SystemClock } from '#runtime/core/util/system-clock.js'
 import { parseInteger } from '../input/arguments.js'
@@ -27,6 +28,7 @@ interface Flags extends SourceFlags, FilterFlags {
   readonly limit?: number
   readonly count?: boolean
   readonly why?: boolean
+  readonly complete?: boolean
 }
 
 export function listCommand(): Command {
@@ -48,6 +50,7 @@ export function listCommand(): Command {
     )
     .option('--limit <n>', `maximum number to show (${defaultRows}; with --json all)`, parseInteger)
     .option('--count', 'print only the number of actors')
+    .option('--complete', 'fail if the index is incomplete, or a version lacks a searched attribute')
     .addOption(new Option('--why', 'say why each active actor waits').conflicts('count'))
     .action(list)
   return withHelp(withSourceOptions(command), [
@@ -60,11 +63,13 @@ export function listCommand(): Command {
   ])
 }
 
-async function list(type: string | undefined, flags: Flags): Promise<void> {
+async function list(type: string | undefined, flags: Flags, command: Command): Promise<void> {
+  if (flags.complete && type === undefined) command.error('error: --complete needs a type')
   const filter = { type, ...filterOf(flags) }
   const order = (['newest', 'oldest', 'longest'] as const).find(name => flags[name])
   const asked: Input<'list'> = { ...filter, orderBy: flags.orderBy, order }
   await withApi(flags, async api => {
+    if (flags.complete) await assertComplete(api, { ...asked, type: type! })
     if (filter.retrying) await noteOtherRetries(api, type)
     if (flags.count) {
       const count = await api.count(filter)

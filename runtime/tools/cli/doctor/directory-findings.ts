@@ -39,6 +39,7 @@ import {
 } from '#runtime/api/verbs/system/findings.js'
 import { storedSystem } from '#runtime/api/verbs/system/shard-system.js'
 import { SOURCES } from '#runtime/api/verbs/system/sources.js'
+import { gapFindings, VERSION_GAPS } from '#runtime/api/verbs/system/version-gaps.js'
 import {
   type Bindings,
   checkDefinitions,
@@ -80,19 +81,21 @@ export async function directoryFindings(path: string, actors: string | undefined
     ...actorFindings(actorFigures(journal)),
     ...versionFindings(journal.counts(), types),
     ...(bindings === undefined ? [] : definitionFindings(bindings, journal)),
+    ...gapFindings(bindings, journal.counts()),
   ]
   const shards = shardsIn(path).map(shard => checkShard(shard, path, bindings))
   const checks = [...(isEmbedded ? [checkJournal('journal', path, ofActors)] : []), ...shards]
   return [
     finding,
     ...pauseFindings(readPause(path)),
-    ...(isEmbedded && running !== undefined ? await liveFindings(path) : []),
+    ...(isEmbedded && running !== undefined ? await liveFindings(path, bindings === undefined) : []),
     ...(isOfMember ? memberFindings(path) : []),
     diskFinding(path, checks),
     ...checks.flatMap(({ findings }) => findings),
     // A member's shards are compared only with the definitions that the user has given. The member's own definitions
     // may lack a version during a rolling deploy.
     ...(isEmbedded || bindings === undefined ? [] : versionFindings(totalCounts(shards), types)),
+    ...(isEmbedded ? [] : gapFindings(bindings, totalCounts(shards))),
     // Several shards may refuse the definitions. Only the first refusal is reported.
     ...shards.flatMap(({ refusals }) => refusals).slice(0, 1),
     // The first check is that of the embedded journal, and has an `integrity` only if the journal could be read.
@@ -105,12 +108,17 @@ export async function directoryFindings(path: string, actors: string | undefined
 /** What only a running runtime knows about. Its other findings would repeat those from its files. */
 const LIVE_SUBJECTS = [REPLICA, OUTBOX, QUEUES, SOURCES, TIMERS, EARLY_EVENTS]
 
-/** Asks the running runtime for the findings that cannot be read from its files. */
-async function liveFindings(path: string): Promise<Finding[]> {
+/**
+ * Asks the running runtime for the findings that cannot be read from its files.
+ * @param withGaps whether to include the gaps between the versions that the runtime has
+ */
+async function liveFindings(path: string, withGaps: boolean): Promise<Finding[]> {
   try {
     const live = await findRuntime(path, new SystemClock())
     const findings = (await live?.doctor().finally(() => live.close())) ?? []
-    return findings.filter(({ about }) => LIVE_SUBJECTS.includes(about))
+    return findings.filter(
+      ({ about }) => LIVE_SUBJECTS.includes(about) || (withGaps && about === VERSION_GAPS),
+    )
   } catch (error) {
     const found = `not checked (${LIVE_SUBJECTS.join(', ')}): ${toErrorValue(error).message}`
     return [{ about: 'runtime', verdict: 'note', found }]

@@ -1,0 +1,58 @@
+/**
+ * The option `complete` of a search, which makes it fail rather than miss actors.
+ *
+ * The check uses verbs that cover all shards. It cannot be left to each shard, because an attribute may be sparse: a
+ * version's actors in one shard may all lack it, although that version computes it.
+ */
+
+import type { Api, Input } from '#actors/contract/contract.js'
+import { UnavailableError } from '#actors/errors/errors.js'
+
+type Search = Pick<Input<'list'>, 'where' | 'orderBy' | 'version' | 'status'> & { readonly type: string }
+
+/** @throws UnavailableError if the search might miss actors. It is retryable only if waiting will help. */
+export async function assertComplete(
+  api: Pick<Api, 'suggest' | 'stats' | 'list'>,
+  search: Search,
+): Promise<void> {
+  const { type } = search
+  const refusal = (why: string, retryable = false) =>
+    new UnavailableError(`a search of '${type}' may miss actors, because ${why}`, undefined, retryable)
+  const { index } = await api.suggest({ type, limit: 1 })
+  if (index === undefined)
+    throw refusal(
+      'its index cannot be checked: that needs a running runtime, or members, of release 1.6 or later',
+    )
+  if (index === 'building') throw refusal('they are still being indexed: try again later', true)
+  if (index === 'failed')
+    throw refusal(
+      "'attributes' has thrown for a stored actor, which the log has named. Edit that function, so that it also reads the states of old actors",
+    )
+  for (const version of await searchedVersions(api, search))
+    for (const name of attributesIn(search)) {
+      // A list that is sorted by an attribute has only the actors with that attribute.
+      const [found] = await api.list({ type, version, orderBy: `-${name}`, limit: 1 })
+      if (found === undefined)
+        throw refusal(
+          `no actor of version '${version}' has the attribute '${name}'. List that version under 'previous', and let its 'attributes' return '${name}'`,
+        )
+    }
+}
+
+/** The versions that have stored actors, as far as the search does not exclude them. */
+async function searchedVersions(
+  api: Pick<Api, 'stats'>,
+  { type, version, status }: Search,
+): Promise<Set<string>> {
+  const { actors } = await api.stats()
+  const stored = actors.filter(row => row.type === type && row.count > 0)
+  const searched = stored.filter(
+    row => (version ?? row.version) === row.version && (status ?? row.status) === row.status,
+  )
+  return new Set(searched.map(row => row.version))
+}
+
+function attributesIn({ where = {}, orderBy }: Search): string[] {
+  const names = Object.keys(where)
+  return orderBy === undefined ? names : [...names, orderBy.replace(/^-/, '')]
+}
