@@ -308,7 +308,7 @@ export async function callModel(settings: Settings, call: ActivityCall): Promise
       { messages, signal: call.signal },
     )
     const { parts, calls } = recordStep(step, settings)
-    const converted = await modelMessages({ role: 'assistant', parts: [...parts] }, settings.tools)
+    const converted = await modelMessages({ role: 'assistant', parts: [...parts] }, settings.tools, call.log)
     const results = converted.flatMap(message => (message.role === 'tool' ? message.content : []))
     return {
       usage: step.usage,

@@ -39,6 +39,16 @@ import type { AgentOutput, ToolResponse, WaitingCall } from './types.js'
 /** The prefix of the name of a tool's source. The tool's name follows it. */
 export const TOOL_SOURCE = 'tool:'
 
+/**
+ * Ends the name of the source that runs a tool at most once. The invocation records this name, so that a replay does
+ * not depend on the present tools, and so that a tool from `prepareCall` can run at most once too.
+ */
+export const ONCE_SUFFIX = ' (once)'
+
+/** What the model is told if a call that must not be repeated has no known outcome. */
+export const MAY_HAVE_RUN =
+  'the call may have taken effect, and is not run again. Check that before you repeat it'
+
 /** Errors and reasons are cut, so that they always fit into the step. */
 const REASON_CHARS_MAX = 4_000
 
@@ -99,7 +109,7 @@ export class OpenCalls {
     }
     const free = toolCallConcurrency - this.open.filter(call => call.state === 'running').length
     const ready = this.open.filter(call => call.state === 'ready' && call.runner !== 'event')
-    for (const { toolCallId, toolName, runner, unchecked } of ready.slice(0, Math.max(0, free))) {
+    for (const { toolCallId, toolName, runner, unchecked, replay } of ready.slice(0, Math.max(0, free))) {
       // The tool's schema may have changed while the call waited for approval. The activity of an `execute` tool checks
       // that itself, but an actor needs the activity `check` first. `tryRecordFormat` records its use, so keep it last.
       if (
@@ -112,7 +122,8 @@ export class OpenCalls {
         continue
       }
       const { input } = this.#partOf(toolCallId)
-      const source = { id: toolCallId, src: TOOL_SOURCE + toolName }
+      const runsOnce = replay === 'never' && tryRecordFormat(context, FORMAT_OF.onceTools)
+      const source = { id: toolCallId, src: TOOL_SOURCE + toolName + (runsOnce ? ONCE_SUFFIX : '') }
       this.#effects.push(
         runner === 'execute'
           ? { type: 'invoke', ...source, input: { toolCallId, toolName, input, ...this.mark } }
@@ -123,7 +134,11 @@ export class OpenCalls {
               syncSnapshot: false,
             },
       )
-      this.#change(toolCallId, { state: 'running', ...(runner === 'execute' && this.mark) })
+      this.#change(toolCallId, {
+        state: 'running',
+        ...(runner === 'execute' && this.mark),
+        ...(runsOnce && { runsOnce }),
+      })
     }
   }
 
@@ -261,7 +276,9 @@ export class OpenCalls {
     // The data parts that a tool wrote before it failed come in the error's `details`.
     const { parts } = Object(details)
     if (name === 'ToolFailed' && call?.runner === 'execute' && Array.isArray(parts)) this.#addData(parts)
-    this.fail(toolCallId, message)
+    // `ToolFailed` is the tool's own error. Any other failure is an interruption or a timeout.
+    const isOutcomeUnknown = call?.runsOnce === true && name !== 'ToolFailed'
+    this.fail(toolCallId, isOutcomeUnknown ? `${MAY_HAVE_RUN}. The cause: ${message}` : message)
   }
 
   fail(toolCallId: string, message: string): void {

@@ -5,14 +5,30 @@
 import { isStepCount, isToolUIPart, type StopCondition, type ToolSet } from 'ai'
 import type { ActivityCall } from '#actors/model/logic.js'
 import { type Part, recordOf, toolPart, withUpdate } from './messages.js'
-import type { Settings } from './settings.js'
+import { notify, type Settings } from './settings.js'
 import type { ModelResult, RecordedStep } from './state.js'
 import { restoreStep, type SdkStep } from './step-parts.js'
 
-export const DEFAULT_STOP: StopCondition<ToolSet> = isStepCount(20)
+const DEFAULT_STEPS_MAX = 20
+export const DEFAULT_STOP: StopCondition<ToolSet> = isStepCount(DEFAULT_STEPS_MAX)
 
 export async function isStopped({ stopWhen = DEFAULT_STOP }: Settings, steps: SdkStep[]): Promise<boolean> {
   return (await Promise.all([stopWhen].flat().map(isMet => isMet({ steps })))).some(Boolean)
+}
+
+/** Warns if the default of `stopWhen` has ended an answer, which then usually has no text. */
+export async function warnOfDefaultLimit(
+  { stopWhen = DEFAULT_STOP, onWarning }: Settings,
+  steps: readonly SdkStep[],
+  log: ActivityCall['log'],
+): Promise<void> {
+  // `prepareCall` gets the default, and may return it in a list with other conditions.
+  if (steps.length !== DEFAULT_STEPS_MAX || ![stopWhen].flat().includes(DEFAULT_STOP)) return
+  const message = `an answer has ended at the default limit of ${DEFAULT_STEPS_MAX} steps: set stopWhen to allow more, as in isStepCount(50)`
+  log.warn({}, message)
+  const model = steps.at(-1)?.model
+  const warnings = [{ type: 'other', message }]
+  await notify(onWarning, { provider: model?.provider, model: model?.modelId, warnings }, log)
 }
 
 /**

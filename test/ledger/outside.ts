@@ -48,6 +48,8 @@ export class Outside {
   /** Attempts that ran at once, although they share one slot. */
   readonly overlaps: string[] = []
   readonly calls: Call[] = []
+  /** Each run of a refund that has no idempotency key, with the key of its actor. */
+  readonly unkeyedRefunds: { readonly key: string; respond(result: string): void }[] = []
   readonly bank = new Bank()
   readonly mails: Mail[] = []
   /** The names of events that are or may be dead letters of a group. A retry delivers them out of order. */

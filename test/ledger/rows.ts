@@ -22,6 +22,7 @@ import { sendLate } from './late-events.js'
 import { messageRows } from './messages.js'
 import { moveRow } from './moves.js'
 import { moveIn } from './moving-in.js'
+import { onceToolRow } from './once-tools.js'
 import * as operator from './operator.js'
 import type { Fault } from './outside.js'
 import { keepsPast } from './past-states.js'
@@ -679,6 +680,7 @@ const table = {
   sourceOutage,
   beginsWork,
   answers: answerRow(machine.crash.run),
+  onceTool: onceToolRow(machine.crash.run),
   payroll,
   debts,
   pause,

@@ -2,7 +2,7 @@
 import { tool } from 'ai'
 import { MockLanguageModelV4 } from 'ai/test'
 import { type AnyDefinition, defineMachine } from 'perdure'
-import { agent, defineAgent, modelActivity } from 'perdure/agents'
+import { agent, defineAgent, modelActivity, toolScope } from 'perdure/agents'
 import { emit, setup } from 'xstate'
 import { z } from 'zod'
 import type { Outside } from '../outside.js'
@@ -50,6 +50,29 @@ export function payingAgent(outside: Outside, hasNewNames: boolean): AnyDefiniti
     tools: { pay },
     maxRetries: 0,
   })
+}
+
+/** Calls a tool that must not be repeated and whose first run waits for the plan, and answers with what it is told. */
+export function refundingAgent({ unkeyedRefunds }: Outside): AnyDefinition {
+  const refund = tool({
+    inputSchema: z.object({}),
+    replay: 'never',
+    execute(_, options) {
+      const { key } = toolScope(options).actor
+      const isRepeated = unkeyedRefunds.some(run => run.key === key)
+      return new Promise<string>(respond => {
+        unkeyedRefunds.push({ key, respond })
+        if (isRepeated) respond('refunded again')
+      })
+    },
+  })
+  const model = new MockLanguageModelV4({
+    doGenerate: async ({ prompt }) =>
+      prompt.length === 1
+        ? generated({ type: 'tool-call', toolCallId: 'refund', toolName: 'refund', input: '{}' })
+        : generated({ type: 'text', text: JSON.stringify(prompt.at(-1)) }),
+  })
+  return defineAgent({ type: 'refunder', version: '1', model, tools: { refund } })
 }
 
 const echoModel = () =>

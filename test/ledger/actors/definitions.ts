@@ -11,7 +11,7 @@ import {
   workflow,
 } from 'perdure'
 import type { Outside } from '../outside.js'
-import { echoAgent, echoMachine, payingAgent } from './agent.js'
+import { echoAgent, echoMachine, payingAgent, refundingAgent } from './agent.js'
 import { errandWorkflow } from './errand.js'
 import { billMachine, invoiceParts } from './invoice.js'
 import {
@@ -44,6 +44,7 @@ export type Definitions = Record<
   | 'errand'
   | 'echo'
   | 'thinker'
+  | 'refunder'
   | 'teller'
   | 'charge'
   | 'tab'
@@ -106,6 +107,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
       }),
       echo: old?.echo ?? echoAgent(),
       thinker: old?.thinker ?? echoMachine(),
+      refunder: old?.refunder ?? refundingAgent(outside),
       errand: old?.errand ?? errandWorkflow(outside),
       teller: asWorkflow({
         ...shared,
