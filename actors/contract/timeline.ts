@@ -93,6 +93,14 @@ const TimelineRow = object(
       "For an `unhandled` event: the actor has no code for its type, and its definition's `unhandled` allows that.",
     ),
     input: anything,
+    omittedInputBytes: described(
+      integer,
+      'The size of an input that was too large for the history. If the row has `input`, that is not from the history.',
+    ),
+    isInputWithheld: described(
+      typed<true>({ const: true }),
+      'The call has the option `keepInput: false`, so its input is not shown.',
+    ),
     output: anything,
     isShortened: described(
       typed<true>({ const: true }),
@@ -100,7 +108,7 @@ const TimelineRow = object(
     ),
     inferred: described(
       typed<true>({ const: true }),
-      'For an end: changed code has computed its result, which the journal does not have.',
+      "For an end: the journal no longer has its result, so today's code has computed it.",
     ),
     attempts: array(TimelineAttempt),
   },
@@ -118,7 +126,7 @@ export const Timeline = object(
   {
     incomplete: described(
       string,
-      'Why entries could not be replayed. Their steps lack inputs and the start of their first attempts.',
+      'Why entries could not be replayed. Their rows show only what the history has stored.',
     ),
   },
 )

@@ -1,7 +1,9 @@
 /**
  * Types of definitions. Clients infer the types of an actor from the logic in them.
  */
+
 import type { AnyActorLogic, AnyStateMachine, SnapshotFrom, StateSchemaFrom } from 'xstate'
+import type { ChangedEvent } from '#actors/model/commit.js'
 import type { Definition } from '#actors/model/definition.js'
 
 /** Named functions of a state. `nowMs` is the current time; a selector must not read a clock. `argument` comes from `select`. */
@@ -38,6 +40,14 @@ export interface ActorDefinition<
   /** Only a type: the value of `type`, by which `perdure/client` finds the definition. */
   readonly '~type'?: Type
 }
+
+/** Lets a function that defines an actor infer `Changes` from the option `emitChanges`. */
+export interface ChangesOption<Changes extends boolean> {
+  readonly emitChanges?: Changes
+}
+
+/** The event that `emitChanges: true` adds to those that an actor publishes. */
+export type ChangeEvents<Changes> = [Changes] extends [true] ? ChangedEvent : never
 
 /** The `id` of a machine from `setup`, which is its default `type`. */
 export type MachineId<Machine extends AnyStateMachine> =

@@ -84,15 +84,16 @@ type ExternalEvents<Event, Internal> = [Internal] extends [never]
   : Exclude<Event, { type: TypesOf<Internal> }>
 
 /**
- * The machine with the input and events that senders pass. Without schemas and internal events, it is the machine
- * itself.
+ * The machine with the input and events that senders pass. Without schemas, internal events and `emitChanges`, it is
+ * the machine itself.
  */
 export type MachineForSenders<
   Machine extends AnyStateMachine,
   InputSchema,
   EventSchemas,
   Internal = never,
-> = [InputSchema | EventSchemas | Internal] extends [undefined]
+  AlsoEmitted extends EventObject = never,
+> = [InputSchema | EventSchemas | Internal | AlsoEmitted] extends [undefined]
   ? Machine
   : Machine extends StateMachine<
         infer Context,
@@ -122,7 +123,7 @@ export type MachineForSenders<
         Tag,
         SentInput<InputSchema, Input>,
         Output,
-        Emitted,
+        Emitted | AlsoEmitted,
         Meta,
         States
       >

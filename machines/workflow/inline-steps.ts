@@ -17,7 +17,10 @@ import type { Step } from './types.js'
  * The options of `step`. They are `input` and the options of `activity`, except those for queues, concurrency and rate.
  */
 export interface StepOptions<Input = undefined>
-  extends Pick<ActivityOptions, 'retry' | 'attemptMs' | 'overallMs' | 'heartbeatMs' | 'once' | 'onStop'> {
+  extends Pick<
+    ActivityOptions,
+    'retry' | 'attemptMs' | 'overallMs' | 'heartbeatMs' | 'once' | 'onStop' | 'keepInput'
+  > {
   /**
    * A value that is stored with the step and passed to its function. A replay checks that the code still passes the
    * same value. Give an `input` to steps in loops, to payments, and to steps that use a value which another branch may
@@ -30,7 +33,16 @@ const NAME_CHARS_MAX = 200
 const USE_ACTIVITY = 'queues and limits need an activity()'
 const STEP_OPTIONS = new OptionNames<StepOptions>(
   'step',
-  { input: true, retry: true, attemptMs: true, overallMs: true, heartbeatMs: true, once: true, onStop: true },
+  {
+    input: true,
+    retry: true,
+    attemptMs: true,
+    overallMs: true,
+    heartbeatMs: true,
+    once: true,
+    onStop: true,
+    keepInput: true,
+  },
   {
     others: 'refuse',
     refused: {

@@ -5,6 +5,7 @@ import { explained } from '#actors/errors/wire-error.js'
 import type { Address } from '#actors/model/address.js'
 import { address, parseInteger, parsePositiveInteger } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
+import { missingInput } from '../output/history.js'
 import { fields, printJson, printLine, printTable } from '../output/output.js'
 import { formatCaller, formatTime, formatValue } from '../output/text.js'
 import { actorsOption, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
@@ -45,7 +46,7 @@ async function timeline(actor: Address, flags: Flags): Promise<void> {
   printTable(found.rows.flatMap(linesOf), columns, ['entry', 'took'])
   if (found.to < found.lastSeq) printLine(`later entries: --after ${found.to}`)
   if (found.incomplete !== undefined)
-    printLine(`inputs and the start of first attempts cannot be shown: ${found.incomplete}`)
+    printLine(`some rows show only what the history has stored: ${found.incomplete}`)
 }
 
 /**
@@ -113,8 +114,9 @@ function detailsOf(row: TimelineRow, hasAttempts: boolean): string {
     caller?.reason,
     actor,
     formatValue(shown),
+    missingInput(row),
     output === undefined ? '' : `-> ${formatValue(output)}`,
-    row.inferred ? '(inferred by changed code)' : '',
+    row.inferred ? "(inferred by today's code)" : '',
     dueAt === undefined || endSeq !== undefined ? '' : `due at ${formatTime(dueAt)}`,
     // The error is not repeated if the line of the last attempt shows one.
     hasAttempts && row.attempts?.at(-1)?.error !== undefined ? '' : errorText(row),

@@ -179,7 +179,7 @@ test('without the code, or with other code, the entries alone give the rows', as
   assert.match(incomplete!, /the definition of 'order' is not loaded/)
   assert.deepEqual(rows.map(line).slice(3, 6), [
     'state charging 2-5 done',
-    'activity 0.(machine).charging ?-5 done [?-3 failed, 4-5 done]',
+    'activity charge 2-5 done [?-3 failed, 4-5 done]',
     'state closed 5- done',
   ])
   assert.equal(rows.at(-1)!.kind, 'end')

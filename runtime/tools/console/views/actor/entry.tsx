@@ -208,6 +208,7 @@ function RowDetails({ address, row, seq }: { address: string; row: TimelineRow; 
   const given = row.input ?? whole.data?.rows.find(row => row.key === key)?.input
   // For an event or an operation, `inputOf` removes `type`. What remains differs from `given`, and is titled Fields.
   const input = inputOf({ kind, name, input: given })
+  const inputNote = noteOnInput(row, input !== undefined)
   // A step's attempts are listed only if they add something to its row. If the last one has an error, or there are
   // several, the list shows the errors in place of the section Error.
   return (
@@ -217,13 +218,14 @@ function RowDetails({ address, row, seq }: { address: string; row: TimelineRow; 
           <ErrorDetails error={error} />
         </Section>
       )}
-      {input !== undefined && (
+      {(input !== undefined || inputNote !== undefined) && (
         <Section title={input !== given || kind === 'end' ? 'Fields' : 'Input'}>
-          <Json value={input} />
+          {inputNote !== undefined && <p class="small muted">{inputNote}</p>}
+          {input !== undefined && <Json value={input} />}
         </Section>
       )}
       {row.output !== undefined && (
-        <Section title={row.inferred ? 'Result, as inferred by changed code' : 'Result'}>
+        <Section title={row.inferred ? "Result, as inferred by today's code" : 'Result'}>
           <Json value={row.output} />
         </Section>
       )}
@@ -236,6 +238,17 @@ function RowDetails({ address, row, seq }: { address: string; row: TimelineRow; 
       ) && <Attempts attempts={attempts} seq={seq} />}
     </>
   )
+}
+
+/** Says why the history lacks the input of a call, if it does. */
+function noteOnInput(
+  { isInputWithheld, omittedInputBytes }: TimelineRow,
+  isShown: boolean,
+): string | undefined {
+  if (isInputWithheld) return 'The history does not keep this input, because the call has keepInput: false.'
+  if (omittedInputBytes === undefined) return undefined
+  const note = `The history has only the size of this input, ${omittedInputBytes.toLocaleString('en')} bytes.`
+  return isShown ? `${note} The value below was rebuilt from the actor's state.` : note
 }
 
 /** Lists a step's attempts, the newest first. The attempt that failed in the selected entry is expanded. */

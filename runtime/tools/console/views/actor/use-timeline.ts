@@ -123,6 +123,11 @@ function joined(earlier: Timeline, later: Timeline): Timeline {
   for (const index of open.values())
     if (next !== undefined && rows[index]!.kind === 'state')
       rows[index] = { ...rows[index]!, status: 'done', endSeq: next.seq, endedAt: next.startedAt }
+  // A window that ends with the newest entry has every call that still runs. Without a replay, it does not show when
+  // another call was stopped.
+  for (const index of open.values())
+    if (later.to === later.lastSeq && rows[index]!.kind === 'activity')
+      rows[index] = { ...rows[index]!, status: 'unknown' }
   return { ...later, after: earlier.after, rows, incomplete: earlier.incomplete ?? later.incomplete }
 }
 
