@@ -17,6 +17,7 @@ const SHOWN_AS: Readonly<Record<string, string>> = {
   Reply: 'ReplyFrom AnyReply',
   Selected: 'SelectedBy ReturnType',
   Attributes: 'Found',
+  boolean: 'Changes',
   string: 'Type K T Name Selector StatePath',
   Command: 'Command',
   ErrorClass: 'ErrorClass',
