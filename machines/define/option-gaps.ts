@@ -73,6 +73,7 @@ const RULES: Readonly<Record<OptionName, Rule>> = {
   migrate: 'newest',
   upgradeAt: 'newest',
   exportEvents: 'newest',
+  emitChanges: 'newest',
   retainMs: 'longest',
   keep: { affects: 'stored', compare: (own, newest) => compareValues(own.keep, newest.keep) },
   attributes: { affects: 'stored', compare: compareOption },
