@@ -56,6 +56,7 @@ export function examine(training: Training, warnings: readonly string[]): Findin
   return {
     introduction: [
       `Trained on ${describePart(earlier)}${learned}.`,
+      ...describeRejectedInBulk(training),
       describeSignals(model),
       isTested
         ? `Tested on ${describePart(test)}. Below each figure is its 95 % interval:`
@@ -132,6 +133,13 @@ function compareThresholds(training: Training, test: readonly Example[]): string
     `In the test, the new model alone finds ${describe(training.tested)} with the table's threshold, ` +
     `and ${describe(training.model)} with that of its file. It rejects the same orders with both.`
   )
+}
+
+function describeRejectedInBulk({ examples: { rejectedInBulk } }: Training): string[] {
+  if (rejectedInBulk.length === 0) return []
+  return [
+    `Orders left out of the training, its thresholds and the test, since they were rejected in bulk: ${count(rejectedInBulk.length)}.`,
+  ]
 }
 
 function describeRejected(training: Training): string[] {

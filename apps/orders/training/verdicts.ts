@@ -37,8 +37,10 @@ export function judgeOrders(source: Source, labeledUntil: number): Verdicts {
   const { examples, present } = source
   // A model looks too good on the orders that it has learned.
   const trainedUntil = Date.parse(present?.trainedUntil ?? '') || Number.NEGATIVE_INFINITY
-  const orders = examples.list
+  // A bot's orders count here, since a shop wants to know whether its conditions would stop that bot.
+  const orders = [...examples.list, ...examples.rejectedInBulk]
     .filter(({ at }) => at > trainedUntil)
+    .sort((a, b) => a.at - b.at)
     .map(example => {
       const modelDecision = decide(source, example)
       const outcome = findOutcome(example, labeledUntil)
@@ -76,7 +78,8 @@ export function formatVerdicts({ examples, present }: Source, { orders }: Verdic
     })
   })
   const model = present?.name ?? (orders[0]?.example.recorded ? 'recorded' : 'bundled')
-  const which = orders.length < examples.list.length ? ' after its training' : ''
+  const which =
+    orders.length < examples.list.length + examples.rejectedInBulk.length ? ' after its training' : ''
   const title = `The verdicts of the present model (${model}) on the ${count(orders.length)} orders${which}:`
   return [title, formatLine('', 'orders', 'share', 'amount'), ...lines].join('\n')
 }
