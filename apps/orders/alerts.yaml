@@ -17,6 +17,21 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The order service was too busy to store some purchases. Check that the shop has repeated them."
+      # A purchase has at most one gap for a condition, apart from the cause `guest`. The 0.5 allows for rounding.
+      - alert: FraudProtectionCannotWork
+        expr: |
+          (
+            sum by (condition) (increase(orders_condition_gaps_total{cause!="guest"}[1d]))
+              > scalar(sum(increase(orders_purchases_read_total[1d]))) - 0.5
+            or sum by (condition) (increase(orders_condition_gaps_total{cause="guest"}[1d]))
+              > scalar(sum(increase(orders_purchases_read_total[1d]))) - 0.5
+            or sum(increase(orders_purchases_without_signals_total[1d]))
+              > scalar(sum(increase(orders_purchases_read_total[1d]))) - 0.5
+          )
+          and on () sum(increase(orders_purchases_read_total[1d])) >= 100
+        labels: { severity: warning }
+        annotations:
+          summary: "All purchases of the last day lacked {{ if $labels.condition }}what the condition {{ $labels.condition }} of REVIEW_IF needs{{ else }}signals, so no block of a card or an address works{{ end }}. The order service's log says what to send."
       - alert: OrdersNotPublished
         expr: sum(increase(orders_publish_failures_total[3m])) > 0
         for: 5m

@@ -115,3 +115,24 @@ test('the metrics count each gap, and begin at 0', async t => {
   })
   assert.deepEqual(increases, [7, 1, 6, 1, 2])
 })
+
+test('warns if 100 purchases in a row have no rating yet, or a number in place of a text', async t => {
+  for (const [risk, cause, expected] of [
+    ['PENDING', 'unrated', /^REVIEW_IF: shop:risk=high stops no order.*was 'pending' or 'not_assessed'.*$/],
+    [
+      'not_assessed',
+      'unrated',
+      /^REVIEW_IF: shop:risk=high stops no order.*was 'pending' or 'not_assessed'.*$/,
+    ],
+    [71, 'number', /^REVIEW_IF: shop:risk=high stops no order.*expects a text.*was a number.*$/],
+  ] as const) {
+    const { warnings, buy } = openIntake(t, { REVIEW_IF: 'shop:risk=high' })
+    buy(99, { riskInputs: { risk } })
+    buy(1, { riskInputs: { risk: 'low' } })
+    buy(99, { riskInputs: { risk } })
+    assert.equal(warnings.length, 0)
+    const series = `orders_condition_gaps_total{condition="shop:risk=high",cause="${cause}"}`
+    assert.deepEqual(await measureIncreases([series], () => buy(5, { riskInputs: { risk } })), [5])
+    assert.match(warnings.join('\n'), expected)
+  }
+})
