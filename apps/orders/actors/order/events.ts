@@ -88,6 +88,16 @@ export interface PurchaseCheck {
   readonly digest: string
 }
 
+/**
+ * A reviewer has left the order out of a rejection in bulk. No state handles this event. The order records it in its
+ * history, where later forms find it.
+ */
+export interface LeaveOut {
+  readonly type: 'LEAVE_OUT'
+  readonly at?: never
+  readonly by: string
+}
+
 /** The staff closes a case (../common/cases.ts) that needs no other decision. `case` is its id. */
 export interface CloseCase {
   readonly type: 'CLOSE_CASE'
@@ -103,6 +113,7 @@ export type OrderEvent =
   | ReviewAnswer
   | OperatorEvent
   | PurchaseCheck
+  | LeaveOut
   | CloseCase
   | ReservationRequest
 

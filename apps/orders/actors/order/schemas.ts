@@ -22,6 +22,7 @@ export const orderSchemas = {
   CANCEL: fields({ at: 'number?', reason: 'string', onlyShipment: 'string?' }),
   APPROVE: fields({ at: 'number?', by: 'string' }),
   REFUSE: fields({ at: 'number?', by: 'string', reason: 'string' }),
+  LEAVE_OUT: fields({ by: 'string' }),
   RETRY_UNDO: fields({ at: 'number?', by: 'string' }),
   SETTLED_BY_HAND: fields({ at: 'number?', by: 'string', note: 'string' }),
   CLOSE_CASE: fields({ case: 'string', by: 'string', note: 'string' }),

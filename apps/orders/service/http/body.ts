@@ -1,4 +1,4 @@
-/** Reads the body of a request, up to the size of a message. */
+/** Reads the body of a request, by default up to the size of a message. */
 import type { Context } from 'hono'
 import { z } from 'zod'
 import { issuesOf } from '../common/issues.js'
@@ -14,24 +14,24 @@ const discardedBytesMax = 4 * 1024 * 1024
  * Returns the body, or undefined if it is too large. Hono's `bodyLimit` is not used: it is slow, and fails on a body in
  * chunks unless globals are replaced.
  */
-export async function bodyOf(c: Context): Promise<Uint8Array | undefined> {
+export async function bodyOf(c: Context, bytesMax = messageBytesMax): Promise<Uint8Array | undefined> {
   const length = Number(c.req.header('content-length'))
-  if (length <= messageBytesMax) return new Uint8Array(await c.req.arrayBuffer())
+  if (length <= bytesMax) return new Uint8Array(await c.req.arrayBuffer())
   // The server discards a body that nobody has begun to read.
-  if (length > messageBytesMax) return undefined
+  if (length > bytesMax) return undefined
   // There is no Content-Length, so `length` is NaN and the body comes in chunks.
   const chunks: Uint8Array[] = []
   let bytes = 0
   // Cancelling the rest would close the connection before the refusal is sent.
   for await (const chunk of c.req.raw.body?.values({ preventCancel: true }) ?? []) {
     bytes += chunk.length
-    if (bytes <= messageBytesMax) chunks.push(chunk)
+    if (bytes <= bytesMax) chunks.push(chunk)
     else if (bytes > discardedBytesMax) {
       c.header('connection', 'close')
       break
     }
   }
-  return bytes > messageBytesMax ? undefined : Buffer.concat(chunks)
+  return bytes > bytesMax ? undefined : Buffer.concat(chunks)
 }
 
 /** @throws BadMessage */

@@ -4,14 +4,17 @@
  */
 import { HTTPException } from 'hono/http-exception'
 import type { Client } from 'perdure'
+import type { LeaveOut } from '../../actors/order/events.js'
 import { order } from '../definitions.js'
 import { callApi } from '../http/api.js'
 import { isKey } from '../intake/fields.js'
 import { bulkNotePrefix } from './answers.js'
 import { ordersPerFormMax, waitsForReview } from './bulk-orders.js'
 import { type Form, readDays, readNote } from './forms.js'
+import { readOrderHistory } from './history.js'
 import { changeMark, mapInChunks, readMarks, type SignalSubject } from './marks.js'
 import type { Order } from './open-cases.js'
+import type { Pace } from './pace.js'
 
 /**
  * The name of an order's checkbox is this prefix and the order's id. With one name for all, a browser that returns to
@@ -19,79 +22,150 @@ import type { Order } from './open-cases.js'
  */
 export const orderFieldPrefix = 'order.'
 
+/** A hidden field with this prefix and an order's id says how the form has shown the order. */
+export const shownFieldPrefix = 'shown.'
+
+/** `leftOut` means that the form has told the reviewer that someone had left the order out. */
+export type ShownAs = 'selected' | 'unselected' | 'leftOut'
+
 export interface BulkResult {
   readonly rejected: number
   /** The selected orders that were decided or canceled after the form was shown. */
   readonly left: number
+  /** The selected orders that a reviewer has left out after the form was shown. */
+  readonly skipped: number
+  /** The orders that this reviewer has left out, but that someone had rejected already. */
+  readonly lost: number
 }
 
-interface Rejection {
-  readonly client: Client
+/** A form that has no mistakes. */
+export interface Submission {
+  readonly reviewer: string
   readonly subject: SignalSubject
-  readonly event: { readonly type: 'REFUSE'; readonly by: string; readonly reason: string }
-  /** Is the same for both requests of a double click, so that an order records the answer only once. */
+  readonly selected: readonly string[]
+  /** The orders that began selected, and whose checkbox the reviewer has cleared. */
+  readonly cleared: readonly string[]
+  /** The orders of which the reviewer knows that someone had left them out. */
+  readonly knownLeftOut: readonly string[]
+  readonly note: string
+  readonly blockDays: number | undefined
+  /** Is the same for both requests of a double click, so that an order records each event only once. */
   readonly commandId: string | undefined
 }
 
-export function selectedOrderIds(form: Form): string[] {
-  const names = form.names.filter(name => name.startsWith(orderFieldPrefix))
-  return names.map(name => name.slice(orderFieldPrefix.length))
+function orderIdsAfter(prefix: string, form: Form): string[] {
+  return form.names.filter(name => name.startsWith(prefix)).map(name => name.slice(prefix.length))
+}
+
+export const selectedOrderIds = (form: Form): string[] => orderIdsAfter(orderFieldPrefix, form)
+
+export function orderIdsShownAs(shownAs: ShownAs, form: Form): string[] {
+  return orderIdsAfter(shownFieldPrefix, form).filter(id => form(shownFieldPrefix + id) === shownAs)
 }
 
 /** @throws HTTPException with a message for the reviewer */
+export function readSubmission(reviewer: string, subject: SignalSubject, form: Form): Submission {
+  const selected = selectedOrderIds(form)
+  const fitsForm = (ids: string[]) => ids.length <= ordersPerFormMax && ids.every(isKey)
+  if (selected.length === 0 || !fitsForm(selected) || !fitsForm(orderIdsAfter(shownFieldPrefix, form)))
+    throw new HTTPException(400, { message: `Select from 1 to ${ordersPerFormMax} orders.` })
+  return {
+    reviewer,
+    subject,
+    selected,
+    cleared: orderIdsShownAs('selected', form).filter(id => !selected.includes(id)),
+    knownLeftOut: orderIdsShownAs('leftOut', form),
+    note: readNote(form),
+    blockDays: form('block') ? readDays(form, 'block') : undefined,
+    commandId: form('shownAt') ? `bulk-rejection:${reviewer}:${form('shownAt')}` : undefined,
+  }
+}
+
+/**
+ * @param onProgress gets the number of the selected orders that have had their turn
+ * @throws HTTPException with a message for the reviewer
+ */
 export async function rejectSelected(
   client: Client,
-  reviewer: string,
-  subject: SignalSubject,
-  form: Form,
+  pace: Pace,
+  submission: Submission,
+  onProgress?: (done: number) => void,
 ): Promise<BulkResult> {
-  const orderIds = selectedOrderIds(form)
-  if (orderIds.length === 0 || orderIds.length > ordersPerFormMax || !orderIds.every(isKey))
-    throw new HTTPException(400, { message: `Select from 1 to ${ordersPerFormMax} orders.` })
-  const note = readNote(form)
-  const blockDays = form('block') ? readDays(form, 'block') : undefined
-  const event = { type: 'REFUSE', by: reviewer, reason: bulkNotePrefix + note } as const
-  const commandId = form('shownAt') ? `bulk-rejection:${reviewer}:${form('shownAt')}` : undefined
-
+  const { reviewer, subject, selected, cleared, note, blockDays } = submission
   // An order that fails must not keep the others waiting.
   const errors: string[] = []
-  const outcomes = await mapInChunks(orderIds, orderId =>
-    rejectOrder({ client, subject, event, commandId }, orderId).catch(error => {
-      errors.push(`order ${orderId}: ${error.message}`)
-    }),
-  )
-  const rejected = outcomes.filter(outcome => outcome === 'rejected').length
-  const left = outcomes.filter(outcome => outcome === 'left').length
+  const recordError = (what: string) => (error: Error) => void errors.push(`${what}: ${error.message}`)
+
+  // This comes first, since a colleague's form may be rejecting the same orders right now.
+  await mapInChunks(cleared, id => leaveOut(client, submission, id).catch(recordError(`order ${id}`)))
+  const counts = { rejected: 0, left: 0, skipped: 0 }
+  for (const [index, id] of selected.entries()) {
+    const outcome = await pace
+      .run(count => rejectOrder(client, submission, id, count))
+      .catch(recordError(`order ${id}`))
+    if (outcome) counts[outcome]++
+    onProgress?.(index + 1)
+  }
 
   // As with “Refuse and block”, nobody is blocked whose orders another reviewer has just approved.
-  if (blockDays !== undefined && rejected > 0 && (await readMarks(client, [subject])).length === 0)
-    await changeMark(client, reviewer, subject, { kind: 'block', by: reviewer, note, days: blockDays }).catch(
-      error => errors.push(`the block: ${error.message}`),
-    )
+  if (blockDays !== undefined && counts.rejected > 0 && (await readMarks(client, [subject])).length === 0) {
+    const block = { kind: 'block', by: reviewer, note, days: blockDays } as const
+    await changeMark(client, reviewer, subject, block).catch(recordError('the block'))
+  }
   if (errors.length > 0) {
-    const message = `Rejected: ${rejected}. Left alone: ${left}. Failed: ${errors.length}, such as ${errors[0]}. You can send the form again.`
+    const message = `Rejected: ${counts.rejected}. Left alone: ${counts.left + counts.skipped}. Failed: ${errors.length}, such as ${errors[0]}. You can send the form again.`
     throw new HTTPException(503, { message })
   }
-  return { rejected, left }
+  return { ...counts, lost: await countRefused(client, cleared) }
 }
 
-async function rejectOrder(rejection: Rejection, orderId: string): Promise<'rejected' | 'left'> {
-  const { client, subject, event, commandId } = rejection
-  const actor = client.actor(order, orderId)
-  const before = await actor.getSnapshot()
-  // The order has been erased, or was never among those that the form showed.
-  if (before?.context.purchase?.intake?.signals?.[subject.signal] !== subject.hash) return 'left'
-  if (!waitsForReview(before)) return hasAnswer(before, event) ? 'rejected' : 'left'
+/** Returns undefined if the order has been erased, or was never among those that the form showed. */
+async function readShownOrder(
+  client: Client,
+  subject: SignalSubject,
+  id: string,
+): Promise<Order | undefined> {
+  const snapshot = await client.actor(order, id).getSnapshot()
+  return snapshot?.context.purchase?.intake?.signals?.[subject.signal] === subject.hash ? snapshot : undefined
+}
 
+async function leaveOut(client: Client, submission: Submission, orderId: string): Promise<void> {
+  const { reviewer, subject, commandId } = submission
+  const snapshot = await readShownOrder(client, subject, orderId)
+  if (snapshot === undefined || !waitsForReview(snapshot)) return
+  const event: LeaveOut = { type: 'LEAVE_OUT', by: reviewer }
+  // A reviewer may go back to the form and select the order after all, so the rejection needs another id.
+  await callApi(client, reviewer, [order.type, orderId, 'send'], event, commandId && `${commandId}:left-out`)
+}
+
+async function rejectOrder(
+  client: Client,
+  submission: Submission,
+  orderId: string,
+  countRejection: () => void,
+): Promise<'rejected' | 'left' | 'skipped'> {
+  const { reviewer, subject, knownLeftOut, note, commandId } = submission
+  const event = { type: 'REFUSE', by: reviewer, reason: bulkNotePrefix + note } as const
+  // The order already has this very answer if the form was sent before.
+  const hasAnswer = ({ context: { review } }: Order) =>
+    review?.answer?.by === `reviewer:${reviewer}` && review.answer.reason === event.reason
+
+  const before = await readShownOrder(client, subject, orderId)
+  if (before === undefined) return 'left'
+  if (!waitsForReview(before)) return hasAnswer(before) ? 'rejected' : 'left'
+  const { leftOutBy } = await readOrderHistory(client, orderId)
+  if (leftOutBy !== undefined && !knownLeftOut.includes(orderId)) return 'skipped'
+
+  countRejection()
   const target = [order.type, orderId, 'send'] as const
-  const { handled } = await callApi<{ handled: boolean }>(client, event.by, target, event, commandId)
+  const { handled } = await callApi<{ handled: boolean }>(client, reviewer, target, event, commandId)
   if (handled) return 'rejected'
-  const after = await actor.getSnapshot()
+  const after = await client.actor(order, orderId).getSnapshot()
   if (after && waitsForReview(after)) throw new Error('an operator must upgrade or repair it')
-  return after && hasAnswer(after, event) ? 'rejected' : 'left'
+  return after && hasAnswer(after) ? 'rejected' : 'left'
 }
 
-/** Whether the order already has this very answer, because the form was sent before. */
-function hasAnswer({ context: { review } }: Order, { by, reason }: Rejection['event']): boolean {
-  return review?.answer?.by === `reviewer:${by}` && review.answer.reason === reason
+async function countRefused(client: Client, orderIds: readonly string[]): Promise<number> {
+  const snapshots = await mapInChunks(orderIds, id => client.actor(order, id).getSnapshot())
+  return snapshots.filter(snapshot => snapshot?.context.review?.answer?.approved === false).length
 }

@@ -1,52 +1,73 @@
-/** `/reviews/bulk`: shows and takes the form that rejects several orders. */
+/** `/reviews/bulk` shows and takes the form that rejects several orders. `/reviews/accepted` lists the other orders. */
 import type { Context, Hono } from 'hono'
 import { HTTPException } from 'hono/http-exception'
 import type { Client } from 'perdure'
 import { order } from '../definitions.js'
+import { messageBytesMax } from '../intake/decode.js'
 import { isKey } from '../intake/fields.js'
+import { acceptedPage, readAcceptedPage } from './accepted-orders.js'
 import { bulkSubjectsOf, readWaitingPage } from './bulk-orders.js'
-import { type BulkView, bulkPage, bulkPath } from './bulk-page.js'
-import { type BulkResult, rejectSelected } from './bulk-rejection.js'
+import { bulkPage, bulkPath } from './bulk-page.js'
+import { streamProgress } from './bulk-progress.js'
+import { type BulkResult, readSubmission, rejectSelected } from './bulk-rejection.js'
 import { formOf } from './forms.js'
 import type { Visit } from './layout.js'
+import type { Links } from './links.js'
 import type { SignalSubject } from './marks.js'
-import { readCursor } from './paging.js'
+import { Pace } from './pace.js'
+import { readCursor, type SignalView } from './paging.js'
 import type { WithReviewer } from './sessions.js'
+
+/** The form names each order twice: in its checkbox, and in a hidden field. */
+const formBytesMax = 2 * messageBytesMax
 
 export function addBulkRoutes(
   app: Hono<WithReviewer>,
   client: Client,
+  links: Links,
   visitOf: (c: Context<WithReviewer>, notice?: string) => Visit,
 ): void {
+  const pace = new Pace()
+
+  app.get('/accepted', async c => {
+    const view = readView(c)
+    const accepted = await readAcceptedPage(client, await readSubject(client, view), view.after)
+    return c.html(acceptedPage(visitOf(c), view, accepted))
+  })
+
   app.get('/bulk', async c => {
     const view = readView(c)
     const waiting = await readWaitingPage(client, await readSubject(client, view), view.after)
-    return c.html(bulkPage(visitOf(c), view, waiting, { result: readResult(c) }))
+    return c.html(bulkPage(visitOf(c), view, waiting, { result: readResult(c) }, links))
   })
 
   app.post('/bulk', async c => {
-    const form = await formOf(c)
+    const form = await formOf(c, formBytesMax)
     const view = readView(c)
-    const end = readCursor(form('end'))
+    // The reviewer goes on behind this page, since they have seen the orders that remain on it.
+    const nextPath = bulkPath({ ...view, after: readCursor(form('end')) })
     const subject = await readSubject(client, view)
     try {
-      const { rejected, left } = await rejectSelected(client, c.var.reviewer, subject, form)
-      // The reviewer goes on behind this page. Otherwise the orders that they have left out would be selected again.
-      return c.redirect(`${bulkPath({ ...view, after: end })}&rejected=${rejected}&left=${left}`, 303)
+      const submission = readSubmission(c.var.reviewer, subject, form)
+      const reject = async (onProgress?: (done: number) => void) =>
+        addResult(nextPath, await rejectSelected(client, pace, submission, onProgress))
+      // A program gets no page of progress, so that the status tells it whether the form has failed.
+      if (!c.req.header('accept')?.includes('text/html')) return c.redirect(await reject(), 303)
+      return streamProgress(c, visitOf(c), submission.selected.length, reject)
     } catch (error) {
       if (!(error instanceof HTTPException)) throw error
       const waiting = await readWaitingPage(client, subject, view.after)
-      return c.html(bulkPage(visitOf(c, error.message), view, waiting, { failed: form }), error.status)
+      return c.html(bulkPage(visitOf(c, error.message), view, waiting, { failed: form }, links), error.status)
     }
   })
 }
 
-function readView(c: Context): BulkView {
+function readView(c: Context): SignalView {
   const { id = '', signal = '', after } = c.req.query()
   return { id, signal, after: readCursor(after) }
 }
 
-async function readSubject(client: Client, { id, signal }: BulkView): Promise<SignalSubject> {
+async function readSubject(client: Client, { id, signal }: SignalView): Promise<SignalSubject> {
   const snapshot = isKey(id) ? await client.actor(order, id).getSnapshot() : undefined
   const subject = bulkSubjectsOf(snapshot?.context.purchase).find(one => one.signal === signal)
   if (subject === undefined)
@@ -54,9 +75,13 @@ async function readSubject(client: Client, { id, signal }: BulkView): Promise<Si
   return subject
 }
 
-/** Reads the counts that the redirect after a form has put into the URL. */
+function addResult(path: string, { rejected, left, skipped, lost }: BulkResult): string {
+  return `${path}&rejected=${rejected}&left=${left}&skipped=${skipped}&lost=${lost}`
+}
+
+/** Reads the counts that `addResult` has put into the URL. */
 function readResult(c: Context): BulkResult | undefined {
-  const { rejected = '', left = '' } = c.req.query()
-  const areCounts = [rejected, left].every(text => /^\d{1,4}$/.test(text))
-  return areCounts ? { rejected: Number(rejected), left: Number(left) } : undefined
+  const { rejected = '', left = '', skipped = '0', lost = '0' } = c.req.query()
+  if (![rejected, left, skipped, lost].every(text => /^\d{1,4}$/.test(text))) return undefined
+  return { rejected: Number(rejected), left: Number(left), skipped: Number(skipped), lost: Number(lost) }
 }

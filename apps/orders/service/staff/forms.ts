@@ -14,11 +14,11 @@ export interface Form {
   readonly names: readonly string[]
 }
 
-export async function formOf(c: Context): Promise<Form> {
+export async function formOf(c: Context, bytesMax?: number): Promise<Form> {
   // Other types are refused, since the middleware `csrf` may not have checked where such a request comes from.
   if (!c.req.header('content-type')?.startsWith('application/x-www-form-urlencoded'))
     throw new HTTPException(415, { message: 'Expected a form.' })
-  const body = await bodyOf(c)
+  const body = await bodyOf(c, bytesMax)
   if (body === undefined) throw new HTTPException(413, { message: 'The form is too large.' })
   const fields = new URLSearchParams(new TextDecoder().decode(body))
   const read = (name: string) => fields.get(name)?.trim() ?? ''

@@ -28,22 +28,29 @@ export interface RecordedAnswers {
   readonly signals: (SignalAnswer & { readonly name: string })[]
 }
 
-export interface FullFile extends OrderFile {
+export interface OrderHistory {
   readonly items: readonly OrderItem[]
   /** Oldest first. */
   readonly decisions: readonly Decision[]
-  /** The order's facts, and the carriers' reports that came after its end. */
+  /** The carriers' reports that came after the order's end. */
   readonly facts: Facts
   readonly answers: RecordedAnswers
+  /** The first reviewer who has left the order out of a rejection in bulk. */
+  readonly leftOutBy?: string | undefined
 }
 
-export async function addHistory(client: Client, file: OrderFile): Promise<FullFile> {
+/** Its `facts` also have those of the order itself. */
+export interface FullFile extends OrderFile, OrderHistory {}
+
+const noHistory: OrderHistory = { items: [], decisions: [], facts: {}, answers: { signals: [] } }
+
+export async function readOrderHistory(client: Client, orderId: string): Promise<OrderHistory> {
   let items: readonly OrderItem[] | undefined
+  let leftOutBy: string | undefined
   const decisions: Decision[] = []
-  const facts = { ...file.order?.context.facts }
+  const facts: Record<string, number> = {}
   const answers: RecordedAnswers = { signals: [] }
-  const history = file.order ? client.actor(order, file.orderId).history() : []
-  for await (const entry of history) {
+  for await (const entry of client.actor(order, orderId).history()) {
     const { at, command, outcome } = entry
     addAnswer(answers, entry)
     if (!('event' in command)) continue
@@ -51,11 +58,22 @@ export async function addHistory(client: Client, file: OrderFile): Promise<FullF
     // An order that has ended handles no report of a carrier, so such a report is only in its history.
     if (outcome === 'unhandled' && (event.type === 'HANDED_TO_CARRIER' || event.type === 'DELIVERED'))
       facts[factOf(event)] ??= event.at ?? at
+    if (event.type === 'LEAVE_OUT') {
+      leftOutBy ??= event.by
+      decisions.push({ at, what: 'Left out of a rejection in bulk', by: event.by })
+    }
     if (outcome !== 'applied') continue
     if (event.type === 'PURCHASED') items ??= event.items
     const decision = decisionIn(event)
     if (decision) decisions.push({ at, ...decision })
   }
+  return { items: items ?? [], decisions, facts, answers, leftOutBy }
+}
+
+export async function addHistory(client: Client, file: OrderFile): Promise<FullFile> {
+  const history = file.order ? await readOrderHistory(client, file.orderId) : noHistory
+  const facts = { ...history.facts, ...file.order?.context.facts }
+  const decisions = [...history.decisions]
   // Two kinds of decision are not events in the order's history. A review that has timed out is answered by `clock`,
   // and the after-sale actor keeps its closed cases in its context.
   const { review, at = 0 } = file.order?.context ?? {}
@@ -65,7 +83,14 @@ export async function addHistory(client: Client, file: OrderFile): Promise<FullF
     const what = describeClosing(one.id, describeCase(one, file.afterSale).title)
     decisions.push({ ...closed, what: closed.by ? what : `${what} by itself` })
   }
-  return { ...file, items: items ?? [], decisions: decisions.sort((a, b) => a.at - b.at), facts, answers }
+  return { ...file, ...history, decisions: decisions.sort((a, b) => a.at - b.at), facts }
+}
+
+/** Such as `mug and 2 more`. Coupons do not count. Undefined if the shop has listed no items. */
+export function describeItems(items: readonly OrderItem[]): Html | undefined {
+  const [first, ...others] = items.filter(({ price }) => price >= 0)
+  if (!first?.sku) return undefined
+  return html`<bdi>${first.sku}</bdi>${others.length > 0 && ` and ${others.length} more`}`
 }
 
 /** If the entry is the answer of a customer's or a signal's profile, adds that answer to `answers`. */

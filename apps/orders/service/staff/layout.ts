@@ -48,7 +48,11 @@ const tools = html`<a href="/reviews/marks">Blocked and allowed</a>
   <button>Search</button>
 </form>`
 
-export function page(title: string, { signedIn, isAdmitted, notice }: Visit, body: Html): Html {
+export function page(title: string, visit: Visit, body: Html): Html {
+  return html`${pageStart(title, visit)}${body}${pageEnd}`
+}
+
+export function pageStart(title: string, { signedIn, isAdmitted, notice }: Visit): Html {
   return html`<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
@@ -63,10 +67,12 @@ export function page(title: string, { signedIn, isAdmitted, notice }: Visit, bod
 <main>
   <h1>${title}</h1>
   ${notice && html`<p role="alert">${notice}</p>`}
-  ${body}
+`
+}
+
+export const pageEnd = html`
 </main>
 </html>`
-}
 
 /** Nothing if there is no body. */
 export function section(title: string, body: Html | undefined): Html | undefined {

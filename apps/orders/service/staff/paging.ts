@@ -64,3 +64,15 @@ export function readCursor(text: string | undefined): string | undefined {
   if (/^[\w%~:/-]+,-?\d+(\.\d+)?(e[+-]\d+)?$/.test(text)) return text
   throw new HTTPException(400, { message: 'The link to this page is damaged. Begin with all open cases.' })
 }
+
+/** Names a page by an order and the name of one of its signals, so that no signal's value is in a URL. */
+export interface SignalView {
+  readonly id: string
+  readonly signal: string
+  /** The cursor of the page. The first page has none. */
+  readonly after?: string | undefined
+}
+
+export function signalViewQuery({ id, signal, after }: SignalView): URLSearchParams {
+  return new URLSearchParams({ id, signal, ...(after && { after }) })
+}

@@ -58,6 +58,8 @@ td button, time { white-space: nowrap }
 input[type=checkbox] { width: auto }
 label.mark { align-items: baseline }
 label.mark input { flex: none }
+.progress:has(~ .progress) { display: none }
+progress { width: 100%; max-width: 40rem }
 summary { font-weight: 500; cursor: pointer }
 details form { padding-block: .75rem }
 [role=search] { flex: 1 18rem; justify-content: end }

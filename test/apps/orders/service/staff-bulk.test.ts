@@ -1,11 +1,13 @@
 /** The form that rejects several orders. test/scenarios/order-service/bot-attack.test.ts sends it from a browser. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { order } from '#apps/orders/service/definitions.js'
+import { afterUse, emptySignal } from '#apps/orders/actors/fraud/signal-features.js'
+import { order, signalProfile } from '#apps/orders/service/definitions.js'
 import { sendFollowUp } from '#apps/orders/service/delivery/follow-up.js'
 import { rejectsAsFraud } from '#apps/orders/training/from-service.js'
-import { openMarkedShop, shareVirtualClock } from './marked-shop.js'
+import { connect, openMarkedShop, shareVirtualClock } from './marked-shop.js'
 
+const dayMs = 86_400_000
 const ip = '198.51.100.7'
 const byAddress = '/bulk?id=bot-1&signal=ip'
 
@@ -20,7 +22,7 @@ async function openAttackedShop(t: TestContext, env = {}) {
   /** Reads a page's text, and the fields that a browser would send from its form with a note filled in. */
   async function show(path: string) {
     const { text } = await shop.open(path)
-    const hidden = [...text.matchAll(/type="hidden" name="(\w+)" value="([^"]*)"/g)]
+    const hidden = [...text.matchAll(/type="hidden" name="([^"]+)" value="([^"]*)"/g)]
     const checked = [...text.matchAll(/name="order\.([^"]*)" checked/g)].map(([, id]) => id!)
     const fields: Record<string, string> = Object.fromEntries([
       ...hidden.map(([, name, value]) => [name, value]),
@@ -164,4 +166,149 @@ test('--learn-rejected leaves out the orders that were rejected together', async
   const isLearned = async (id: string) => (await shop.entries(id)).some(rejectsAsFraud)
   assert.equal(await shop.state('bot-2'), 'rejected')
   assert.deepEqual([await isLearned('bot-1'), await isLearned('bot-2')], [true, false])
+})
+
+test('a guest begins unselected if the card or email address had an accepted order over a day earlier', async t => {
+  const shop = await openAttackedShop(t)
+  const ts = Date.now() - 2 * dayMs
+  await shop.buy('old-card', { ts, signals: { card: 'known' } })
+  await shop.buy('old-email', { ts, signals: { email: 'known@example.com' } })
+  await shop.place('old-refused', { ts, signals: { card: 'refused' } })
+  await shop.send('old-refused', { type: 'REFUSE', by: 'lee', reason: 'stolen' })
+  await shop.place('old-canceled', { ts, signals: { card: 'canceled' } })
+  await shop.send('old-canceled', { type: 'CANCEL', reason: 'before its review' })
+  await shop.buy('today', { signals: { card: 'today' } })
+  for (const card of ['known', 'refused', 'canceled', 'today'])
+    await shop.place(`card-${card}`, { signals: { ip, card } })
+  await shop.place('email-known', { signals: { ip, email: 'Known@example.com' } })
+  const imported = afterUse(emptySignal, { type: 'PURCHASE', at: ts, tag: 1 })
+  await shop.place('card-imported', { signals: { ip, card: 'imported' } })
+  const { purchase } = (await shop.runtime.actor(order, 'card-imported').getSnapshot())!.context
+  await shop.runtime
+    .actor(signalProfile, `card.${purchase!.intake!.signals!.card}`)
+    .send({ type: 'IMPORT', imported })
+
+  const { checked, text } = await shop.show(byAddress)
+  assert.deepEqual(checked, ['bot-1', 'bot-2', 'bot-3', 'card-refused', 'card-canceled', 'card-today'])
+  assert.equal(text.match(/Returning customer/g)!.length, 3)
+})
+
+test("any signal gathers orders, but a shop's own preselects only those whose verdict names it", async t => {
+  const shop = await openAttackedShop(t, { REVIEW_IF: 'shop:risk=high,domain.ordersHour>=2.5' })
+  const signals = { domain: 'example.com', device: 'd-1' }
+  for (const id of ['first', 'second', 'third', 'fourth']) await shop.place(id, { signals })
+  assert.match(
+    (await shop.show('/order?id=first')).text,
+    /3 orders with the same device.*3 orders with the same domain/,
+  )
+  const byDomain = await shop.show('/bulk?id=first&signal=domain')
+  assert.deepEqual(byDomain.checked, ['third', 'fourth'])
+  assert.match(byDomain.text, /first · 5.00 · Stopped for another reason/)
+  assert.deepEqual((await shop.show('/bulk?id=first&signal=device')).checked, [
+    'first',
+    'second',
+    'third',
+    'fourth',
+  ])
+})
+
+test('a row shows the first item, the risk inputs and the link to the shop, and the button follows the rows', async t => {
+  const shop = await openAttackedShop(t, { ORDER_LINK: 'https://shop.example/orders/{orderId}' })
+  const items = [
+    { sku: 'coupon', price: -1 },
+    { sku: '<b>mug', price: 4 },
+    { sku: 'tea', price: 2 },
+  ]
+  await shop.place('real', { items, riskInputs: { risk: 'high', age: 400 } })
+  assert.match(
+    (await shop.show(byAddress)).text,
+    /real · 5.00 · &lt;b&gt;mug and 1 more .* risk: high · age: 400 · Open in the shop .*Reject the selected orders/,
+  )
+  assert.match((await shop.open(byAddress)).text, /href="https:\/\/shop.example\/orders\/real"/)
+})
+
+test('an order that was left out stays unselected in every form, until a reviewer selects it', async t => {
+  const shop = await openAttackedShop(t)
+  await shop.place('real', { signals: { ip, card: 'fp' } })
+  const earlier = await shop.show(byAddress)
+  const { 'order.real': _, ...fields } = (await shop.show(byAddress)).fields
+  await shop.submit(byAddress, fields)
+
+  // Other routes on the same actors stand for another member.
+  const colleague = connect(shop.runtime)
+  const { location } = await colleague.open(byAddress, {
+    ...earlier.fields,
+    shownAt: '1',
+    note: 'another note',
+  })
+  assert.match(
+    (await shop.show(location!.replace('/reviews', ''))).text,
+    /has skipped 1 order that a reviewer had left out/,
+  )
+  const mistaken = await colleague.open(byAddress, { ...earlier.fields, note: '' })
+  assert.deepEqual([mistaken.status, mistaken.text.includes('"order.real" checked')], [400, false])
+  assert.deepEqual((await shop.show('/bulk?id=real&signal=card')).checked, [])
+  assert.match((await shop.show('/order?id=real')).text, /Left out of a rejection in bulk by staff/)
+  assert.deepEqual(await shop.cases('real'), ['review'])
+
+  const later = await shop.show(byAddress)
+  assert.deepEqual([later.checked, /real · 5.00 · Left out by staff/.test(later.text)], [[], true])
+  assert.match(
+    await shop.submit(byAddress, { ...later.fields, 'order.real': 'on' }),
+    /You have rejected 1 order\./,
+  )
+})
+
+test('a reviewer learns that a colleague had already rejected an order that they have left out', async t => {
+  const shop = await openAttackedShop(t)
+  const { 'order.bot-2': _, ...fields } = (await shop.show(byAddress)).fields
+  await shop.send('bot-2', { type: 'REFUSE', by: 'lee', reason: 'a bot' })
+  assert.match(
+    await shop.submit(byAddress, fields),
+    /You have left out 1 order that had been rejected already/,
+  )
+})
+
+test('all recent accepted orders with a signal are listed, in pages', async t => {
+  const shop = await openAttackedShop(t)
+  await shop.buy('too-old', { signals: { ip } })
+  await shop.runtime.advance('31d')
+  const accepted = Array.from({ length: 100 }, (_, n) => `accepted-${n}`)
+  for (const id of accepted) await shop.buy(id, { signals: { ip } })
+  await shop.buy('stranger', { signals: { ip: '192.0.2.1' } })
+  for (const id of ['approved', 'refused', 'canceled', 'waiting']) await shop.place(id)
+  await shop.send('approved', { type: 'APPROVE', by: 'lee' })
+  await shop.send('refused', { type: 'REFUSE', by: 'lee', reason: 'a bot' })
+  await shop.send('canceled', { type: 'CANCEL', reason: 'before its review' })
+
+  const linkIn = (text: string, pattern: RegExp) => pattern.exec(text)?.[1]?.replaceAll('&amp;', '&')
+  const pages: string[][] = []
+  let path = linkIn((await shop.open('/order?id=waiting')).text, /href="\/reviews(\/accepted[^"]*)"/)
+  while (path !== undefined) {
+    const { text } = await shop.open(path)
+    pages.push([...text.matchAll(/target="_blank"><bdi>([^<]*)/g)].map(([, id]) => id!))
+    path = linkIn(text, /href="\/reviews([^"]*)" rel="next"/)
+  }
+  assert.deepEqual([pages.length, pages.flat()], [2, ['approved', ...accepted.toReversed()]])
+})
+
+test('the rejections of all forms keep a tenth of a second apart, and one that fails stops no other', async t => {
+  const shop = await openAttackedShop(t)
+  for (const id of ['card-1', 'card-2']) await shop.place(id, { signals: { card: 'fp' } })
+  const paths = [byAddress, '/bulk?id=card-1&signal=card']
+  const forms = await Promise.all(paths.map(shop.show))
+  const times: number[] = []
+  const { fetch } = shop.runtime
+  t.mock.method(shop.runtime, 'fetch', async (request: Request) => {
+    if (request.method === 'POST') times.push(performance.now())
+    if (request.url.includes('/bot-1/send')) throw new Error('its member is down')
+    return await fetch.call(shop.runtime, request)
+  })
+
+  const [failed, done] = await Promise.all(paths.map((path, index) => shop.open(path, forms[index]!.fields)))
+  assert.deepEqual([failed!.status, done!.status], [503, 303])
+  assert.match(failed!.text, /Rejected: 2. Left alone: 0. Failed: 1, such as order bot-1: its member is down/)
+  // A busy machine only widens the gaps. Node.js may fire a timer a little early.
+  const gaps = times.slice(1).map((time, index) => time - times[index]!)
+  assert.ok(gaps.length === 4 && gaps.every(gap => gap > 50), String(gaps))
 })
