@@ -77,6 +77,11 @@ export class AnswerChunks {
     for (const { toolCallId, isDelivered } of calls) if (isDelivered) this.#handedOver.add(toolCallId)
   }
 
+  /** Notes a call that this page must never be asked to run. */
+  withhold(toolCallId: string): void {
+    this.#handedOver.add(toolCallId)
+  }
+
   /**
    * Takes a live event of a model call. It has either all blocks so far, which come at intervals, or one delta. `count`
    * numbers the deltas of an attempt. After a missed delta, the later ones are ignored until all blocks come again.

@@ -33,7 +33,7 @@ export function agentChart(id: string): AnyStateMachine {
           when('stores messages', 'tool'),
           when('message queued', 'model'),
         ],
-        on: { MESSAGE: PROCEEDS },
+        on: { MESSAGE: [when('budget spent', 'error'), ...PROCEEDS] },
         after: { idleMs: 'done' },
       },
       model: {
@@ -48,7 +48,7 @@ export function agentChart(id: string): AnyStateMachine {
       },
       tool: {
         invoke: { id: 'tool', src: 'tool', onDone: CALL_ENDED, onError: CALL_ENDED },
-        on: { STOP: 'idle', 'agent.report': [COMPLETE, WAITS] },
+        on: { STOP: 'idle', MESSAGE: when('steered', 'model'), 'agent.report': [COMPLETE, WAITS] },
         after: { totalMs: 'idle' },
       },
       waiting: {

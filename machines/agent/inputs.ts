@@ -1,9 +1,9 @@
 /**
  * Checks what an agent is sent, and turns it into user messages. Events may come from a browser and are not trusted.
  *
- * A `MESSAGE` with the role `assistant` is ignored with a warning. There is no warning if the message contains a tool
- * call, because `useChat` routinely posts those messages back to the server. Approvals and tool outputs inside such a
- * message are ignored too: they must come as the events `TOOL_APPROVAL` and `TOOL_OUTPUT`.
+ * A `MESSAGE` with the role `assistant` is ignored with a warning, unless its mode is `append`. There is no warning if
+ * the message contains a tool call, because `useChat` routinely posts those messages back to the server. Approvals and
+ * tool outputs inside such a message are ignored too: they must come as the events `TOOL_APPROVAL` and `TOOL_OUTPUT`.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { modelMessageSchema, type UIMessage } from 'ai'
@@ -11,12 +11,14 @@ import type { ActorEvent } from '#actors/model/command.js'
 import { isFile, largestFileBytes, packFiles, storedBytes, withoutFiles } from './files.js'
 import { asJson, type Part } from './messages.js'
 import type { Settings } from './settings.js'
-import type { AgentInput, WaitingCall } from './types.js'
+import type { AgentInput, MessageMode, WaitingCall } from './types.js'
 
 /** The type of the part that holds a prompt of model messages. */
 export const PROMPT_PART = 'data-prompt'
 /** The event by which a stream tells the agent that it has asked a browser to run some tool calls. */
 export const DELIVERED = 'agent.delivered'
+
+const MODES: readonly unknown[] = ['queue', 'steer', 'append'] satisfies MessageMode[]
 
 type Limits = Pick<Settings, 'messageBytesMax' | 'fileBytesMax'>
 
@@ -84,6 +86,20 @@ export function newFieldsProblem(event: ActorEvent, limits: Limits): string | un
     ...responses.map(responseProblem),
     ...(typeof message === 'string' ? [] : (message as UIMessage).parts.map(optionsProblem)),
   ].find(problem => problem !== undefined)
+}
+
+/** Checks the `mode` of a message. A step must not call this, since entries from before format 12 may have any `mode`. */
+export function modeProblem({ mode, interrupts }: Readonly<Record<string, unknown>>): string | undefined {
+  if (mode === undefined) return undefined
+  if (!MODES.includes(mode)) return `mode: expected 'queue', 'steer' or 'append', found '${String(mode)}'`
+  return interrupts === true
+    ? 'interrupts: a message with a mode denies no waiting call, so give only one'
+    : undefined
+}
+
+/** Returns the mode of a message, if it is one of the two that need `FORMAT_OF.messageModes`. */
+export function storedModeOf({ mode }: Readonly<Record<string, unknown>>): 'steer' | 'append' | undefined {
+  return mode === 'steer' || mode === 'append' ? mode : undefined
 }
 
 /** Whether the event approves one of these calls with another input than it has. */

@@ -312,6 +312,15 @@ export class OpenCalls {
     }
   }
 
+  /** Ends the calls that only wait for their turn to run. A call that a person has approved stays. */
+  skipUnstarted(reason: string): void {
+    for (const { toolCallId, state, runner } of this.open) {
+      if (state !== 'ready' || runner === 'event') continue
+      const { approval } = this.#partOf(toolCallId)
+      if (approval === undefined || approval.isAutomatic) this.fail(toolCallId, reason)
+    }
+  }
+
   /** Gives every open call a result: providers refuse a history with a call that has none. */
   abort(reason: string): void {
     this.denyUnapproved(reason)

@@ -92,7 +92,7 @@ function nextOf(
   const message = {
     type: 'MESSAGE',
     message: 'Hello',
-    interrupts: random.chance(0.5),
+    ...random.pick([{ interrupts: true }, { interrupts: true }, {}, { mode: 'steer' }, { mode: 'append' }]),
     ...(random.chance(0.1) && { replaces: 'lost' }),
   }
   const event = random.pick([{ type: 'STOP' }, message, message, ...responses, ...reports])
