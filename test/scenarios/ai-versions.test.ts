@@ -12,7 +12,7 @@ const TESTS = [
   '../contracts/agent-loop.test.js',
   '../machines/agent/agent.test.js',
   '../machines/agent/model-activity.test.js',
-  '../machines/agent/sdk-settings.test.js',
+  '../machines/agent/settings-of-sdk.test.js',
 ]
 
 /** Runs the tests in a process in which `ai` is the package `ai-oldest`. Its output begins with the SDK's version. */
