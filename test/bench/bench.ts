@@ -18,7 +18,7 @@ export interface BenchOptions {
   readonly most: number
   /** Whether NATS syncs each append. By default it does not, and the cluster bench measures both. */
   readonly syncAlways?: boolean
-  /** The cases of the loads bench. */
+  /** The cases of the loads bench, or the kinds of work of the peers bench. */
   readonly cases?: readonly string[]
   /** The setups of the service bench; all if absent. */
   readonly setups?: readonly string[]

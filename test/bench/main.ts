@@ -106,7 +106,13 @@ const program = new Command('bench')
   .option('--most <n>', 'largest size of a dimension (growth)', positive, 5_000_000)
   .option('--sync-always', 'NATS syncs each append (cluster, sizing, service, source, queues, groups)')
   .option('--no-sync-always', 'it does not: the default, except that cluster measures both')
-  .addOption(new Option('--cases <name...>', 'what to measure (loads, against)').choices(Object.keys(CASES)))
+  .addOption(
+    new Option('--cases <name...>', 'what to measure (loads, against, peers)').choices([
+      ...Object.keys(CASES),
+      'workflow',
+      'machine',
+    ]),
+  )
   .addOption(new Option('--setups <name...>', 'what to measure (service)').choices(Object.keys(SETUPS)))
   .option('--rounds <n>', 'measurements of each case (loads: 3)', positive)
   .option('--scale <n>', 'multiplies the amount of work (loads, against, peers)', positive)

@@ -1,6 +1,7 @@
 /**
- * The peers bench: a workflow of four steps on Perdure, Restate and DBOS, and empty jobs through one queue on Perdure and
- * on BullMQ. All of them sync every write. Each measurement has new processes and new data, and the systems take turns.
+ * The peers bench: a workflow of four steps on Perdure, Restate and DBOS, the same steps as an XState machine on Perdure
+ * and Restate, and empty jobs through one queue on Perdure and on BullMQ. All of them sync every write. Each measurement
+ * has new processes and new data, and the systems take turns. `--cases` chooses among `workflow`, `machine` and `queue`.
  *
  * The peers are installed into a cache directory on first use. Redis comes from the PATH, or else from micromamba.
  * DBOS uses the PostgreSQL of the tests, with the server's default settings.
@@ -24,6 +25,9 @@ const PACKAGES = {
   '@dbos-inc/dbos-sdk': '5.3.0',
   '@restatedev/restate-server': '1.8.1',
   '@restatedev/restate-sdk': '1.17.2',
+  '@restatedev/restate-sdk-clients': '1.17.2',
+  '@restatedev/xstate': '0.5.2',
+  xstate: '5.33.3',
   bullmq: '6.9.0',
   ioredis: '6.2.0',
 }
@@ -37,10 +41,16 @@ type Measure = (trial: Trial) => Promise<number>
 /** `toPeer` is the ratio to the first system of a comparison. */
 const COMPARISONS: Record<string, Record<string, Measure>> = {
   workflow: {
-    'Restate 1.8, HTTP': restateOrders,
+    'Restate 1.8, HTTP': trial => restateOrders('restateService', 'restateWorkflow', trial),
     'DBOS 5, embedded': dbosOrders,
-    'Perdure, HTTP': perdureHttpOrders,
+    'Perdure, HTTP': trial => perdureHttpOrders('perdureServer', trial),
     'Perdure, embedded': trial => rateOf('perdureOrders', trial),
+  },
+  machine: {
+    // With all orders, one round would take minutes.
+    'Restate 1.8 with @restatedev/xstate 0.5, HTTP': trial =>
+      restateOrders('restateMachineService', 'restateMachine', { ...trial, scale: trial.scale / 6 }),
+    'Perdure, HTTP': trial => perdureHttpOrders('perdureMachineServer', trial),
   },
   queue: {
     'BullMQ 6': bullmqJobs,
@@ -51,10 +61,11 @@ const COMPARISONS: Record<string, Record<string, Measure>> = {
 
 export const peersBench: Bench = {
   name: 'peers',
-  question: `workflows and jobs a second with 128 in flight, the median of ${ROUNDS} rounds`,
-  async *run({ directory, scale = 1, progress }) {
+  question: `workflows, machines and jobs a second with 128 in flight, the median of ${ROUNDS} rounds`,
+  async *run({ directory, scale = 1, cases, progress }) {
     install(progress)
     for (const [work, systems] of Object.entries(COMPARISONS)) {
+      if (cases !== undefined && !cases.includes(work)) continue
       const results = Object.entries(systems).map(([system, measure]) => ({
         system,
         measure,
@@ -91,16 +102,12 @@ function findRedis(): string | undefined {
   return [...onPath('redis-server'), join(peers, 'redis/bin/redis-server')].find(existsSync)
 }
 
-async function perdureHttpOrders(trial: Trial): Promise<number> {
-  await using server = await start('perdureServer', trial)
-  return await rateOf('httpOrders', {
-    ...trial,
-    port: server.result,
-    route: '/actors/order/KEY/start?until=done',
-  })
+async function perdureHttpOrders(program: ProgramName, trial: Trial): Promise<number> {
+  await using server = await start(program, trial)
+  return await rateOf('httpOrders', { ...trial, port: server.result, api: 'perdure' })
 }
 
-async function restateOrders(trial: Trial): Promise<number> {
+async function restateOrders(program: ProgramName, api: Settings['api'], trial: Trial): Promise<number> {
   const [node, admin, port] = [await freePort(), await freePort(), await freePort()]
   const folder = `node_modules/@restatedev/restate-server-${process.platform}-${process.arch}`
   const args = [
@@ -119,7 +126,7 @@ async function restateOrders(trial: Trial): Promise<number> {
     RESTATE_ADMIN__BIND_ADDRESS: `${host}:${admin}`,
     RESTATE_INGRESS__BIND_ADDRESS: `${host}:${port}`,
   })
-  await using service = await start('restateService', trial)
+  await using service = await start(program, trial)
   const post = async (url: string, body: object) => {
     const headers = { 'content-type': 'application/json' }
     const response = await fetch(url, { method: 'POST', headers, body: JSON.stringify(body) })
@@ -127,8 +134,9 @@ async function restateOrders(trial: Trial): Promise<number> {
     return true as const
   }
   await until(() => post(`http://${host}:${admin}/deployments`, { uri: `http://${host}:${service.result}` }))
-  await until(() => post(`http://${host}:${port}/order/first/run`, { orderId: 'first' }))
-  return await rateOf('httpOrders', { ...trial, port, route: '/order/KEY/run' })
+  const handler = api === 'restateMachine' ? 'create' : 'run'
+  await until(() => post(`http://${host}:${port}/order/first/${handler}`, { orderId: 'first' }))
+  return await rateOf('httpOrders', { ...trial, port, api })
 }
 
 async function dbosOrders(trial: Trial): Promise<number> {

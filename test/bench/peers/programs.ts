@@ -13,6 +13,7 @@ import { randomBits } from '#machines/common/random.js'
 import type * as Perdure from '#runtime/index.js'
 import { inFlight } from '../in-flight.js'
 import { services } from '../services.js'
+import { stepsMachine } from './steps-machine.js'
 
 export interface Settings {
   /** Where the peers' packages are installed. */
@@ -23,8 +24,8 @@ export interface Settings {
   readonly scale: number
   readonly databaseUrl?: string
   readonly port?: number
-  /** For `httpOrders`: the path of a request, with `KEY` for the order's key. */
-  readonly route?: string
+  /** For `httpOrders`: the routes by which the server runs an order. */
+  readonly api?: 'perdure' | 'restateWorkflow' | 'restateMachine'
   readonly isOverHttp?: boolean
 }
 
@@ -37,7 +38,7 @@ const DBOS_CONNECTIONS = 32
 const host = '127.0.0.1'
 
 const [name, json] = process.argv.slice(2)
-const { peers, path, scale, databaseUrl, port, route = '', isOverHttp }: Settings = JSON.parse(json!)
+const { peers, path, scale, databaseUrl, port, api, isOverHttp }: Settings = JSON.parse(json!)
 const WARM_UP = Math.ceil(scale * 3_000)
 const ORDERS = Math.ceil(scale * 6_000)
 const JOBS = Math.ceil(scale * 20_000)
@@ -62,6 +63,20 @@ const programs = {
 
   async perdureServer() {
     return await listen(createServer((await startOrders()).runtime.handler))
+  },
+
+  async perdureMachineServer() {
+    const { activity, createRuntime, defineMachine } = await loadPerdure()
+    const order = defineMachine({ machine: stepsMachine(await import('xstate'), activity), version: '1' })
+    return await listen(createServer((await createRuntime({ actors: [order], path })).handler))
+  },
+
+  restateMachineService() {
+    const restate = requirePeer('@restatedev/restate-sdk')
+    const { xstate } = requirePeer('@restatedev/xstate')
+    const { fromPromise } = requirePeer('@restatedev/xstate/promise')
+    const order = xstate('order', stepsMachine(requirePeer('xstate'), fromPromise))
+    return listen(createHttp2Server(restate.createEndpointHandler({ services: [order] })))
   },
 
   restateService() {
@@ -109,18 +124,17 @@ const programs = {
   httpOrders() {
     const agent = new Agent({ keepAlive: true })
     const headers = { 'content-type': 'application/json' }
-    return ordersPerSecond(async orderId => {
-      const sent = request({
-        host,
-        port,
-        agent,
-        headers,
-        method: 'POST',
-        path: route.replace('KEY', orderId),
-      })
-      // Restate takes the input as the body, Perdure in the field `input`.
-      sent.end(JSON.stringify(route.startsWith('/actors/') ? { input: { orderId } } : { orderId }))
+    const post = async (path: string, body: object) => {
+      const sent = request({ host, port, agent, headers, method: 'POST', path })
+      sent.end(JSON.stringify(body))
       return await text((await once(sent, 'response'))[0])
+    }
+    return ordersPerSecond(async orderId => {
+      const input = { orderId }
+      if (api === 'perdure') return await post(`/actors/order/${orderId}/start?until=done`, { input })
+      if (api === 'restateWorkflow') return await post(`/order/${orderId}/run`, input)
+      await post(`/order/${orderId}/create`, { input })
+      return await post(`/order/${orderId}/waitFor`, { condition: 'done' })
     })
   },
 
