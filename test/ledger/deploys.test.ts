@@ -117,3 +117,12 @@ test('and for a machine that is edited under its version, and rolled back', asyn
     /an edited machine: accepted.*before its edit: accepted/s,
   )
 })
+
+test('and for a timer that an upgrade reschedules, also after a deploy in the test runtime', async () => {
+  const order = { type: 'order', key: 'a', program: nodes('wait', 'pay') } as const
+  for (const host of ['directory', 'virtual'] as const)
+    assert.match(
+      await played(order, ['start', 'rescheduledTimer', 'send'], 1, { hasNewNames: true, host }),
+      /version 2: accepted; renewal.* is rescheduled, .* makes 1 call/,
+    )
+})

@@ -165,11 +165,7 @@ export class VirtualHost extends Host {
   declare client: TestRuntime
 
   async start(): Promise<void> {
-    this.definitions = definitions(this.outside, this.code, {
-      ...this.setup,
-      sleepMs: 60_000,
-      attemptMs: '1d',
-    })
+    this.#define()
     const limits = {
       retentionSweepMs: '12h',
       askTimeoutMs: '1d',
@@ -184,10 +180,23 @@ export class VirtualHost extends Host {
     })
   }
 
-  /** The test runtime keeps its definitions, so only the code behind them changes. */
-  async deploy({ changes }: Code): Promise<boolean> {
+  #define(): void {
+    this.definitions = definitions(this.outside, this.code, {
+      ...this.setup,
+      sleepMs: 60_000,
+      attemptMs: '1d',
+    })
+  }
+
+  /** Within a version the test runtime keeps its definitions, and only the code behind them changes. */
+  async deploy({ changes, version }: Code): Promise<boolean> {
     this.code.changes = changes
-    await this.crash()
+    if (version === this.code.version) await this.crash()
+    else {
+      this.code.version = version
+      this.#define()
+      await this.client.deploy({ actors: Object.values(this.definitions) })
+    }
     return true
   }
 

@@ -28,6 +28,7 @@ import type { Fault } from './outside.js'
 import { keepsPast } from './past-states.js'
 import { overflow, QUEUE_FATES } from './queued-events.js'
 import { chargeCard } from './redaction.js'
+import { rescheduledTimerRow } from './rescheduled-timers.js'
 import { sagaRows } from './saga-trouble.js'
 import { type Actor, idOf, type Request, type Scene } from './scene.js'
 import { playPayroll } from './settlements.js'
@@ -679,6 +680,7 @@ const table = {
   catchesUp,
   sourceOutage,
   beginsWork,
+  rescheduledTimer: rescheduledTimerRow(deploys.newVersion.run, machine.crash.run),
   answers: answerRow(machine.crash.run),
   onceTool: onceToolRow(machine.crash.run),
   payroll,

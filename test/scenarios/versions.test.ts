@@ -14,6 +14,7 @@ import { fileURLToPath } from 'node:url'
 import { type AnyDefinition, type Client, connect, defineMachine, type Runtime } from '#runtime/index.js'
 import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
 import { startRuntime } from '#test/support/members.js'
+import { recordedUpgrades } from '#test/support/renewals.js'
 import { memberLimits } from '#test/support/timeouts.js'
 import { machineV2, orderV2 as order, orderV1 } from '#test/support/versioned-orders.js'
 import { perdure } from './cli/in-process.js'
@@ -121,3 +122,30 @@ async function byHttp(t: TestContext, runtime: Runtime): Promise<void> {
     assert.equal(response.status, status, `${path}: ${await response.text()}`)
   }
 }
+
+test('verify counts the timers that an upgrade would keep, and the upgrade and its batch name them', async t => {
+  const path = mkdtempSync(join(tmpdir(), 'perdure-versions-'))
+  t.after(() => rmSync(path, { recursive: true, maxRetries: 20 }))
+  const { old, next } = recordedUpgrades().at(-1)!
+  const logger = { warn() {}, error() {} }
+  const first = await startRuntime({ actors: [old], path, logger })
+  for (const key of ['a', 'b', 'c']) await first.actor(old, key).start(undefined)
+  await first.stop()
+  const renewals = fileURLToPath(new URL('../support/renewal-upgrade.js', import.meta.url))
+  const kept = "the timer 'due' of the state 'active' keeps its time.*stays due at 2.*would set it to 2"
+  for (const flags of [[], ['--waiting']]) {
+    const { code, stdout } = await perdure(path, 'verify', path, '--actors', renewals, ...flags)
+    assert.equal(code, 0)
+    assert.match(
+      stdout,
+      new RegExp(`3 ready, 0 busy, 0 failed\n  in 3 of them, such as unchanged/a: ${kept}`),
+    )
+  }
+  await using _ = await startRuntime({ actors: [next], path, logger })
+  const warningsOf = async (...words: string[]) => (await perdure(path, ...words, '--path', path)).stderr
+  assert.match(await warningsOf('upgrade', 'unchanged/a'), new RegExp(`warning: ${kept}`))
+  assert.match(
+    await warningsOf('batch', 'upgrade', 'unchanged', '--version', '1'),
+    new RegExp(`warning: in 2 of them, such as unchanged/b: ${kept}`),
+  )
+})

@@ -33,6 +33,7 @@ import {
 } from './parts.js'
 import { payroll } from './payroll.js'
 import type { RootType } from './programs.js'
+import { renewalOf } from './renewal.js'
 import { tabMachine } from './tab.js'
 import { courierOf, tallyOf } from './tally.js'
 import { follow, payForCallers, type Steps, serve } from './workflows.js'
@@ -54,6 +55,7 @@ export type Definitions = Record<
   | 'invoice'
   | 'bill'
   | 'parcel'
+  | 'renewal'
   | 'payroll',
   AnyDefinition
 >
@@ -136,6 +138,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
       }),
       voucher: asMachine({ ...after('voucher'), ...migrate, machine: voucherMachine, unhandled: 'record' }),
       parcel: asMachine({ ...after('parcel'), ...migrate, machine: parcelMachine(outside, code) }),
+      renewal: renewalOf(asMachine, after('renewal'), outside),
       shipment: asMachine({ ...after('shipment'), ...migrate, machine, schemas }),
       account: asMachine({
         ...after('account'),

@@ -1,10 +1,12 @@
 /** `perdure batch`: applies one operation to all matching actors. */
+
 import { Command } from 'commander'
 import type { Api } from '#actors/contract/contract.js'
 import { retrySummary } from '#actors/contract/retry-summary.js'
 import type { ActorView } from '#actors/contract/views.js'
 import { PerdureError, StepFailedError } from '#actors/errors/errors.js'
 import { addressOf } from '#actors/model/address.js'
+import { countedNoteText } from '#actors/model/upgrade-note.js'
 import { defined } from '#actors/util/defined.js'
 import { mintCommandId } from '#runtime/core/util/command-id.js'
 import {
@@ -176,11 +178,12 @@ export async function runBatch(input: BatchInput, flags: Flags): Promise<void> {
     process.exitCode = exitCodes.no
     return printError(ended)
   }
-  const { matched, applied, skipped = 0, failed, failure } = ended.context as BatchContext
+  const { matched, applied, skipped = 0, failed, failure, notes } = ended.context as BatchContext
   if (ended.status !== 'done') throw new StepFailedError(address, ended.seq, failureReason(ended))
   if (failed > 0) process.exitCode = exitCodes.no
-  if (flags.json) return printJson({ id, matched, applied, skipped, failed, failure })
+  if (flags.json) return printJson({ id, matched, applied, skipped, failed, failure, notes })
   printLine(countsText(ended))
+  for (const note of notes ?? []) printError(`warning: ${countedNoteText(note)}`)
 }
 
 /** Explains, as `perdure list` does, a state or tag that neither a definition nor a stored actor has. */

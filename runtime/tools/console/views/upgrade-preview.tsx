@@ -1,6 +1,8 @@
 /** What an upgrade would do, shown before it is confirmed: to one actor, and to the first actors of a batch. */
+
 import type { Input } from '#actors/contract/contract.js'
 import type { UpgradePreview } from '#actors/contract/upgrade.js'
+import { countedNoteText, mergedNotes, notesOfActor, noteText } from '#actors/model/upgrade-note.js'
 import { call } from '../api/client.js'
 import { useLoaded, useQuery } from '../api/queries.js'
 import { Loaded, messageOf, Notice } from '../ui/states.js'
@@ -22,6 +24,7 @@ export function UpgradeOfActor({ address }: { address: string }) {
               : ", by that version's migrate function."}
           </p>
           <Repeats previews={[preview]} />
+          <Notes lines={preview.notes?.map(noteText) ?? []} />
           {preview.by !== 'replay' && <Debts address={address} keeps={['event']} />}
           {preview.problem !== undefined && (
             <Notice tone={preview.status === 'busy' ? 'neutral' : 'danger'}>
@@ -37,7 +40,9 @@ export function UpgradeOfActor({ address }: { address: string }) {
 export function UpgradeOfBatch({ query, count }: { query: Input<'list'>; count: number }) {
   const load = async (signal: AbortSignal) => {
     const actors = await call('list', { ...query, limit: SAMPLE_ACTORS }, signal)
-    return Promise.all(actors.map(({ id }) => call('previewUpgrade', { address: id }, signal)))
+    return Promise.all(
+      actors.map(async ({ id }) => ({ ...(await call('previewUpgrade', { address: id }, signal)), id })),
+    )
   }
   return (
     <Loaded query={useLoaded(['upgrade', query], load, { everyMs: EVERY_MS })}>
@@ -53,6 +58,11 @@ export function UpgradeOfBatch({ query, count }: { query: Input<'list'>; count: 
               fail, {having('current').length} on the newest version.
             </p>
             <Repeats previews={previews} />
+            <Notes
+              lines={mergedNotes(previews.flatMap(({ id, notes }) => notesOfActor(id, notes))).map(
+                countedNoteText,
+              )}
+            />
             {failed && (
               <Notice tone="danger">
                 <Text lines>{messageOf(failed.problem)}</Text>
@@ -62,6 +72,22 @@ export function UpgradeOfBatch({ query, count }: { query: Input<'list'>; count: 
         )
       }}
     </Loaded>
+  )
+}
+
+/** Warns of the timers, delayed events and inputs that would be out of step with the new version. */
+function Notes({ lines }: { lines: readonly string[] }) {
+  if (lines.length === 0) return null
+  return (
+    <Notice tone="warning">
+      <div class="stack">
+        {lines.map(line => (
+          <p key={line}>
+            After the upgrade, <Text>{line}</Text>.
+          </p>
+        ))}
+      </div>
+    </Notice>
   )
 }
 

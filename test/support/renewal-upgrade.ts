@@ -1,0 +1,4 @@
+/** The module that the command line loads for an upgrade that keeps a wrong timer. */
+import { recordedUpgrades } from './renewals.js'
+
+export const subscription = recordedUpgrades().at(-1)!.next
