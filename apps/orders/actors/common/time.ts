@@ -1,4 +1,4 @@
 /** Lengths of time in milliseconds. */
 
-const hourMs = 3600_000
+export const hourMs = 3600_000
 export const dayMs = 24 * hourMs

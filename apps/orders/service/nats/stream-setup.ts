@@ -1,6 +1,6 @@
 /** Adds streams for the service's subjects that have none. A stream that exists stays as it is. */
 import { type NatsConnection, nanos } from '@nats-io/transport-node'
-import { dayMs } from '../../actors/common/time.js'
+import { dayMs, hourMs } from '../../actors/common/time.js'
 import type { Settings } from '../settings.js'
 import { request, streamsOf } from './stream-requests.js'
 
@@ -11,6 +11,9 @@ export interface FoundStreams {
 }
 
 export const afterSaleSubject = 'orders.after-sale'
+
+/** A busy shop may shorten the duplicate window to save the servers' memory. Only a window below this gets a warning. */
+const shortWindowMs = hourMs
 
 /**
  * @param published the subjects to which the service publishes the entries of orders
@@ -36,7 +39,7 @@ export async function setUpStreams(
       if (!(await streamOf(subject)))
         throw new Error(`no stream has the subject ${subject}: add it to ${name}`)
     const { config } = await request(`describe the stream ${name}`, () => streams.info(name))
-    if (config.duplicate_window < nanos(dayMs))
+    if (config.duplicate_window < nanos(shortWindowMs))
       console.warn(
         `A decision may be stored twice after downtime: nats stream edit ${name} --dupe-window 24h`,
       )
