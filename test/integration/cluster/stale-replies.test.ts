@@ -87,7 +87,7 @@ test('a stopped standby whose last commit is purged meanwhile continues from a c
   )
   link.switchTo(undefined)
   await add(owner, 's-2', 1)
-  // An erasure purges the log up to a new checkpoint.
+  // An erasure purges the log up to a new checkpoint. It first waits until the standby's lease has expired.
   await owner.actor(strict, 's-2').erase({ wait: true })
   link.switchTo(fixture.server.port)
 
