@@ -14,21 +14,10 @@ import {
   type OrderedConsumerOptions,
 } from '@nats-io/jetstream'
 import { type NatsConnection, nuid } from '@nats-io/transport-node'
+import { consumerLimitError, isConsumerLimit } from './consumer-limit.js'
 
-/** JetStream's error code for "maximum consumers limit reached". */
-const CONSUMER_LIMIT = 10_026
 /** The pauses after failed deletions. Together they outlast an election. After the last, the servers are relied on. */
 const DELETE_PAUSES_MS = [1_000, 2_000, 4_000, 8_000, 16_000]
-
-export class ConsumerLimitError extends Error {
-  constructor(stream: string, cause: unknown) {
-    super(
-      `maximum consumers limit reached on stream ${stream}: raise the NATS account's max_consumers, ` +
-        'or wait until the consumers of killed processes have expired',
-      { cause },
-    )
-  }
-}
 
 /** Deletes a consumer in the background, as soon as there is a connection. */
 export type Release = () => void
@@ -69,7 +58,7 @@ class OwnConsumers {
       // The servers have answered with a refusal, so there is nothing to delete.
       if (error instanceof JetStreamApiError) this.#deletions.delete(deletion)
       else release()
-      throw namingLimit(error, stream)
+      throw isConsumerLimit(error) ? await consumerLimitError(jsm, stream, error) : error
     }
   }
 
@@ -79,8 +68,9 @@ class OwnConsumers {
     stream: string,
     options: Partial<OrderedConsumerOptions>,
   ): Promise<{ consumer: Consumer; release: Release }> {
-    const consumer = await js.consumers.get(stream, options).catch((error: unknown) => {
-      throw namingLimit(error, stream)
+    const consumer = await js.consumers.get(stream, options).catch(async (error: unknown) => {
+      if (!isConsumerLimit(error)) throw error
+      throw await consumerLimitError(await js.jetstreamManager(false), stream, error)
     })
     return { consumer, release: this.#track(() => consumer.delete()) }
   }
@@ -125,9 +115,4 @@ class OwnConsumers {
 function isGone(error: unknown): boolean {
   const codes: readonly number[] = [JetStreamApiCodes.ConsumerNotFound, JetStreamApiCodes.StreamNotFound]
   return error instanceof JetStreamApiError && codes.includes(error.code)
-}
-
-function namingLimit(error: unknown, stream: string): unknown {
-  const isAtLimit = error instanceof JetStreamApiError && error.code === CONSUMER_LIMIT
-  return isAtLimit ? new ConsumerLimitError(stream, error) : error
 }

@@ -1,10 +1,11 @@
 /**
  * Perdure deletes the consumers that it no longer reads, and waits for room when an account's `max_consumers` is
- * reached.
+ * reached. A new cluster is not bound by the servers' default limit for a stream.
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { AckPolicy } from '@nats-io/jetstream'
+import { limitsWith } from '#actors/limits/limits.js'
 import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
 import { connect } from '#runtime/index.js'
 import { Link } from '#test/support/faults/link.js'
@@ -106,7 +107,7 @@ for (const stream of ['PERDURE_COMMANDS', 'KV_perdure_members'])
     await link.heal()
     await untilMatches(
       () => readiness(member),
-      answer => answer.includes('max_consumers'),
+      answer => answer.includes("the NATS account's max_consumers, which is 4"),
     )
     assert.ok(logged.some(line => line.includes('max_consumers')))
     await makeRoom()
@@ -126,3 +127,54 @@ test('a starting member waits for room for its watches', async t => {
   await makeRoom()
   assert.equal(await add(await starting, 's-1', 1), 1)
 })
+
+/** A member on a server whose default limit is `CONSUMERS_MAX` instead of 1,000, and whose account has no limit. */
+async function memberWithDefaultLimit(t: TestContext) {
+  const server = await serverFor(t, {
+    jetstream: `limits { default_max_consumers: ${CONSUMERS_MAX} }`,
+  })
+  const jsm = await managerOf(await connectionTo(t, server.url))
+  const logged: string[] = []
+  const log = (fields: object, message: string) => void logged.push(`${message} ${JSON.stringify(fields)}`)
+  const member = await runningMember(t, [strict], { servers: server.url, shards: 1 }, undefined, {
+    logger: { warn: log, error: log },
+    // A listener that cannot subscribe is reported after this time.
+    limits: limitsWith({ ...testLimits, remoteAwayMsMax: 1_000 }),
+  })
+  const info = () => jsm.streams.info('PERDURE_EVENTS')
+  return {
+    logged,
+    listen(count: number): void {
+      for (let n = 0; n < count; n++) member.actor(strict, `s-${n}`).on('*', () => {})
+    },
+    countListeners: async () => (await info()).state.consumer_count,
+    async setLimit(limit: number): Promise<void> {
+      const config = { ...(await info()).config, max_consumers: limit }
+      await jsm.streams.update('PERDURE_EVENTS', config)
+    },
+  }
+}
+
+test("a new cluster serves more listeners than the servers' default limit", async t => {
+  const { listen, countListeners, logged } = await memberWithDefaultLimit(t)
+  listen(2 * CONSUMERS_MAX)
+  const refusal = () => logged.find(line => line.includes('max_consumers'))
+  await until(async () => refusal() ?? ((await countListeners()) === 2 * CONSUMERS_MAX || undefined))
+  assert.equal(refusal(), undefined)
+})
+
+// The streams of earlier releases have the limit -1.
+for (const [limit, found] of [
+  [-1, "the servers' default applies"],
+  [CONSUMERS_MAX, `the stream's own max_consumers is ${CONSUMERS_MAX}`],
+] as const)
+  test(`at a stream's limit of ${limit}, the log says how to raise it, and the listeners then continue`, async t => {
+    const { listen, countListeners, setLimit, logged } = await memberWithDefaultLimit(t)
+    await setLimit(limit)
+    listen(CONSUMERS_MAX + 1)
+    const line = await until(() => logged.find(line => line.includes('max_consumers')))
+    assert.ok(line.includes(found), line)
+    const raised = /nats stream edit PERDURE_EVENTS --max-consumers (\d+)/.exec(line)?.[1]
+    await setLimit(Number(raised))
+    await untilEqual(countListeners, CONSUMERS_MAX + 1)
+  })
