@@ -24,8 +24,12 @@ export interface BenchOptions {
   readonly setups?: readonly string[]
   /** How often the loads bench measures each case. */
   readonly rounds?: number
-  /** Multiplies the amount of work in the benches loads and peers. */
+  /** Multiplies the amount of work in the benches loads, peers and members. */
   readonly scale?: number
+  /** For the members bench: the sizes of the cluster, another built checkout to measure, and whether V8 optimizes. */
+  readonly members?: readonly number[]
+  readonly checkout?: string
+  readonly optimizers?: boolean
   /**
    * For the cluster bench: whether to measure only the messaging baseline, the
    * number of shards, and the directory for CPU profiles of member and client.

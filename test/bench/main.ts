@@ -29,6 +29,7 @@ import { journalBench } from './journal.js'
 import { CASES } from './loads/cases.js'
 import { againstBench, loadsBench } from './loads/loads.js'
 import { maintenanceBench } from './maintenance.js'
+import { membersBench } from './members/members.js'
 import { migrateBench } from './migrate.js'
 import { orderBench } from './order.js'
 import { peersBench } from './peers/peers.js'
@@ -47,6 +48,7 @@ const benches: readonly Bench[] = [
   decisionBench,
   serviceBench,
   signalsBench,
+  membersBench,
   fraudBench,
   idleBench,
   historyBench,
@@ -115,7 +117,10 @@ const program = new Command('bench')
   )
   .addOption(new Option('--setups <name...>', 'what to measure (service)').choices(Object.keys(SETUPS)))
   .option('--rounds <n>', 'measurements of each case (loads: 3)', positive)
-  .option('--scale <n>', 'multiplies the amount of work (loads, against, peers)', positive)
+  .option('--scale <n>', 'multiplies the amount of work (loads, against, peers, members)', positive)
+  .option('--members <n...>', 'the sizes of the cluster (members: 1 2 4 8)', addPositive)
+  .option('--checkout <directory>', 'measure this built checkout instead (members)', builtCheckout)
+  .option('--no-optimizers', "turn V8's optimizers off, so that the warm-up matters less (members)")
   .option('--floor', 'the same messages, and nothing done for them (cluster)')
   .option('--shards <n>', 'shards of the member (cluster: 16, cold: 64)', positive)
   .option('--profiles <directory>', 'leave profiles of member and client there (cluster)')
@@ -175,6 +180,10 @@ function positive(text: string): number {
   const value = Number(text)
   if (!(value > 0)) throw new InvalidArgumentError('expected a number above 0')
   return value
+}
+
+function addPositive(text: string, earlier: readonly number[] = []): number[] {
+  return [...earlier, Math.ceil(positive(text))]
 }
 
 /** Describes the machine that the figures apply to. The load average reveals other busy processes. */

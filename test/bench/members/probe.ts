@@ -1,0 +1,71 @@
+/**
+ * Replaces `createRuntime` in the order service, for the members bench. It counts the events that the member's consumers
+ * read and handle, and prints a `Probe` as a line of JSON at each SIGUSR2.
+ */
+import { createRuntime as createOriginal, type Runtime, type RuntimeOptions } from 'perdure'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
+
+/** The totals of a member since its start, and the number of shards that it owns now. */
+export interface Probe {
+  readonly owned: number
+  readonly eventsRead: number
+  readonly eventsHandled: number
+  readonly mainCpuMs: number
+}
+
+/** How many times slower the member runs than on a machine of its own, because it shares the cores with others. */
+const slowdown = Number(process.env.BENCH_SLOWDOWN)
+const counts = { eventsRead: 0, eventsHandled: 0 }
+
+/** A slow member must not lose its shards, since the takeovers would count as the orders' cost. */
+const PATIENT_LIMITS = {
+  leaseMs: Math.min(6_000 * slowdown, 30_000),
+  clusterAckMs: 30_000,
+  clusterConnectMs: 30_000,
+  askTimeoutMs: 120_000,
+}
+
+export async function createRuntime(options: RuntimeOptions): Promise<Runtime> {
+  const runtime = await createOriginal({ ...options, limits: { ...options.limits, ...PATIENT_LIMITS } })
+  const member = runtime as unknown as ClusterMember
+  countReadEvents(member)
+  countHandledEvents(runtime)
+  process.on('SIGUSR2', () => {
+    const { user, system }: NodeJS.CpuUsage = Reflect.get(process, 'threadCpuUsage')()
+    const probe: Probe = { ...counts, owned: member.owned.length, mainCpuMs: (user + system) / 1000 }
+    console.log(`probe: ${JSON.stringify(probe)}`)
+  })
+  return runtime
+}
+
+function countReadEvents({ api }: ClusterMember): void {
+  const { eventLog } = api
+  const counting: typeof eventLog = async function* (request) {
+    for await (const page of eventLog(request)) {
+      counts.eventsRead += page.events.length
+      yield page
+    }
+  }
+  Object.assign(api, { eventLog: counting })
+}
+
+function countHandledEvents(runtime: Runtime): void {
+  const openGroup = runtime.consumerGroup.bind(runtime)
+  const consumerGroup = async (...request: Parameters<typeof openGroup>) => {
+    const group = await openGroup(...request)
+    const consume: typeof group.consume = (handler, options = {}) => {
+      const counting: typeof handler = delivery => {
+        counts.eventsHandled++
+        return handler(delivery)
+      }
+      // A timer does not slow down with the member, and so would gather fewer events than on a machine of its own.
+      const { gatherMs } = options
+      return group.consume(
+        counting,
+        typeof gatherMs === 'number' ? { ...options, gatherMs: gatherMs * slowdown } : options,
+      )
+    }
+    return { ...group, consume }
+  }
+  Object.assign(runtime, { consumerGroup })
+}
