@@ -45,7 +45,7 @@ const OPTIONS = {
   waitFor: 'timeoutMs, signal',
   output: 'timeoutMs, signal',
   changes: 'afterSeq, signal',
-  events: 'after, signal',
+  events: 'after, until, signal',
   watch: 'select, argument',
 }
 
@@ -138,10 +138,10 @@ export class FetchHandle {
     return this.#follow('changes', afterSeq, signal, view => new Snapshot(view as ActorView))
   }
 
-  events(options: { after?: string; signal?: AbortSignal } = {}): AsyncIterable<Fields> {
+  events(options: { after?: string; until?: 'done'; signal?: AbortSignal } = {}): AsyncIterable<Fields> {
     this.#assertNames('events', options)
-    const { signal, after = this.#viewNow(signal) } = options
-    return this.#follow('events', after, signal, (event, id) => ({ id, event }))
+    const { signal, until, after = this.#viewNow(signal) } = options
+    return this.#follow('events', after, signal, (event, id) => ({ id, event }), { until })
   }
 
   watch(listener: Listener, options: { select?: string; argument?: unknown } = {}): Subscription {
@@ -333,14 +333,14 @@ export class FetchHandle {
     if (from !== undefined && test(from)) return from
     // A paused wait could time out although its state was reached.
     const mayPause = ms === Number.POSITIVE_INFINITY
-    for await (const view of this.#follow('changes', from, signal, item => item as ActorView, mayPause))
+    for await (const view of this.#follow('changes', from, signal, item => item as ActorView, { mayPause }))
       if (test(view)) return view
     throw signal.reason
   }
 
   /**
    * Yields the items of a stream. After an outage of any length, it reconnects and resumes after the last item. Items
-   * without an id are not stored, and are left out.
+   * without an id are not stored, and are left out. With `until`, the server marks the end of the stream.
    * @param start the id or the state after which to begin, or a promise of that state
    */
   async *#follow<Item>(
@@ -348,7 +348,7 @@ export class FetchHandle {
     start: unknown,
     signal: AbortSignal | undefined,
     convert: (item: Fields, id: string) => Item,
-    mayPause = true,
+    { mayPause = true, until }: { readonly mayPause?: boolean; readonly until?: 'done' } = {},
   ): AsyncGenerator<Item> {
     const { connection } = this.shared
     const page = mayPause ? connection.page : undefined
@@ -367,10 +367,11 @@ export class FetchHandle {
         // A stream that begins after a given id has seen no state, so the current one is read. With 0, the stream
         // begins before the first entry, and the actor need not exist yet.
         if (!seen && Number(after) !== 0) seen = await ifReadable(view())
-        for await (const { id, json } of connection.events(
-          { path: `${this.#path}/${route}`, query: { after }, page },
+        for await (const { event, id, json } of connection.events(
+          { path: `${this.#path}/${route}`, query: { after, until }, page },
           signal,
         )) {
+          if (event === 'end') return
           if (id === undefined) continue
           // An event lacks the time that `seen` needs, so a stream of events reads the state once. That may fail, since
           // the caller may have access to nothing but the events.

@@ -23,6 +23,19 @@ async function weigh(fixture: HttpFixture, from: number, to: number): Promise<vo
 const upTo = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, n) => from + n)
 
 suite('streams over HTTP', () => {
+  test('a stream whose actor was replaced tells the browser to reconnect at the beginning', async () => {
+    await using fixture = await HttpFixture.open()
+    await born(fixture)
+    await weigh(fixture, 1, 2)
+    const stream = await fixture.events(`${P}/changes?after=0`)
+    await stream.take(3)
+    await fixture.rt.actor(parcel, 'p-1').erase()
+    await born(fixture)
+    let last = await stream.next()
+    while (last?.event === 'change') last = await stream.next()
+    assert.deepEqual([last?.event, last?.id], ['failed', '0'])
+  })
+
   test('changes: past states, then live ones, each with its seq as event id', async () => {
     await using fixture = await HttpFixture.open({ readAheadEntriesMax: 4 })
     await born(fixture)

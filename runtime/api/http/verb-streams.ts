@@ -1,0 +1,57 @@
+/** Opens the stream of a verb, and tells `stream.ts` the id of each item. */
+
+import { type Api, type Input, type VerbName, verbOf } from '#actors/contract/contract.js'
+import { UnavailableError } from '#actors/errors/errors.js'
+import type { WarningLogger } from '#actors/options/option-names.js'
+import { type EventWithId, eventsUntilEnd } from '#runtime/core/handle/events-until-end.js'
+import type { StateSource } from '#runtime/core/handle/service.js'
+import { callByName } from '#runtime/core/views/forwarding-api.js'
+import type { Streamed } from './stream.js'
+
+interface VerbStream extends Pick<Streamed, 'idOf' | 'marksEnd'> {
+  readonly items: AsyncIterable<object>
+}
+
+interface Deps {
+  readonly watch?: StateSource['watch']
+  readonly logger: WarningLogger
+}
+
+export async function streamOf(
+  api: Api,
+  name: VerbName,
+  input: Readonly<Record<string, unknown>>,
+  deps: Deps,
+): Promise<VerbStream> {
+  if (name === 'events' && input.until === 'done') return streamUntilEnd(api, input as Input<'events'>, deps)
+  const idField = verbOf(name).stream!.id
+  // A stream whose items have no field for their id announces each id through `onId`.
+  const ids: string[] = []
+  const items = callByName(api, name, { ...input, onId: (id: string) => ids.push(id) })
+  const idOf = (item: object) => (idField === undefined ? ids.pop() : String(Reflect.get(item, idField)))
+  return { items: items as AsyncIterable<object>, idOf }
+}
+
+async function streamUntilEnd(
+  api: Api,
+  input: Input<'events'>,
+  { watch, logger }: Deps,
+): Promise<VerbStream> {
+  if (watch === undefined) throw new UnavailableError('this server cannot watch actors', undefined, false)
+  const { address, signal } = input
+  const after = input.after ?? String((await api.get({ address }))?.seq ?? 0)
+  async function* follow(closing: AbortSignal): AsyncGenerator<EventWithId> {
+    const ids: string[] = []
+    for await (const event of api.events({ address, after, signal: closing, onId: id => ids.push(id) }))
+      yield { id: ids.pop(), event }
+  }
+  const events = eventsUntilEnd({ api, watch, logger }, { address, after, signal, follow })
+  let lastId: string | undefined
+  async function* items(): AsyncGenerator<object> {
+    for await (const { id, event } of events) {
+      lastId = id
+      yield event
+    }
+  }
+  return { items: items(), idOf: () => lastId, marksEnd: true }
+}

@@ -1,0 +1,9 @@
+import { test } from 'node:test'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
+import { eventsUntilEndContract } from '#test/contracts/events-until-end.contract.js'
+
+test("events with until: 'done' of a cluster", async t => {
+  const server = await startNatsServer()
+  t.after(() => server.stop())
+  await t.test('for each kind of reader', t => eventsUntilEndContract(t, { servers: server.url, name: 'imports' }))
+})
