@@ -5,5 +5,7 @@ import { eventsUntilEndContract } from '#test/contracts/events-until-end.contrac
 test("events with until: 'done' of a cluster", async t => {
   const server = await startNatsServer()
   t.after(() => server.stop())
-  await t.test('for each kind of reader', t => eventsUntilEndContract(t, { servers: server.url, name: 'imports' }))
+  await t.test('for each kind of reader', t =>
+    eventsUntilEndContract(t, { servers: server.url, name: 'imports' }),
+  )
 })
