@@ -8,9 +8,7 @@
 import { isPlainObject } from '../codec/error-fields.js'
 import type { ErrorValue } from './errors.js'
 import { listedNamesOf } from './listed-class.js'
-
-const KEEP_NAMES =
-  "Build with class names kept (esbuild: --keep-names). That deploy renames the classes again, so first run 'perdure verify --waiting', and follow its notes"
+import { KEEP_NAMES, withoutBundlerMarkers } from './missed-class.js'
 
 const WRONG_BRANCH =
   "Perdure recognizes error classes by their names, so 'instanceof' in catch and onError can match the wrong class, or fail after the next build"
@@ -18,14 +16,6 @@ const WRONG_BRANCH =
 /** A minifier chooses up to three characters. People choose three only for a word or an acronym: `Bad`, `EOF`. */
 function isMinified(name: string): boolean {
   return /^[\w$]{1,3}$/.test(name) && !/^[A-Z]([a-z]{2}|[A-Z]{2})$/.test(name)
-}
-
-/**
- * Removes what a bundler adds to a name even if it does not minify. A class that refers to itself becomes `_Expired`,
- * and the second of two classes with one name becomes `Declined2` or `Declined$1`.
- */
-function withoutBundlerMarkers(name: string): string {
-  return name.replace(/^_|(?<=[a-z])[2-9]$|\$\d+$/g, '')
 }
 
 /** If Perdure is bundled with the program, the build treats this class as it treats those of the program. */

@@ -80,3 +80,51 @@ test('the note on a stored error gives a test that only its class passes', () =>
   ])
   assert.match(note!, /also accept error\.className === 'f'$/)
 })
+
+/** Lets an order catch an error of one class, and then finishes it in a build with another. */
+async function afterRenaming(before: ErrorClass, after: ErrorClass, isListed: boolean) {
+  const lines: string[] = []
+  const logger = { warn: (_: object, message: string) => void lines.push(message), error() {} }
+  const path = mkdtempSync(join(tmpdir(), 'perdure-names-'))
+  const deploy = async (Declined: ErrorClass) => {
+    const retry = { nonRetryable: isListed ? [Declined] : [] }
+    const order = defineWorkflow({
+      type: 'order',
+      version: '1',
+      actors: { charge: activity(() => Promise.reject(new Declined()), { retry }) },
+      *run({ charge, receive }) {
+        let isDeclined = false
+        try {
+          yield* charge()
+        } catch (error) {
+          isDeclined = error instanceof Declined
+        }
+        yield* receive('REVIEWED')
+        return isDeclined
+      },
+    })
+    const runtime = await createRuntime({ actors: [order], path, logger })
+    return { runtime, order: runtime.actor(order, 'o-1') }
+  }
+  const first = await deploy(before)
+  await first.order.start(undefined, { until: '#REVIEWED' })
+  await first.runtime.stop()
+  const second = await deploy(after)
+  await second.order.send({ type: 'REVIEWED' })
+  const isDeclined = await second.order.output()
+  await second.runtime.stop()
+  rmSync(path, { recursive: true })
+  return { isDeclined, warnings: lines.filter(line => line.includes('does not match the class')).length }
+}
+
+for (const [before, after, isListed, warnings] of [
+  ['CardDeclined', '_CardDeclined', false, 1],
+  ['CardDeclined2', 'CardDeclined', false, 1],
+  ['CardDeclined', 'CardDeclined2', true, 1],
+  ['Tier2', 'Tier3', false, 0],
+] as const)
+  test(`a stored ${before} is no ${after}, and the log has ${warnings} warnings about that`, async () => {
+    const base = isListed ? Error : NonRetryableError
+    const result = await afterRenaming(named(before, base), named(after, base), isListed)
+    assert.deepEqual(result, { isDeclined: false, warnings })
+  })
