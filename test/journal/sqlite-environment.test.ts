@@ -139,6 +139,21 @@ describe('a directory that cannot be written to', () => {
     assert.throws(() => openForTest(join(path, 'file', 'below')), refusal('DirectoryUnwritable', /below/))
   })
 
+  it('is refused with the remedy when it belongs to root', context => {
+    if (process.getuid?.() !== 0) return context.skip('only root can make a directory of root')
+    chmodSync(path, 0o755)
+    // The process gives up root's rights after its imports, since another user may not be allowed to read them.
+    const program = `
+      import { openJournal } from '${import.meta.resolve('#journal/index.js')}'
+      openJournal({ path: process.argv[1] + '/first' }).close()
+      process.setuid(1000)
+      for (const path of [process.argv[1], process.argv[1] + '/app'])
+        try { openJournal({ path }) } catch ({ code, message }) { console.log(code, message) }`
+    const printed = execFileSync(process.execPath, ['--input-type=module', '-e', program, path])
+    const remedies = String(printed).match(/^DirectoryUnwritable .* belongs to root.* user 1000.*chown/gm)
+    assert.equal(remedies?.length, 2, String(printed))
+  })
+
   it('is refused on a read-only disk, with or without a journal in it', context => {
     const disk = mountOrSkip(context, ['-t', 'tmpfs', '-o', 'size=3m', 'tmpfs'])
     if (disk === undefined) return

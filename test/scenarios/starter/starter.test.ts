@@ -125,6 +125,43 @@ test('the project of perdure init app', async t => {
     writeFileSync(join(project, 'src/stock.ts'), source)
   })
 
+  await t.test('reports a mutated context under npm run dev', async t => {
+    const source = read('src/stock.ts')
+    t.after(() => writeFileSync(join(project, 'src/stock.ts'), source))
+    const mutation = '(context.reservedFor.push(event.order), context.reservedFor)'
+    writeFileSync(
+      join(project, 'src/stock.ts'),
+      source.replace('[...context.reservedFor, event.order]', mutation),
+    )
+    await using dev = startInTerminal(project, ['npm', 'run', 'dev'], { PERDURE_PATH: 'data-mutated' })
+    const [, api] = await dev.shows(/API +(\S+)\n/)
+    post(`${api}/orders/o-1`, TEA).catch(() => {})
+    await dev.shows(/not extensible|mutat/)
+  })
+
+  await t.test('ends an open watch at SIGTERM, also if the signal comes during its imports', async t => {
+    const source = read('src/api.ts')
+    t.after(() => writeFileSync(join(project, 'src/api.ts'), source))
+    const start = () =>
+      startInTerminal(project, ['node', '--import', 'tsx', 'src/main.ts'], { PERDURE_PATH: 'data-live' })
+    const route = "api.get('/actors/*', (request, reply) => runtime.handler(request.raw, reply.hijack().raw))"
+    writeFileSync(join(project, 'src/api.ts'), source.replace('  return api\n', `${route}\nreturn api\n`))
+    // Without this fallback, only the end of the streams lets the service exit.
+    const streams = read('src/streams.ts')
+    t.after(() => writeFileSync(join(project, 'src/streams.ts'), streams))
+    writeFileSync(join(project, 'src/streams.ts'), streams.replace(/setTimeout.*/, ''))
+    await using live = start()
+    const [, api] = await live.shows(/API +(\S+)\n/)
+    const page = await fetch(`${api}/actors/order/o-1/changes`, { headers: { accept: 'text/event-stream' } })
+    const isCutOff = assert.rejects(page.text())
+    assert.equal(await live.terminate(), 0)
+    await isCutOff
+
+    writeFileSync(join(project, 'src/api.ts'), `${source}process.kill(process.pid, 'SIGTERM')\n`)
+    await using early = start()
+    await early.shows(/API +\S+\n/)
+  })
+
   await t.test(
     'finishes an order after SIGTERM, with the command and the settings of its Dockerfile',
     async () => {
