@@ -57,13 +57,12 @@ export function doctorCommand(): Command {
 }
 
 async function ofCluster(flags: Flags): Promise<readonly Finding[]> {
-  const { clusterOf } = await import('../sources/cluster.js')
+  const { clusterOf, gapsOfCluster } = await import('../sources/cluster.js')
   const { clusterFindings, lostStreamFindings } = await import(
     '#runtime/hosts/member/doctor/cluster-findings.js'
   )
   const { findingsOf: ofActors, VERSIONS } = await import('#runtime/api/verbs/system/findings.js')
   const { SOURCES } = await import('#runtime/api/verbs/system/sources.js')
-  const { VERSION_GAPS } = await import('#runtime/api/verbs/system/version-gaps.js')
   const options = { cluster: clusterOf(flags), monitor: flags.monitor }
   return withCluster<readonly Finding[]>(flags, async cluster => {
     const findings = await clusterFindings(cluster, options)
@@ -71,8 +70,6 @@ async function ofCluster(flags: Flags): Promise<readonly Finding[]> {
     // would wait for it.
     const hasOwners = findings.some(({ about, verdict }) => about === 'shards' && verdict === 'good')
     if (!hasOwners) return findings
-    // Only members have the definitions, so the gaps between versions come from the `doctor` of a member.
-    const gaps = (await cluster.api.doctor()).filter(({ about }) => about === VERSION_GAPS)
     // Of the checks that a single runtime gets too, those of sources are always shown, and the others only if they find
     // something. The finding about versions is left out, because it compares with the definitions of only one member.
     return [
@@ -80,7 +77,7 @@ async function ofCluster(flags: Flags): Promise<readonly Finding[]> {
       ...(await ofActors(cluster.api)).filter(
         ({ about, verdict }) => about === SOURCES || (about !== VERSIONS && verdict !== 'good'),
       ),
-      ...gaps,
+      ...(await gapsOfCluster(cluster)),
     ]
   }).catch((error: unknown) => {
     // If some of the cluster's streams are missing, connecting fails with `isGone`. That is a finding, not an error.

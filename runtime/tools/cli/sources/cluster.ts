@@ -3,11 +3,13 @@
  * NATS client.
  */
 
+import type { Finding } from '#actors/contract/system.js'
 import { limits } from '#actors/limits/limits.js'
 import type { Clock } from '#actors/ports/clock.js'
 import { type ClusterTables, clusterOptionsOf, readTables } from '#cluster/index.js'
 import { type ClusterApi, clusterApi } from '#runtime/api/nats/cluster-api.js'
 import { type ClusterAccess, openCluster } from '#runtime/api/nats/connect-cluster.js'
+import { VERSION_GAPS } from '#runtime/api/verbs/system/version-gaps.js'
 import { mintCommandId } from '#runtime/core/util/command-id.js'
 import { SystemClock } from '#runtime/core/util/system-clock.js'
 import { clusterFindings } from '#runtime/hosts/member/doctor/cluster-findings.js'
@@ -50,4 +52,21 @@ export async function connectTo(
   const api = clusterApi(access.client, { limits, mintId: mintCommandId, checkCluster })
   const tables = () => readTables(access.connection, access.layout, () => clock.now())
   return { ...access, clock, api, tables }
+}
+
+/**
+ * Returns the findings about gaps between versions. Only members have the definitions, so this asks a member to run its
+ * `doctor`. That repeats all checks of the cluster, and is therefore left out if no type has a second version.
+ */
+export async function gapsOfCluster({ api, client }: ConnectedCluster): Promise<Finding[]> {
+  // If the cluster does not respond, the other checks of actors report that.
+  const [description, stats] = await Promise.all([api.describe(), api.stats()]).catch(() => [])
+  const hasOlderVersion = description?.types.some(
+    ({ type, version, previous }) =>
+      previous.length > 0 || stats?.actors.some(row => row.type === type && row.version !== version),
+  )
+  if (!hasOlderVersion) return []
+  // Without `checkCluster`, the verb `doctor` goes to the owner of a shard.
+  const findings = await clusterApi(client, { limits, mintId: mintCommandId }).doctor()
+  return findings.filter(({ about }) => about === VERSION_GAPS)
 }
