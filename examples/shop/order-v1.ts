@@ -1,4 +1,4 @@
-/** Version 1 of the order, on which the orders that it has started still finish. Never edit it; delete it once they have ended. */
+/** Version 1 of the order, on which the orders that it has started still finish. Never edit its machine, and keep it while its orders are stored. */
 import { type ActivityArguments, activity, defineMachine, starts } from 'perdure'
 import { assign, setup } from 'xstate'
 import { z } from 'zod'
@@ -74,4 +74,5 @@ export const orderV1 = defineMachine({
   version: '1',
   input: Purchase.extend({ key: z.string() }),
   events: { PAYMENT: z.object({ cents: z.number().int().positive() }) },
+  defer: ['PAYMENT'], // an order obeys only its own version, so version 2's `defer` would not cover it
 })

@@ -5,8 +5,9 @@ import { type AfterSale, firstRefund, openCases } from './after-sale/context.js'
 import { caseAttributes } from './common/cases.js'
 import { fields } from './common/fields.js'
 import { earlierOrders, riskProfileV1 } from './earlier/versions.js'
-import { markAttributes, markSchemas } from './fraud/marks.js'
-import { answerOrder, riskProfileStore, riskProfileType, riskQuestion } from './fraud/risk-profile.js'
+import { markSchemas } from './fraud/marks.js'
+import { answerOrder, riskProfileStore, riskQuestion } from './fraud/risk-profile.js'
+import { riskProfileOptions } from './fraud/risk-profile-options.js'
 import type { OrderContext } from './order/context.js'
 import { orderOptions } from './order/options.js'
 import { orderMachine } from './order/order.js'
@@ -77,16 +78,12 @@ export const afterSale = defineMachine(currentAfterSale)
 
 /** Risk profiles, by customer. */
 export const riskProfile = defineStore({
+  ...riskProfileOptions,
   store: riskProfileStore,
-  type: riskProfileType,
-  create: () => undefined,
   version: '2',
   previous: [riskProfileV1],
   migrate: ({ context }) => ({ context }),
-  // If a bug makes a profile fail, the orders that ask it wait for the fix. An error as the answer would cancel them.
-  onBug: 'wait',
   schemas: { events: markSchemas },
-  attributes: ({ context }) => ({ customer: context.customer, ...markAttributes(context) }),
   selectors: {
     // An order's ask sends its purchase to the profile, and gets the result of this selector as the answer.
     [riskQuestion]: ({ context }, now, asksForFraud?: boolean) => answerOrder(context, now, asksForFraud),

@@ -8,13 +8,8 @@ import { createStore } from '@xstate/store'
 import { type ActivityArguments, activity, defineMachine, defineStore, each } from 'perdure'
 import { model1, model2 } from '../fraud/models.js'
 import { featuresAt, filePurchase } from '../fraud/risk-features.js'
-import {
-  emptyProfile,
-  type RiskProfile,
-  type RiskProfileEvent,
-  riskProfileType,
-  riskQuestion,
-} from '../fraud/risk-profile.js'
+import { emptyProfile, type RiskProfile, type RiskProfileEvent, riskQuestion } from '../fraud/risk-profile.js'
+import { riskProfileOptions } from '../fraud/risk-profile-options.js'
 import { type FraudModel, type FraudVerdict, scoreFraud } from '../fraud/scoring.js'
 import type { FraudCase } from '../fraud/signals.js'
 import type {
@@ -121,8 +116,7 @@ export const riskProfileV1 = defineStore({
       },
     },
   }),
-  type: riskProfileType,
-  create: () => undefined,
   version: '1',
+  ...riskProfileOptions,
   selectors: { [riskQuestion]: snapshot => snapshot.context.features },
 })
