@@ -31,6 +31,7 @@ import { chargeCard } from './redaction.js'
 import { rescheduledTimerRow } from './rescheduled-timers.js'
 import { sagaRows } from './saga-trouble.js'
 import { type Actor, idOf, type Request, type Scene } from './scene.js'
+import { eraseBySearch } from './searched-erasure.js'
 import { playPayroll } from './settlements.js'
 import { beginWork } from './unbegun-work.js'
 import { upload } from './uploads.js'
@@ -602,6 +603,16 @@ const lateEvent: Row = {
     sendLate(scene, () => (draw.pick([true, false]) ? machine.crash.run(scene) : sends(scene, draw))),
 }
 
+const searchedErasure: Row = {
+  weight: 1,
+  run: (scene, draw) =>
+    eraseBySearch(scene, () =>
+      scene.host.kind === 'virtual' || draw.pick([true, false, false])
+        ? machine.crash.run(scene)
+        : deploys.newVersion.run(scene),
+    ),
+}
+
 const uploads: Row = {
   weight: 2,
   // A cluster sweeps its blobs too seldom for a plan: test/integration/cluster/blob-races.test.ts has its cases.
@@ -675,6 +686,7 @@ const table = {
   redaction,
   movesIn,
   lateEvent,
+  searchedErasure,
   queuedEvents,
   ...messageRows(machine.crash.run),
   catchesUp,

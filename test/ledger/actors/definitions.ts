@@ -52,6 +52,7 @@ export type Definitions = Record<
   | 'tally'
   | 'courier'
   | 'voucher'
+  | 'dossier'
   | 'invoice'
   | 'bill'
   | 'parcel'
@@ -124,6 +125,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
       letter: letterOf(asWorkflow, { ...after('letter'), ...(kept && { retainMs: 1 }) }),
       invoice: asWorkflow({ ...after('invoice'), ...invoiceParts, type: 'invoice' }),
       bill: asMachine({ ...after('bill'), ...migrate, machine: billMachine }),
+      dossier: dossierOf(asWorkflow, after('dossier')),
       tally: tallyOf(asWorkflow, after('tally')),
       courier: courierOf(asWorkflow, after('courier')),
       payroll: payroll(outside.bank, settings, after('payroll')),
@@ -154,6 +156,23 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
 
   const first = ofVersion('1')
   return code.version === 1 ? first : ofVersion('2', first)
+}
+
+/** Each version keeps the person's name in another field. */
+function dossierOf(define: typeof defineWorkflow, versioned: { version: string }) {
+  const field = `name${versioned.version}`
+  const nameIn = ({ context }: { context: Record<string, string> }) => context[field]
+  return define({
+    ...versioned,
+    type: 'dossier',
+    context: { [field]: '' },
+    selectors: { person: nameIn },
+    attributes: snapshot => ({ person: nameIn(snapshot) }),
+    // biome-ignore lint/correctness/useYield: a dossier ends at once
+    *run({ context }, person: string) {
+      context[field] = person
+    },
+  })
 }
 
 function chargeOf(define: typeof defineWorkflow, versioned: { version: string }) {

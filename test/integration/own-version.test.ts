@@ -1,0 +1,116 @@
+/** An actor obeys its own version, also in its selectors, its dead letters and its memory of calls. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { createMachine } from 'xstate'
+import { calls, defineMachine, defineStore, defineWorkflow, sends } from '#runtime/index.js'
+import { redeploys } from '#test/support/redeploys.js'
+import { retryAll } from '#test/support/retry-fixture.js'
+import { until, untilEqual } from '#test/support/until.js'
+
+test('a selector is that of the own version, unless that version lacks it or is not listed', async t => {
+  const deploy = redeploys(t)
+  const store = { context: { balance: 50 }, on: { touch: (context: { balance: number }) => context } }
+  const inEuros = defineStore({
+    type: 'wallet',
+    version: '1',
+    store,
+    selectors: { cents: ({ context }) => context.balance * 100 },
+  })
+  const inCents = (previous: (typeof inEuros)[]) =>
+    defineStore({
+      type: 'wallet',
+      version: '2',
+      previous,
+      store,
+      selectors: { cents: ({ context }) => context.balance, raw: ({ context }) => context.balance },
+    })
+  const first = await deploy(inEuros)
+  await first.runtime.actor(inEuros, 'old').start()
+  await first.runtime.actor(inEuros, 'old').terminate('it is closed')
+
+  const wallet = inCents([inEuros])
+  const { runtime } = await deploy(wallet)
+  await runtime.actor(wallet, 'new').start()
+  assert.equal(await runtime.actor(wallet, 'old').select('cents'), 5_000)
+  assert.equal(await runtime.actor(wallet, 'old').select('raw'), 50)
+  assert.equal(await runtime.actor(wallet, 'new').select('cents'), 50)
+  assert.equal(await runtime.actor(inEuros, 'new').select('cents'), 50)
+  const response = await runtime.fetch(new Request('http://localhost/actors/wallet/old/select/cents'))
+  assert.match(await response.text(), /\b5000\b/)
+
+  const withoutOld = await deploy(inCents([]))
+  assert.equal(await withoutOld.runtime.actor(wallet, 'old').select('cents'), 50)
+})
+
+for (const [unhandled, letters] of [
+  [undefined, 1],
+  ['ignore', 0],
+] as const)
+  test(`'refuse' in the newest version leaves ${letters} dead letters if the old one has ${unhandled}`, async t => {
+    const deploy = redeploys(t)
+    const machineWith = (on: object) =>
+      createMachine({ id: 'order', initial: 'paid', states: { paid: { on }, refunded: {} } })
+    const v1 = defineMachine({ version: '1', machine: machineWith({}), unhandled })
+    const machine = machineWith({ REFUND: 'refunded' })
+    const v2 = defineMachine({ version: '2', machine, previous: [v1], unhandled: 'refuse' })
+    const recall = defineWorkflow({
+      type: 'recall',
+      version: '1',
+      actors: { tell: sends(v2) },
+      *run({ tell }) {
+        yield* tell({ key: 'o-1', event: { type: 'REFUND' } })
+      },
+    })
+    await (await deploy(v1)).runtime.actor(v1, 'o-1').start()
+    const { runtime } = await deploy(v2, recall)
+    await runtime.actor(recall, 'r-1').start(undefined, { until: 'done' })
+    // The event becomes either a dead letter or the order's second entry.
+    const seq = async () => (await runtime.actor(v2, 'o-1').getSnapshot())?.seq
+    await untilEqual(async () => [(await runtime.stats()).deadLetters, await seq()], [letters, 2 - letters])
+  })
+
+for (const called of ['on the old version', 'upgraded since', 'on the new version'] as const)
+  test(`a retry repeats no call that an old version has forgotten: the called workflow is ${called}`, async t => {
+    const deploy = redeploys(t)
+    const stockWith = (options: { version: string; rememberIdsMs: number; previous?: never[] }) =>
+      defineWorkflow({
+        ...options,
+        type: 'stock',
+        types: { events: {} as { type: 'TAKE' } | { type: 'NOISE' } },
+        context: { taken: 0 },
+        *run({ receive, reject, context }) {
+          for (;;) {
+            const event = yield* receive(['TAKE', 'NOISE'])
+            if (event.type === 'NOISE') continue
+            context.taken++
+            reject(event, new Error('sold out'))
+          }
+        },
+      })
+    const v1 = stockWith({ version: '1', rememberIdsMs: 1 })
+    const stock = stockWith({ version: '2', rememberIdsMs: 86_400_000, previous: [v1 as never] })
+    const order = defineWorkflow({
+      type: 'order',
+      version: '1',
+      actors: { take: calls(stock) },
+      *run({ take }) {
+        yield* take({ key: 's', event: { type: 'TAKE' } })
+      },
+    })
+    if (called !== 'on the new version') await (await deploy(v1)).runtime.actor(v1, 's').start()
+    const { runtime } = await deploy(stock, order)
+    const handle = runtime.actor(stock, 's')
+    await handle.start()
+    await runtime.actor(order, 'o').start()
+    await assert.rejects(runtime.actor(order, 'o').output(), /sold out/)
+    const failedAt = Date.now()
+    await until(() => Date.now() > failedAt + 2 || undefined)
+    await handle.send({ type: 'NOISE' }, { id: 'drops the older ids' })
+    if (called === 'upgraded since') await handle.upgrade()
+
+    const { applied, reason } = await retryAll(runtime, order)
+    assert.equal(applied, called === 'on the new version' ? 1 : 0)
+    if (applied === 0) assert.match(reason ?? '', /an older version of 'stock' may have forgotten/)
+    await assert.rejects(runtime.actor(order, 'o').output(), /sold out/)
+    assert.equal((await handle.getSnapshot())?.context.taken, 1)
+  })
