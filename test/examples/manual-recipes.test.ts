@@ -7,9 +7,14 @@ import type { AnyStateMachine } from 'xstate'
 import { importPage, type PageMachine, type PageWorkflow } from '#test/support/import-page.js'
 
 const page = await importPage<
-  Record<'slot' | 'video' | 'contract' | 'branch' | 'reindex' | 'reminder' | 'plan', PageWorkflow> & {
+  Record<
+    'slot' | 'video' | 'contract' | 'branch' | 'reindex' | 'indexer' | 'reminder' | 'plan',
+    PageWorkflow
+  > & {
     stock: ActorDefinition<AnyStateMachine, { available(): number }>
     booking: PageMachine
+    expense: ActorDefinition<AnyStateMachine, { buttons(): string[] }>
+    bulk: { index(documents: string[]): unknown }
     gateway: { charge(order: string): unknown }
     encoder: { submit(file: string): unknown }
     signer: { request(url: string): unknown }
@@ -279,4 +284,31 @@ test('an outage and a crash do not move the later dates of a plan', async () => 
   assert.equal(reminders, 5)
   await runtime.advance(1)
   assert.equal(reminders, 6)
+})
+
+test('jobs are handled in batches of at most 100, and the rest after 5 s, despite a crash', async () => {
+  await using runtime = await createTestRuntime({ actors: [page.indexer], logger })
+  const batches: string[][] = []
+  page.bulk.index = documents => batches.push(documents)
+  const documents = Array.from({ length: 230 }, (_, index) => `d-${index}`)
+  const indexer = runtime.actor(page.indexer, 'main')
+  await Promise.all(documents.map(document => indexer.send({ type: 'INDEX', ...{ document } })))
+  await runtime.advance('4s')
+  await runtime.crash()
+  assert.deepEqual(batches, [documents.slice(0, 100), documents.slice(100, 200)])
+  await runtime.advance('1s')
+  assert.deepEqual(batches.slice(2), [documents.slice(200)])
+})
+
+test("a selector lists the buttons that the machine's state and guards accept", async () => {
+  await using runtime = await createTestRuntime({ actors: [page.expense], logger })
+  const [small, large] = [runtime.actor(page.expense, 'small'), runtime.actor(page.expense, 'large')]
+  await small.start({ cents: 900 })
+  await large.start({ cents: 90_000 })
+  assert.deepEqual(await small.select('buttons'), ['APPROVE', 'ESCALATE', 'REJECT'])
+  assert.deepEqual(await large.select('buttons'), ['ESCALATE', 'REJECT'])
+  await large.send({ type: 'ESCALATE' })
+  assert.deepEqual(await large.select('buttons'), ['APPROVE', 'REJECT'])
+  await large.send({ type: 'APPROVE' })
+  assert.deepEqual(await large.select('buttons'), [])
 })
