@@ -34,24 +34,25 @@ export const pauseRules: PauseRules = {
   },
 
   /**
-   * Refuses a consumer's `SYNC`, unless the consumer holds leases and asks for no new ones. After a refusal, a consumer
-   * of any release sends such a `SYNC` to renew its leases and report its results.
+   * Refuses a consumer's `SYNC`, unless the consumer holds leases or a claim, and asks for no new leases. After a
+   * refusal, a consumer of any release sends such a `SYNC` to renew its leases and report its results.
    */
   refuses(command, read) {
     if (command.kind !== 'message' || typeOf(command.target) !== GROUP_TYPE) return false
     const { type, consumer, concurrency } = command.event
     const group = type === 'SYNC' && consumer !== undefined ? read(command.target) : undefined
     if (group === undefined) return false
-    const { leases } = snapshotOf(group).context as GroupState
-    return concurrency !== 0 || !leases.some(lease => lease.consumer === consumer)
+    const { leases, claims = [] } = snapshotOf(group).context as GroupState
+    return concurrency !== 0 || ![...leases, ...claims].some(held => held.consumer === consumer)
   },
 
+  /** Counts the claims too, since handlers may run under them. A local consumer releases its claim in a pause. */
   leases({ journal, bindings, clock }) {
     return [...groupsIn(journal, 'active')].flatMap(address => {
       const { record } = required(journal.read(address), 'a listed group has a record')
       const { logic } = bindings.of(record)
-      const { leases } = logic.snapshot(logic.decode(joined(record.state))).context as GroupState
-      return leases.filter(({ expiresAt }) => expiresAt > clock.now())
+      const { leases, claims = [] } = logic.snapshot(logic.decode(joined(record.state))).context as GroupState
+      return [...leases, ...claims].filter(({ expiresAt }) => expiresAt > clock.now())
     }).length
   },
 }

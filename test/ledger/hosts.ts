@@ -327,6 +327,10 @@ export class ClusterHost extends Host {
     await this.#startMembers()
   }
 
+  get members(): readonly Runtime[] {
+    return this.#members.map(({ runtime }) => runtime)
+  }
+
   /** To another server. */
   async move(): Promise<void> {
     const backup = this.newPath()

@@ -19,6 +19,7 @@ import { failedEventRow } from './failed-events.js'
 import { growthRows } from './growth.js'
 import type { ClusterHost, DirectoryHost, HostKind } from './hosts.js'
 import { sendLate } from './late-events.js'
+import { localConsumersRow } from './local-consumers.js'
 import { messageRows } from './messages.js'
 import { moveRow } from './moves.js'
 import { moveIn } from './moving-in.js'
@@ -703,6 +704,7 @@ const table = {
   earlyEvents: earlyEventsRow(machine.crash.run),
   equalPayments: equalPaymentsRow(machine.crash.run),
   failedEvent: failedEventRow(machine.crash.run),
+  localConsumers: localConsumersRow(sends, [machine.crash.run, machine.isolate.run, pause.run]),
 }
 
 export type RowName = keyof typeof table

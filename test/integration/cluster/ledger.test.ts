@@ -35,6 +35,16 @@ test('and when shards return to members that have deleted their journals', async
   assert.match(lines.join(), /their journals are deleted/)
 })
 
+test('and for local consumers', async () => {
+  const plan = drawPlan(1, 'cluster')
+  const account = plan.actors.find(({ type }) => type === 'account')!
+  const { key } = account
+  const moves = [0, 2].map(choice => ({ row: 'localConsumers' as const, key, step: key, choice }))
+  const { lines, findings } = await play({ ...plan, actors: [account], groups: [], moves })
+  assert.deepEqual(findings, [], lines.join('\n'))
+  assert.match(lines.join(), /local consumers handle [1-9].*a member fails.*handle [1-9].*an operator pauses/)
+})
+
 test('and for queued messages and calls', async () => {
   const { lines, findings } = await play({
     ...drawPlan(1, 'cluster'),
