@@ -8,6 +8,8 @@ export interface Setup {
   readonly build: string
   readonly servers: string
   readonly role: 'member' | 'client' | 'worker' | 'consumer' | 'guest' | 'cashier'
+  /** Whether `build` is this one, and not the release. */
+  readonly isNew: boolean
   /** A member's directory, or a consumer's group. */
   readonly name: string
   /** Whether the booking's definition has `defer`. */
@@ -30,7 +32,7 @@ export type Report =
 /** These begin on the release, and are still charging when `defer` is deployed. */
 const OLD_BOOKINGS = 20
 
-const { build, servers, role, name, defers } = JSON.parse(process.argv[2] ?? '') as Setup
+const { build, isNew, servers, role, name, defers } = JSON.parse(process.argv[2] ?? '') as Setup
 const perdure = (await import(build)) as typeof Perdure
 const { activity, connect, createRuntime, createWorker, defineActor, workflow } = perdure
 const report = (message: Report) =>
@@ -112,6 +114,19 @@ async function book(client: Perdure.Client): Promise<void> {
   }
 }
 
+async function consume(
+  client: Perdure.Client,
+  group: string,
+  options: Perdure.ConsumerOptions = {},
+): Promise<void> {
+  const consumer = (await client.consumerGroup(group, order)).consume(
+    async ({ event, key, idempotencyKey }) =>
+      report({ kind: 'effect', by: group, order: key, text: await event.file.text(), key: idempotencyKey }),
+    options,
+  )
+  void consumer.closed.then(error => error && Promise.reject(error))
+}
+
 /** Resolves with a function that stops it. */
 async function start(): Promise<() => Promise<unknown>> {
   if (role === 'member') {
@@ -124,6 +139,7 @@ async function start(): Promise<() => Promise<unknown>> {
       cluster: { servers, shards: 4 },
     })
     while (!(await runtime.fetch(new Request('http://localhost/readyz'))).ok) await pause(100)
+    if (isNew) await consume(runtime, 'local', { local: true })
     return () => runtime.stop()
   }
   if (role === 'worker' || role === 'cashier') {
@@ -138,13 +154,7 @@ async function start(): Promise<() => Promise<unknown>> {
     for (let number = 0; number < OLD_BOOKINGS; number++)
       await repeated(() => client.actor(booking, `b-${number}`).start())
   if (role === 'guest') lanes.push(book(client))
-  if (role === 'consumer') {
-    const consumer = (await client.consumerGroup(name, order)).consume(
-      async ({ event, key, idempotencyKey }) =>
-        report({ kind: 'effect', by: name, order: key, text: await event.file.text(), key: idempotencyKey }),
-    )
-    void consumer.closed.then(error => error && Promise.reject(error))
-  }
+  if (role === 'consumer') await consume(client, name)
   return () => Promise.all(lanes).then(() => client.close())
 }
 

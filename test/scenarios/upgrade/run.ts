@@ -23,8 +23,11 @@ import type { Report, Setup } from './program.js'
 assert.ok(process.argv[2], 'expected the directory of a built release')
 const OLD = pathToFileURL(resolve(process.argv[2], 'dist/bundle/index.js')).href
 const NEW = new URL('../../../bundle/index.js', import.meta.url).href
-/** By their consumers: only old ones, old and new ones together, and old ones that are killed and replaced. */
-const GROUPS = ['old', 'mixed', 'replaced']
+/**
+ * By their consumers: only old ones, old and new ones together, an old one beside the local consumers of the new
+ * members, and old ones that are killed and replaced.
+ */
+const GROUPS = ['old', 'mixed', 'local', 'replaced']
 
 const directory = mkdtempSync(join(tmpdir(), 'perdure-upgrade-'))
 const nats = await startNatsServer()
@@ -63,7 +66,7 @@ function effectsOf(name: string): string[] {
 
 async function start(build: string, role: Setup['role'], name = '', defers = false) {
   const child = fork(new URL('./program.js', import.meta.url), [
-    JSON.stringify({ build, role, name, defers, servers: nats.url }),
+    JSON.stringify({ build, role, name, defers, isNew: build === NEW, servers: nats.url }),
   ])
   const exited = once(child, 'exit')
   const stop = async () => {
