@@ -153,7 +153,10 @@ export function applyPatch(bytes: Buffer, seq: number, base: StateAt): StateAt |
 }
 
 /** A record that is in memory as the base of a patch. @param bytes its stored form */
-export function baseOf({ seq, state, invocations, children, recent }: ActorRecord, bytes: Buffer): StateAt {
+export function patchBaseOf(
+  { seq, state, invocations, children, recent }: ActorRecord,
+  bytes: Buffer,
+): StateAt {
   return new StoredBase(seq, state, bytes, { invocations, children }, recent)
 }
 

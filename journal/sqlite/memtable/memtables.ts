@@ -144,9 +144,9 @@ export class MemTables {
   }
 
   /** The record after the last pruned entry, if the actor's history was pruned by a commit here. */
-  baseOf(address: Address): KeptRecord | undefined {
+  historyBaseOf(address: Address): KeptRecord | undefined {
     return this.#sinceRemoval(address)
-      .flatMap(memTable => memTable.baseOf(address) ?? [])
+      .flatMap(memTable => memTable.historyBaseOf(address) ?? [])
       .at(-1)
   }
 

@@ -69,7 +69,7 @@ export class HistoryTable {
   #fill(page: EntryPage<unknown>, address: Address, afterSeq: number, add: (entry: Located) => void): void {
     const inMemory = this.#memTables().entriesOf(address)
     // A commit in a memtable may have pruned the history up to a base record, while the pages still list those entries.
-    const after = Math.max(afterSeq, this.#memTables().baseOf(address)?.seq ?? 0)
+    const after = Math.max(afterSeq, this.#memTables().historyBaseOf(address)?.seq ?? 0)
     // The writer may already have put the memtables' entries into pages. They are taken from the memtables only.
     const before = inMemory[0]?.seq ?? Number.POSITIVE_INFINITY
     for (const [seq, position] of this.#listed(address, after)) {

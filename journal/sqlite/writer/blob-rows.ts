@@ -69,7 +69,7 @@ export function writeBlobReferences(db: Connection, memTable: MemTable): void {
   const releasePruned = `DELETE FROM blob_hold WHERE address = ? AND letter = '' AND seq <= ?
     AND hash NOT IN (SELECT value FROM json_each(?))`
   for (const address of memTable.bases.keys()) {
-    const base = memTable.baseOf(address)
+    const base = memTable.historyBaseOf(address)
     if (base !== undefined)
       db.run(releasePruned, address, base.seq, JSON.stringify(blobHashesIn(base.record)))
   }

@@ -55,7 +55,7 @@ export class RowRemoval {
   prunings(memTable: MemTable): Step[] {
     // A base is an actor's record after its last pruned entry. It is undefined if the actor was removed since.
     return [...memTable.bases.keys()].flatMap(address => {
-      const base = memTable.baseOf(address)
+      const base = memTable.historyBaseOf(address)
       return base === undefined ? [] : () => this.#prune(address, base)
     })
   }
