@@ -1,11 +1,6 @@
 /**
  * Reads the event log of a cluster from the stream `EVENTS`, into which the servers copy the events from the commit
- * log. An offset in this event log has four parts:
- * 1. The incarnation of the commit log.
- * 2. The event's sequence in the commit log. These two give the order, and identify an event that was copied twice.
- * 3. The event's sequence in `EVENTS`, which says where to continue reading.
- * 4. The second in which `EVENTS` was created. The third part is valid only for that stream, so a recreated stream is
- *    read from its beginning.
+ * log. stream-offset.ts describes its offsets.
  */
 
 import { DeliverPolicy, type JsMsg, type StreamInfo } from '@nats-io/jetstream'
@@ -15,7 +10,6 @@ import { encodeToken, parentOf } from '#actors/model/address.js'
 import type { Clock } from '#actors/ports/clock.js'
 import {
   type EventPage,
-  eventIdOf,
   inShard,
   isAfter,
   type LoggedEvent,
@@ -34,6 +28,12 @@ import { isNotice, unexportedError } from '../log/omissions.js'
 import type { LogDeps } from '../log/stream-reads.js'
 import { isRestored, streamGone, streamInfo } from '../streams/check-streams.js'
 import { eventIn, sourceOf } from './events.js'
+import {
+  formatLogPosition,
+  formatStreamOffset,
+  type LogPosition,
+  parseStreamOffset,
+} from './stream-offset.js'
 
 /** What may wait for a slow reader. Beyond it the subscription is closed, and opened again when the reader has caught up. */
 const WAITING_MESSAGES_MAX = 2_000
@@ -70,7 +70,7 @@ async function* pages(request: Input<'eventLog'>, deps: Deps): AsyncGenerator<Ev
           request.unexported === 'skip' ? undefined : messages.find(message => isNewNotice(message, offset))
         if (notice !== undefined) {
           const { events } = pageOf(messages.slice(0, messages.indexOf(notice)), offset, created, deps)
-          yield { events, offset: `${positionBefore(notice)}.${notice.seq - 1}.${created}` }
+          yield { events, offset: offsetBefore(notice, created) }
           throw unexportedError(request.type)
         }
         const page = pageOf(messages, offset, created, deps)
@@ -83,17 +83,15 @@ async function* pages(request: Input<'eventLog'>, deps: Deps): AsyncGenerator<Ev
   }
 }
 
-/**
- * Returns the position in the log just before an omission notice. A notice follows its commit, so no event is there.
- */
-function positionBefore({ headers }: JsMsg): string {
+/** Returns the offset just before an omission notice. A notice follows its commit, so no event is there. */
+function offsetBefore({ headers, seq }: JsMsg, streamCreated: number): string {
   const { incarnation, sequence } = required(headers && sourceOf(headers), 'a notice was copied from the log')
-  return `${incarnation}.${sequence - 1}`
+  return formatStreamOffset({ incarnation, sequence: sequence - 1, streamSequence: seq - 1, streamCreated })
 }
 
 function isNewNotice({ headers }: JsMsg, after: string): boolean {
   const source = headers && isNotice(headers) ? sourceOf(headers) : undefined
-  return source !== undefined && isAfter(`${source.incarnation}.${source.sequence}`, after)
+  return source !== undefined && isAfter(formatLogPosition(source), after)
 }
 
 /** The sequence after which reading continues, and whether events are missing there. */
@@ -102,20 +100,20 @@ async function continuation(
   info: StreamInfo,
   deps: Deps,
 ): Promise<{ sequence: number; gap?: Pick<EventPage, 'gap' | 'lostUntil'> }> {
-  const created = createdOf(info)
-  // `stored` is the offset's sequence in `EVENTS`, and `of` is when that stream was created. There are three cases:
-  // - The stream is the same. Reading continues after `stored`.
-  // - The stream was restored from a snapshot of NATS, and reaches `stored`. It counts as continued too, but is read
-  //   from its beginning. `pageOf` drops the events that the reader already has.
+  // There are three cases:
+  // - The stream is the same. Reading continues after `streamSequence`.
+  // - The stream was restored from a snapshot of NATS, and reaches `streamSequence`. It counts as continued too, but is
+  //   read from its beginning. `pageOf` drops the events that the reader already has.
   // - The stream was recreated or truncated. It is read from its beginning, and events may be lost.
-  const [incarnation, , stored = 0, of] = parseOffset(offset)
-  const isContinued = (of === created || isRestored(info)) && stored <= info.state.last_seq
-  const sequence = of === created && isContinued ? stored : 0
+  const { incarnation, streamSequence, streamCreated } = parseStreamOffset(offset)
+  const isSameStream = streamCreated === createdOf(info)
+  const isContinued = (isSameStream || isRestored(info)) && streamSequence <= info.state.last_seq
+  const sequence = isSameStream && isContinued ? streamSequence : 0
   if (!isContinued && (await mayBeLost(offset, info, deps)))
     return { sequence, gap: { gap: true, lostUntil: Date.parse(info.created) } }
-  // The stream may have dropped messages after `stored`. That is no gap for the offset before all events, which has the
-  // incarnation 0, and asks for whatever is there.
-  return incarnation > 0 && isContinued && info.state.first_seq > stored + 1
+  // The stream may have dropped messages after `streamSequence`. That is no gap for the offset before all events, which
+  // has the incarnation 0, and asks for whatever is there.
+  return incarnation > 0 && isContinued && info.state.first_seq > streamSequence + 1
     ? { sequence, gap: { gap: true } }
     : { sequence }
 }
@@ -135,10 +133,14 @@ export async function streamPage(
   const { messages, isLast } = await fetchAfter(sequence, type, deps)
   // If the type has no further events, the offset moves to the stream's end, so that the next call need not search
   // again.
-  if (messages.length === 0)
-    return isLast
-      ? { ...end, offset: `${eventIdOf(after)}.${info.state.last_seq}.${created}` }
-      : { ...end, isLast }
+  if (messages.length === 0) {
+    const streamEnd = {
+      ...parseStreamOffset(after),
+      streamSequence: info.state.last_seq,
+      streamCreated: created,
+    }
+    return isLast ? { ...end, offset: formatStreamOffset(streamEnd) } : { ...end, isLast }
+  }
   const omitted = messages.some(message => isNewNotice(message, after)) && { gap: true }
   return { ...pageOf(messages, after, created, deps), ...omitted, ...gap, isLast }
 }
@@ -186,7 +188,7 @@ async function mayBeLost(
       ? null
       : await connection.jsm.streams.getMessage(config.name, { seq: state.first_seq })
   const source = first && sourceOf(first.header)
-  return !source || isAfter(`${source.incarnation}.${source.sequence}`, offset)
+  return !source || isAfter(formatLogPosition(source), offset)
 }
 
 /**
@@ -195,12 +197,16 @@ async function mayBeLost(
  */
 export async function endOffset(deps: Deps): Promise<string> {
   const events = await infoOf(deps, deps.layout.names.eventsStream)
-  const { incarnation, sequence } = await endOfLog(deps)
-  return `${incarnation}.${sequence}.${events.state.last_seq}.${createdOf(events)}`
+  const position = await endOfLog(deps)
+  return formatStreamOffset({
+    ...position,
+    streamSequence: events.state.last_seq,
+    streamCreated: createdOf(events),
+  })
 }
 
 /** The position of the last message in the commit log. */
-export async function endOfLog(deps: Deps): Promise<{ incarnation: number; sequence: number }> {
+export async function endOfLog(deps: Deps): Promise<LogPosition> {
   const { names, incarnation } = deps.layout
   return { incarnation, sequence: (await infoOf(deps, names.journalStream)).state.last_seq }
 }
@@ -270,16 +276,18 @@ function pageOf(messages: readonly JsMsg[], after: string, created: number, { la
   const newest = messages.at(-1)
   if (newest === undefined) return { events: [], offset: after, isLast: true }
   const events: LoggedEvent[] = []
-  let last = eventIdOf(after)
+  let last: LogPosition = parseStreamOffset(after)
+  const offsetAt = ({ incarnation, sequence }: LogPosition, streamSequence: number) =>
+    formatStreamOffset({ incarnation, sequence, streamSequence, streamCreated: created })
   for (const { headers, data, seq } of messages) {
     const source = headers && sourceOf(headers)
-    const position = source && `${source.incarnation}.${source.sequence}`
-    if (headers === undefined || position === undefined || !isAfter(position, last)) continue
-    last = position
+    if (headers === undefined || source === undefined) continue
+    if (!isAfter(formatLogPosition(source), formatLogPosition(last))) continue
+    last = source
     const address = headers.get(HEADER.address)
     if (parentOf(address) !== undefined || isNotice(headers)) continue
     events.push({
-      offset: `${position}.${seq}.${created}`,
+      offset: offsetAt(source, seq),
       address,
       seq: Number(headers.get(HEADER.seq)),
       at: Number(headers.get(HEADER.at)),
@@ -288,7 +296,7 @@ function pageOf(messages: readonly JsMsg[], after: string, created: number, { la
       ...defined({ originalId: headers.get(HEADER.originalId) || undefined }),
     })
   }
-  return { events, offset: `${last}.${newest.seq}.${created}`, isLast: newest.info.pending === 0 }
+  return { events, offset: offsetAt(last, newest.seq), isLast: newest.info.pending === 0 }
 }
 
 async function infoOf({ connection }: Deps, stream: string): Promise<StreamInfo> {
