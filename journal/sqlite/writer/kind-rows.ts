@@ -59,7 +59,8 @@ export class KindRows {
     this.#skips = SKIPS
   }
 
-  idOf(of: KindOf): number {
+  /** Returns the id of an actor's kind, and inserts the kind's row if there is none. */
+  ensureId(of: KindOf): number {
     const { address, status, version, quarantined, retrying, value, tags } = of
     const typeEnd = address.indexOf('/')
     const type = address.slice(0, typeEnd)

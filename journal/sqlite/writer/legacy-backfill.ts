@@ -70,7 +70,7 @@ export class Backfill {
     for (const row of rows) {
       if (row.kind !== null) continue
       const retrying = row.record !== null && isRetryingIn(row.record) ? 1 : 0
-      const kind = kinds.idOf({ ...row, retrying })
+      const kind = kinds.ensureId({ ...row, retrying })
       db.run('UPDATE actor SET kind = ?, retrying = ? WHERE no = ?', kind, retrying, row.no)
     }
     // If the query returned fewer than `SLICE_ROWS` rows, it has reached the end, and `last` is undefined.

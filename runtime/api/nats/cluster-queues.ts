@@ -42,11 +42,11 @@ export function queueNetwork(shard: number, client: ClusterClient, limits: Limit
     shards: client.shards,
     send: async (to, message) => {
       // A message is either a shard's note that its queues have `changed`, or a sync from the coordinator, whose grants
-      // let the shard begin attempts. With `isRead`, a request is sent to the next owner as well. That would be safe
-      // even for grants, since a shard ignores those with an old ticket, but their reply must be awaited.
-      const isRead = message.type === 'changed' || message.grants.length === 0
+      // let the shard begin attempts. Sending a request to the next owner as well would be safe even for grants,
+      // since a shard ignores those with an old ticket, but their reply must be awaited.
+      const mayGoToNextOwner = message.type === 'changed' || message.grants.length === 0
       const ask = async (): Promise<SyncReply | undefined> => {
-        const how = { timeoutMs: limits.shardAwayMsMax, isRead }
+        const how = { timeoutMs: limits.shardAwayMsMax, isRead: mayGoToNextOwner }
         const response = decodeReceived(await client.owners.ask(to, QUEUE_VERB, encode(message), how))
         const { ok, result } = response as { ok: boolean; result: SyncReply | undefined }
         if (!ok) throw errorIn(response)
@@ -54,7 +54,8 @@ export function queueNetwork(shard: number, client: ClusterClient, limits: Limit
       }
       // A grant with `leaseMs` is for a worker, which gets its attempts only through the reply. So such a sync is
       // repeated during an outage, and the shard answers a repetition with the same reply.
-      const hasLeases = !isRead && message.grants.some(({ leaseMs }) => leaseMs !== undefined)
+      const hasLeases =
+        message.type !== 'changed' && message.grants.some(({ leaseMs }) => leaseMs !== undefined)
       return hasLeases ? throughOutage(client.clock, limits, ask) : ask()
     },
   }
