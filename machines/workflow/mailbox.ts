@@ -1,9 +1,6 @@
 /**
  * The buffered events, which a workflow's code has not received, oldest first. An event that a `receive` within `all` or `race`
  * has matched is only claimed: if its result never reaches the code, the event is free again, in its place.
- *
- * `stateBytesMax` applies to a workflow's context, mailbox and output together. Although the events in the mailbox
- * count toward this limit, they never cause one of the run's steps to fail.
  */
 import { encodedLength } from '#actors/codec/codec.js'
 import type { ActorEvent } from '#actors/model/command.js'

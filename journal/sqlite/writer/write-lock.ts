@@ -2,9 +2,6 @@
  * Waits for SQLite's write lock while another program holds it, as a SQL tool with an open transaction does.
  *
  * Where the writer must not wait, the write is refused as on a full disk: nothing was written, and its callers try again later.
- *
- * A runtime with changed definitions refuses to start while another program holds the lock. A member of a cluster
- * treats a shard with a locked journal as if its disk were full.
  */
 import { SetupError } from '#actors/errors/errors.js'
 import { type Connection, isLocked, withBusyTimeout } from '../../files/database.js'

@@ -1,9 +1,4 @@
-/**
- * Writes responses and errors as JSON or MessagePack. Responses must not be cached.
- *
- * If a value fails a schema, the error lists at most 50 of its issues. The texts in an error are cut after 4,000
- * characters.
- */
+/** Writes responses and errors as JSON or MessagePack. Responses must not be cached. */
 
 import { encode, toJson, toReplyJson } from '#actors/codec/codec.js'
 import { PerdureError } from '#actors/errors/errors.js'

@@ -1,8 +1,6 @@
 /**
  * Waits until an actor applies an event that it has held, since the `until` of an `ask` counts only from then. It reads
  * the history: sending the command again could apply it twice, if the actor has forgotten its id meanwhile.
- *
- * If an `ask` times out while its event is deferred, the event stays deferred.
  */
 
 import type { Api } from '#actors/contract/contract.js'

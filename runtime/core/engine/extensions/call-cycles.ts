@@ -2,9 +2,6 @@
  * Warns of actors that wait for each other's replies to `calls`, which has no time limit by default. A cycle may cross
  * shards, so this only notes who has waited long, and asks the verb `whyEach` about them. Nothing is stored: after a
  * start, the scan of pending work notes the callers again.
- *
- * The warning covers cycles of up to six actors, and a workflow that calls its own key. If an actor waits for more than
- * 20 other actors, the check looks at the first 20, and misses a cycle through any of the others.
  */
 
 import type { Address } from '#actors/model/address.js'
