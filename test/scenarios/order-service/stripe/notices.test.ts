@@ -144,11 +144,9 @@ describe('a full refund before the charge is the release', together, () => {
       stripe.refund(intent)
       await order.deliverEvents()
       await order.reach('REFUND_FAILED', { returned: 0 })
-      await order.reach('REFUNDED', { amount: LARGE, isExternal: true })
       await order.assertCases()
-      // Nothing is left at Stripe. The entries lack the payment, which was never charged, as docs/orders/stripe.md
-      // says.
-      await order.assertBalance(-LARGE, 0)
+      assert.deepEqual([countOf(order, 'REFUNDED'), (await order.view()).refunded], [0, 0])
+      await order.assertBalance(0)
     },
   )
 })
