@@ -129,15 +129,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
       tally: tallyOf(asWorkflow, after('tally')),
       courier: courierOf(asWorkflow, after('courier')),
       payroll: payroll(outside.bank, settings, after('payroll')),
-      tab: defineMachine({
-        ...after('tab'),
-        ...migrate,
-        machine: tabMachine,
-        defer: ['NOTE', 'CLOSE'],
-        doubleClickMs: 0,
-        internalEvents: ['OPENED'],
-        cancelEvent: { type: 'CLOSE' },
-      }),
+      tab: tabOf({ ...after('tab'), ...migrate }),
       voucher: asMachine({ ...after('voucher'), ...migrate, machine: voucherMachine, unhandled: 'record' }),
       parcel: asMachine({ ...after('parcel'), ...migrate, machine: parcelMachine(outside, code) }),
       renewal: renewalOf(asMachine, after('renewal'), outside),
@@ -156,6 +148,17 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
 
   const first = ofVersion('1')
   return code.version === 1 ? first : ofVersion('2', first)
+}
+
+function tabOf(versioned: { version: string }) {
+  return defineMachine({
+    ...versioned,
+    machine: tabMachine,
+    defer: ['NOTE', 'CLOSE'],
+    doubleClickMs: 0,
+    internalEvents: ['OPENED'],
+    cancelEvent: { type: 'CLOSE' },
+  })
 }
 
 /** Each version keeps the person's name in another field. */

@@ -292,6 +292,7 @@ test('actors are found by prefix and age, newest first, and counted by state', a
     keys: ['eu.a', 'eu.b'],
     values: [],
     isIndexed: true,
+    index: 'complete',
   })
   assert.deepEqual((await request('/suggestions/order')).attributes, ['customer', 'size'])
   assert.deepEqual((await request('/suggestions/order?attribute=customer&prefix=b')).values, ['bob'])
