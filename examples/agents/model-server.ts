@@ -102,6 +102,14 @@ export const says =
     finish(response, request, {}, 'stop')
   }
 
+/** Streams some reasoning before the answer. */
+export const reasons =
+  (text: string, answer: Answer): Answer =>
+  (response, request) => {
+    if (request.stream) response.write(chunk({ delta: { reasoning_content: text } }))
+    return answer(response, request)
+  }
+
 /** The ids of the calls repeat from answer to answer, as those of some providers do. */
 export const callsTools =
   (...calls: readonly (readonly [name: string, input: object])[]): Answer =>

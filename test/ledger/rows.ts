@@ -34,6 +34,7 @@ import { sagaRows } from './saga-trouble.js'
 import { type Actor, idOf, type Request, type Scene } from './scene.js'
 import { eraseBySearch } from './searched-erasure.js'
 import { playPayroll } from './settlements.js'
+import { staffedChatRow } from './staffed-chats.js'
 import { beginWork } from './unbegun-work.js'
 import { upload } from './uploads.js'
 
@@ -696,6 +697,7 @@ const table = {
   rescheduledTimer: rescheduledTimerRow(deploys.newVersion.run, machine.crash.run),
   answers: answerRow(machine.crash.run),
   onceTool: onceToolRow(machine.crash.run),
+  staffedChat: staffedChatRow(machine.crash.run),
   payroll,
   debts,
   pause,

@@ -1,13 +1,22 @@
-/** The chat example in Chromium. The steps continue one conversation, and leave screenshots in `dist/screenshots`. */
+/** Both pages of the chat example in Chromium. The steps continue a conversation, and leave screenshots in `dist/screenshots`. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import { type AddressInfo, connect, createServer } from 'node:net'
+import { join } from 'node:path'
 import { pipeline } from 'node:stream'
 import { type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import type { Page } from 'playwright-core'
-import { type Answer, callsTools, says, startModelServer, status } from '#examples/agents/model-server.js'
+import {
+  type Answer,
+  callsTools,
+  reasons,
+  says,
+  startModelServer,
+  status,
+} from '#examples/agents/model-server.js'
 import { haltAfter } from '#test/support/agent-fixture.js'
 import { ChildProgram } from '#test/support/child-program.js'
 import { closePage, launchBrowser } from '#test/support/console/tab.js'
@@ -36,8 +45,8 @@ class Tab {
     page.on('pageerror', error => this.errors.push(error))
   }
 
-  click(name: string): Promise<void> {
-    return this.page.getByRole('button', { name, exact: true }).last().click()
+  click(name: string, role: 'button' | 'link' = 'button'): Promise<void> {
+    return this.page.getByRole(role, { name, exact: true }).last().click()
   }
 
   async send(text: string): Promise<void> {
@@ -63,14 +72,25 @@ class Tab {
   }
 }
 
-/** One address for the server and its successor: another process could take the port of a killed server. */
-async function forwardTo(t: TestContext, current: () => ChildProgram): Promise<string> {
+/**
+ * One address for the server and its successor: another process could take the port of a killed server.
+ * @param received collects all that the server sends through this address
+ */
+async function forwardTo(
+  t: TestContext,
+  current: () => ChildProgram,
+  received: string[] = [],
+): Promise<string> {
   const proxy = createServer(async socket => {
     const server = current()
     socket.on('error', () => {})
     if (!server.isRunning) return socket.destroy()
     const target = connect(Number(new URL(await server.ready()).port), '127.0.0.1')
+    const index = received.push('') - 1
     pipeline(socket, target, socket, () => socket.destroy())
+    target.on('data', data => {
+      received[index] += data
+    })
   })
   await once(proxy.listen(0, '127.0.0.1'), 'listening')
   t.after(() => void proxy.close())
@@ -79,7 +99,9 @@ async function forwardTo(t: TestContext, current: () => ChildProgram): Promise<s
 
 test('the chat page', async t => {
   await build({
-    entryPoints: ['page.tsx', 'index.html'].map(name => inDist(`../examples/agents/chat/${name}`)),
+    entryPoints: ['page.tsx', 'staff.tsx', 'style.css', 'index.html', 'staff.html'].map(name =>
+      inDist(`../examples/agents/chat/${name}`),
+    ),
     outdir: inDist('examples/agents/chat/public'),
     loader: { '.html': 'copy' },
     format: 'esm',
@@ -91,7 +113,9 @@ test('the chat page', async t => {
   const { path, remove } = temporaryDirectory()
   const start = () => new ChildProgram(SERVER, ['--data', path, '--model-url', model.url, '--port', '0'])
   let server = start()
-  const url = await forwardTo(t, () => server)
+  const received: string[] = []
+  const url = await forwardTo(t, () => server, received)
+  const staffUrl = await forwardTo(t, () => server)
   t.after(() => server.end().then(remove))
   await using browser = await launchBrowser()
   const newContext = () => browser.newContext({ viewport: { width: 760, height: 640 } })
@@ -114,6 +138,16 @@ test('the chat page', async t => {
     tabs.push(other)
     await other.page.goto(page.url())
     return other
+  }
+
+  const openStaffPage = async () => {
+    const staff = new Tab(
+      await (await browser.newContext({ viewport: { width: 960, height: 720 } })).newPage(),
+    )
+    tabs.push(staff)
+    await staff.page.goto(`${staffUrl}/staff.html`)
+    await staff.page.getByRole('link', { name: 'Needs you' }).click()
+    return staff
   }
 
   await t.test('sends a photo of 5 MB to the model', async () => {
@@ -139,11 +173,11 @@ test('the chat page', async t => {
     await tab.click('Edit')
     await tab.screenshot('edit')
     await tab.send(EDITED)
-    await page.getByText('Needs approval').waitFor()
+    await page.getByText('Waiting for our staff').waitFor()
     assert.match(lastPrompt(), /PHOTO.*Please refund/)
     assert.doesNotMatch(lastPrompt(), /crack|like this\."/)
     await page.reload()
-    await tab.shows([EDITED])
+    await tab.shows([EDITED], { isBusy: true })
     assert.ok((await page.getByAltText('teapot.jpg').getAttribute('src')) === photo)
     await tab.screenshot('approval')
   })
@@ -151,8 +185,10 @@ test('the chat page', async t => {
   await t.test('shows an answer whole and once after a reload and a kill', async () => {
     const halt = haltAfter(4)
     answers.push(says('Sorry about that, your money is coming', haltAfter(5)), says(ANSWER, halt))
-    await tab.click('Approve')
+    const staff = await openStaffPage()
+    await staff.click('Approve')
     await tab.shows([EDITED, 'Sorry about that, your money'], { isBusy: true })
+    await closePage(staff.page)
     await page.reload()
     await tab.shows([EDITED, 'Sorry about that, your money'], { isBusy: true })
     await server.end('SIGKILL')
@@ -179,10 +215,9 @@ test('the chat page', async t => {
     await closePage(second.page)
   })
 
-  await t.test('gives two tabs that send at once their own answers, and a reload both', async () => {
+  await t.test('shows both answers to two devices that send at once, also after a reload', async () => {
     const halt = haltAfter(1)
     answers.push(says('Two minutes.', halt), says('Five minutes.'))
-    // It hears nothing from the first tab, as on another device.
     const second = await open(await newContext())
     await second.shows(texts)
     await tab.send('Green tea?')
@@ -194,9 +229,9 @@ test('the chat page', async t => {
     await page.reload()
     await tab.shows([...texts, 'Green tea?', 'Two', 'Black tea?'], { isBusy: true })
     halt.resume()
-    await second.shows([...texts, 'Black tea?', 'Five minutes.'])
     texts.push('Green tea?', 'Two minutes.', 'Black tea?', 'Five minutes.')
     await tab.shows(texts)
+    await second.shows(texts)
     await closePage(second.page)
   })
 
@@ -212,14 +247,88 @@ test('the chat page', async t => {
     await tab.shows(texts)
   })
 
-  await t.test('shows a call as denied after a message in place of its approval', async () => {
-    answers.push(callsTools(['refund', { id: 'o-2', amount: 90 }]), says('All right.'))
-    await tab.send('Refund o-2')
-    await page.getByText('Needs approval').waitFor()
-    await tab.send('Never mind')
-    await page.getByText('Denied').waitFor()
-    await tab.shows([...texts, 'Refund o-2', 'Never mind', 'All right.'])
-  })
+  await t.test(
+    'a refund waits for the staff whatever the customer does, and the staff take over',
+    async () => {
+      const shown = ['Please refund order o-2.', 'Thanks! Will it take long?']
+      answers.push(
+        reasons(
+          'This could be fraud.',
+          callsTools(['findOrder', { id: 'o-2' }], ['checkRisk', { id: 'o-2' }]),
+        ),
+        reasons('It is probably no fraud.', callsTools(['refund', { id: 'o-2', amount: 80 }])),
+        says('Your refund is on its way.'),
+      )
+      await page.setViewportSize({ width: 760, height: 720 })
+      await page.emulateMedia({ colorScheme: 'light' })
+      await tab.click('New chat', 'link')
+      await page.getByText('How can we help?').waitFor()
+      await tab.send(shown[0]!)
+      await page.getByText('Waiting for our staff').waitFor()
+      await tab.send(shown[1]!)
+      await tab.shows(shown, { isBusy: true })
+      const assertRefused = async (attempt: () => Promise<void>) => {
+        await Promise.all([page.waitForResponse(response => response.status() === 409), attempt()])
+        await page.getByRole('alert').waitFor()
+        await tab.shows(shown, { isBusy: true })
+      }
+      await assertRefused(() => tab.click('Stop'))
+      await page.getByRole('button', { name: 'Edit' }).first().click()
+      await assertRefused(() => tab.send('Refund 900.'))
+      await assertRefused(() => tab.click('Regenerate'))
+      await tab.screenshot('customer-waits')
+
+      await server.end('SIGKILL')
+      server = start()
+      const [staff, colleague] = [await openStaffPage(), await openStaffPage()]
+      for (const desk of [staff, colleague])
+        await desk.page.locator('.decision').getByText(shown[1]!).waitFor()
+      assert.match((await staff.page.getByRole('log').textContent())!, /could be fraud.*riskScore: 0\.37/)
+      await staff.screenshot('staff-approves')
+      // The colleague's page does not learn of the approval in time.
+      await colleague.page.route('**/api/staff/chats/*', route =>
+        route.request().method() === 'GET' ? route.abort() : route.continue(),
+      )
+      await staff.click('Approve')
+      shown.push('Your refund is on its way.')
+      await tab.shows(shown)
+      await colleague.click('Approve')
+      await colleague.page.getByText('Too late').waitFor()
+      await closePage(colleague.page)
+
+      await staff.click('Take over')
+      await staff.page.getByText('You have this chat').waitFor()
+      shown.push('This is Ann. It takes three days.', 'Thank you, Ann.')
+      await staff.send(shown.at(-2)!)
+      await page.getByText('Ann, staff').waitFor()
+      await tab.send(shown.at(-1)!)
+      await staff.shows(shown)
+      await tab.shows(shown)
+      await staff.screenshot('staff-took-over')
+      await tab.screenshot('customer-with-staff')
+      const refunds = Object.values(JSON.parse(readFileSync(join(path, 'refunds.json'), 'utf8')))
+      assert.deepEqual(refunds.slice(1), [{ order: 'o-2', amount: 80 }])
+
+      await staff.click('Hand back')
+      await staff.page.getByText('The assistant has this chat').waitFor()
+      answers.push(
+        callsTools(['askSupervisor', { question: 'A discount despite fraud?' }]),
+        says('You get 5 %.'),
+      )
+      await tab.send('A discount?')
+      await staff.page.getByLabel('Answer for the assistant').waitFor()
+      await staff.send('Let me see.')
+      await page.getByText('Let me see.').waitFor()
+      await staff.page.getByLabel('Answer for the assistant').fill('Five, since fraud is unlikely')
+      await staff.click('Answer')
+      await tab.shows([...shown, 'A discount?', 'You get 5 %.', 'Let me see.'])
+      assert.match(lastPrompt(), /This is Ann.*Five, since/)
+
+      assert.ok(received.some(text => text.includes('Your refund is on its way')))
+      for (const secret of ['fraud', 'riskScore', '"amount"'])
+        assert.ok(!received.some(text => text.includes(secret)), `the customer has received ${secret}`)
+    },
+  )
 
   assert.deepEqual([model.requests.length, tabs.flatMap(one => one.errors)], [answers.length, []])
 })

@@ -1,7 +1,8 @@
-/** The chat page: attachments, regenerate, edit, approvals and stop. The address holds the id of the conversation. */
-import { convertFileListToFileUIParts, type FileUIPart, getToolName, isToolUIPart, type UIMessage } from 'ai'
+/** The customer's page: attachments, regenerate, edit and stop. The address holds the id of the conversation. */
+import { convertFileListToFileUIParts, type FileUIPart, type UIMessage } from 'ai'
 import { useEffect, useRef, useState } from 'react'
 import { createRoot } from 'react-dom/client'
+import { Attachment, Button, Message, staffNameOf, textOf } from './parts.js'
 import { useConversation } from './use-conversation.js'
 
 type Chat = ReturnType<typeof useConversation>
@@ -9,17 +10,7 @@ type Chat = ReturnType<typeof useConversation>
 type Draft = { text: string; files: FileUIPart[]; messageId?: string }
 
 const EMPTY: Draft = { text: '', files: [] }
-const SUGGESTIONS = ['My teapot arrived broken. Please refund order o-1.', 'How do I brew green tea?']
-const TOOL_TITLES: Record<string, string> = { findOrder: 'Look up order', refund: 'Refund' }
-const CALL_STATES = {
-  'input-streaming': 'Preparing',
-  'input-available': 'Running',
-  'approval-requested': 'Needs approval',
-  'approval-responded': 'Decided',
-  'output-available': 'Done',
-  'output-error': 'Failed',
-  'output-denied': 'Denied',
-}
+const SUGGESTIONS = ['My teapot arrived broken. Please refund order o-1.', 'Can I get a discount?']
 
 function Page({ id }: { id: string }) {
   const chat = useConversation(id)
@@ -43,9 +34,12 @@ function Page({ id }: { id: string }) {
             </div>
           )}
           {chat.messages.map(message => (
-            <Message key={message.id} chat={chat} message={message} edit={setDraft} />
+            <Message key={message.id} message={message}>
+              <Actions chat={chat} message={message} edit={setDraft} />
+            </Message>
           ))}
           {chat.isAnswering && <div className="typing">● ● ●</div>}
+          {chat.refusal && <div role="alert">Sorry, {chat.refusal}.</div>}
           {chat.error && (
             <div role="alert">
               {chat.error.message} <Button label="Retry" onClick={chat.retry} />
@@ -58,54 +52,13 @@ function Page({ id }: { id: string }) {
   )
 }
 
-function Message({ chat, message, edit }: { chat: Chat; message: UIMessage; edit(draft: Draft): void }) {
+function Actions({ chat, message, edit }: { chat: Chat; message: UIMessage; edit(draft: Draft): void }) {
   const { id: messageId, role, parts } = message
-  const text = parts.map(part => (part.type === 'text' ? part.text : '')).join('')
-  const files = parts.filter(part => part.type === 'file')
-  return (
-    <article className={role}>
-      {parts.map((part, index) => (
-        <Part key={index} chat={chat} part={part} />
-      ))}
-      <footer>
-        {role === 'user' ? (
-          <Button label="Edit" disabled={chat.isBusy} onClick={() => edit({ text, files, messageId })} />
-        ) : (
-          <Button label="Regenerate" disabled={chat.isBusy} onClick={() => chat.regenerate({ messageId })} />
-        )}
-      </footer>
-    </article>
-  )
-}
-
-function Part({ chat, part }: { chat: Chat; part: UIMessage['parts'][number] }) {
-  if (part.type === 'text') return <p>{part.text}</p>
-  if (part.type === 'file') return <Attachment file={part} />
-  if (!isToolUIPart(part)) return null
-  const decide = (approved: boolean) => chat.addToolApprovalResponse({ id: part.approval!.id, approved })
-  const fields = Object.entries(part.input ?? {}).map(([name, value]) => `${name}: ${value}`)
-  return (
-    <aside className={part.state}>
-      <b>{TOOL_TITLES[getToolName(part)] ?? getToolName(part)}</b>
-      <span>{fields.join(', ')}</span>
-      <small title={part.errorText}>{CALL_STATES[part.state]}</small>
-      {part.state === 'approval-requested' && (
-        <div>
-          <Button label="Approve" className="primary" disabled={chat.isBusy} onClick={() => decide(true)} />
-          <Button label="Deny" disabled={chat.isBusy} onClick={() => decide(false)} />
-        </div>
-      )}
-    </aside>
-  )
-}
-
-function Attachment({ file: { mediaType, url, filename = 'Attachment' } }: { file: FileUIPart }) {
-  if (mediaType.startsWith('image/')) return <img src={url} alt={filename} />
-  return (
-    <a className="file" href={url} download={filename}>
-      {filename}
-    </a>
-  )
+  if (staffNameOf(message) !== undefined) return null
+  if (role !== 'user')
+    return <Button label="Regenerate" disabled={chat.isPosting} onClick={() => chat.regenerate(messageId)} />
+  const draft = { text: textOf(message), files: parts.filter(part => part.type === 'file'), messageId }
+  return <Button label="Edit" disabled={chat.isPosting} onClick={() => edit(draft)} />
 }
 
 function Composer({
@@ -120,7 +73,7 @@ function Composer({
   const { text, files, messageId } = draft
   const field = useRef<HTMLTextAreaElement>(null)
   const picker = useRef<HTMLInputElement>(null)
-  const canSend = !chat.isBusy && (text.trim() !== '' || files.length > 0)
+  const canSend = !chat.isPosting && (text.trim() !== '' || files.length > 0)
   useEffect(() => void (messageId && field.current?.focus()), [messageId])
 
   function send(event: React.SyntheticEvent) {
@@ -175,21 +128,10 @@ function Composer({
             event.key === 'Enter' && !event.shiftKey && !event.nativeEvent.isComposing && send(event)
           }
         />
-        {chat.isAnswering ? (
-          <Button key="stop" label="Stop" onClick={chat.stop} />
-        ) : (
-          <Button key="send" label="Send" className="primary" disabled={!canSend} onClick={send} />
-        )}
+        {chat.isAnswering && <Button label="Stop" onClick={chat.stop} />}
+        <Button label="Send" className="primary" disabled={!canSend} onClick={send} />
       </div>
     </form>
-  )
-}
-
-function Button({ label, ...props }: { label: string } & React.ComponentProps<'button'>) {
-  return (
-    <button type="button" {...props}>
-      {label}
-    </button>
   )
 }
 

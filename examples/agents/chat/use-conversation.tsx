@@ -1,29 +1,42 @@
-/** `useChat` with what a real page adds: it loads the stored messages, reconnects, and follows what other tabs send. */
+/** `useChat` with what a real page adds: it loads the stored messages, reconnects, and follows what others write. */
 import { useChat } from '@ai-sdk/react'
-import { DefaultChatTransport, lastAssistantMessageIsCompleteWithApprovalResponses } from 'ai'
-import { useEffect, useMemo, useState } from 'react'
+import { DefaultChatTransport, type UIMessage } from 'ai'
+import { useEffect, useRef, useState } from 'react'
 
 const RECONNECT_MS = 1_000
 const pause = () => new Promise(resolve => setTimeout(resolve, RECONNECT_MS))
-const isDisconnect = (error: unknown) => error instanceof TypeError
+const isDisconnect = (error: unknown): boolean => error instanceof TypeError
+
+/** The server has refused a stop, an edit or a regeneration, because it would undo the work of the staff. */
+class Refused extends Error {}
 
 export function useConversation(id: string) {
   const api = `/api/chat/${id}`
-  const tabs = useMemo(() => new BroadcastChannel(api), [api])
   const [isOffline, setOffline] = useState(false)
   const [isStale, setStale] = useState(true)
   const [isLoading, setLoading] = useState(false)
+  const [isPosting, setPosting] = useState(false)
+  /** Set if stored messages were merged with a stream. They are loaded once more when that stream has ended. */
+  const [isMerged, setMerged] = useState(false)
   const [loadError, setLoadError] = useState<Error>()
+  const [refusal, setRefusal] = useState<string>()
 
   /** Repeats a request until it reaches the server. A message that arrives twice is answered once. */
   const request: typeof fetch = async (url, init) => {
     for (;;) {
       const response = await fetch(url, init).catch(() => init?.signal?.throwIfAborted())
       setOffline(!response)
-      if (response?.ok && init?.method === 'POST') tabs.postMessage('changed')
+      if (response && init?.method === 'POST') setPosting(false)
+      if (response?.status === 409) throw new Refused(await response.text())
       if (response) return response
       await pause()
     }
+  }
+
+  function onError(error: Error) {
+    if (error instanceof Refused) setRefusal(error.message)
+    // Before an edit or a regeneration, `useChat` has removed messages that the server has kept.
+    if (error instanceof Refused || isDisconnect(error)) setStale(true)
   }
 
   const chat = useChat({
@@ -36,32 +49,42 @@ export function useConversation(id: string) {
         body: { messages: messages.slice(-2), trigger, messageId },
       }),
     }),
-    sendAutomaticallyWhen: lastAssistantMessageIsCompleteWithApprovalResponses,
-    onError: error => isDisconnect(error) && setStale(true),
+    onError,
   })
-  const isAnswering = chat.status === 'submitted' || chat.status === 'streaming'
+  const isAnswering = isPosting || chat.status === 'submitted' || chat.status === 'streaming'
+  const isAnsweringNow = useRef(isAnswering)
+  isAnsweringNow.current = isAnswering
 
   async function load() {
     if (isDisconnect(chat.error)) await pause()
     const response = await request(`${api}?messages=100`)
     if (!response.ok) throw new Error(await response.text())
-    chat.setMessages(await response.json())
-    await chat.resumeStream()
+    const stored: UIMessage[] = await response.json()
+    const isStreaming = isAnsweringNow.current
+    setMerged(isStreaming)
+    chat.setMessages(shown => (isStreaming ? merged(shown, stored) : stored))
+    if (!isStreaming) void chat.resumeStream()
   }
 
-  /** A message denies the calls that wait for approval, but its stream cannot update the answer before it. */
-  async function sendMessage(message: Parameters<typeof chat.sendMessage>[0]) {
-    const wasWaiting = chat.messages
-      .at(-1)
-      ?.parts.some(part => 'approval' in part && part.state === 'approval-requested')
-    await chat.sendMessage(message)
-    if (wasWaiting) setStale(true)
+  /** Closes the open stream before a new request, since a browser allows only a few connections to one server. */
+  async function post(send: () => Promise<void>) {
+    setRefusal(undefined)
+    setPosting(true)
+    await chat.stop()
+    await send()
   }
 
   useEffect(() => {
-    tabs.onmessage = () => setStale(true)
-    if (!isStale || isLoading || isAnswering) return
+    const changes = new EventSource(`${api}/changes`)
+    changes.onmessage = () => setStale(true)
+    return () => changes.close()
+  }, [api])
+
+  const needsLoad = isStale || (isMerged && !isAnswering)
+  useEffect(() => {
+    if (!needsLoad || isLoading || isPosting) return
     setStale(false)
+    setMerged(false)
     setLoading(true)
     setLoadError(undefined)
     load()
@@ -69,15 +92,29 @@ export function useConversation(id: string) {
       .finally(() => setLoading(false))
   })
 
+  const isExplained = isDisconnect(chat.error) || chat.error instanceof Refused
   return {
-    ...chat,
-    sendMessage,
+    messages: chat.messages,
+    sendMessage: (message: Parameters<typeof chat.sendMessage>[0]) => post(() => chat.sendMessage(message)),
+    regenerate: (messageId: string) => post(() => chat.regenerate({ messageId })),
     isOffline,
     isAnswering,
-    isBusy: isStale || isLoading || isAnswering,
-    error: loadError ?? (isDisconnect(chat.error) ? undefined : chat.error),
-    retry: () => (loadError ? setStale(true) : chat.regenerate()),
+    isPosting,
+    isBusy: needsLoad || isLoading || isAnswering,
+    refusal,
+    error: loadError ?? (isExplained ? undefined : chat.error),
+    retry: () => (loadError ? setStale(true) : post(chat.regenerate)),
     // The `stop` of `useChat` only closes the stream.
-    stop: () => request(api, { method: 'DELETE' }),
+    stop: () => request(api, { method: 'DELETE' }).catch(onError),
   }
+}
+
+/** Returns the stored messages, together with what the page has been streamed and the server has not stored yet. */
+function merged(shown: UIMessage[], stored: UIMessage[]): UIMessage[] {
+  const stepsOf = ({ parts }: UIMessage) => parts.filter(part => part.type === 'step-start').length
+  const newest = stored.map(
+    message => shown.find(other => other.id === message.id && stepsOf(other) > stepsOf(message)) ?? message,
+  )
+  const lastStored = shown.findLastIndex(message => stored.some(other => other.id === message.id))
+  return [...newest, ...shown.slice(lastStored + 1)]
 }

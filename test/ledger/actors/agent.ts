@@ -75,6 +75,32 @@ export function refundingAgent({ unkeyedRefunds }: Outside): AnyDefinition {
   return defineAgent({ type: 'refunder', version: '1', model, tools: { refund } })
 }
 
+/** A conversation that asks for a refund after its first message. The refund needs an approval. */
+export function helpdeskAgent(outside: Outside): AnyDefinition {
+  const refund = tool({
+    inputSchema: z.object({}),
+    execute: (_, options) =>
+      outside.call(`${toolScope(options).actor.key}.tool`, options.toolCallId, {
+        signal: options.abortSignal!,
+      }),
+  })
+  const model = new MockLanguageModelV4({
+    doGenerate: async ({ prompt }) =>
+      prompt.length === 1
+        ? generated({ type: 'tool-call', toolCallId: 'refund', toolName: 'refund', input: '{}' })
+        : generated({ type: 'text', text: 'done' }),
+  })
+  const toolApproval = { refund: 'user-approval' } as const
+  return defineAgent({
+    type: 'helpdesk',
+    version: '1',
+    model,
+    stream: false,
+    tools: { refund },
+    toolApproval,
+  })
+}
+
 const echoModel = () =>
   new MockLanguageModelV4({
     doGenerate: async ({ prompt }) => generated({ type: 'text', text: Object(prompt[0]?.content[0]).text }),

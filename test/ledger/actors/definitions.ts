@@ -11,7 +11,7 @@ import {
   workflow,
 } from 'perdure'
 import type { Outside } from '../outside.js'
-import { echoAgent, echoMachine, payingAgent, refundingAgent } from './agent.js'
+import { echoAgent, echoMachine, helpdeskAgent, payingAgent, refundingAgent } from './agent.js'
 import { errandWorkflow } from './errand.js'
 import { billMachine, invoiceParts } from './invoice.js'
 import {
@@ -46,6 +46,7 @@ export type Definitions = Record<
   | 'echo'
   | 'thinker'
   | 'refunder'
+  | 'helpdesk'
   | 'teller'
   | 'charge'
   | 'tab'
@@ -110,6 +111,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
       }),
       echo: old?.echo ?? echoAgent(),
       thinker: old?.thinker ?? echoMachine(),
+      helpdesk: old?.helpdesk ?? helpdeskAgent(outside),
       refunder: old?.refunder ?? refundingAgent(outside),
       errand: old?.errand ?? errandWorkflow(outside),
       teller: asWorkflow({

@@ -1,0 +1,75 @@
+/** The routes of the staff's page. They show everything of a chat, so a real server lets only its staff use them. */
+import { Hono } from 'hono'
+import { csrf } from 'hono/csrf'
+import type { Runtime } from 'perdure'
+import { chatMessages } from 'perdure/agents'
+import { z } from 'zod'
+import { type defineSupport, handover } from './actors.js'
+
+/** A real server takes the name from the login. */
+const STAFF_NAME = 'Ann'
+const TOO_LATE = 'Too late: this call no longer waits. A colleague has decided it, or its time has run out.'
+
+const toolCallId = z.string()
+const text = z.string().trim().min(1)
+const action = z.discriminatedUnion('type', [
+  z.object({ type: z.literal('decide'), toolCallId, approved: z.boolean() }),
+  z.object({ type: z.literal('answer'), toolCallId, text }),
+  z.object({ type: z.literal('reply'), id: z.string(), text }),
+  z.object({ type: z.literal('handOver'), isWithStaff: z.boolean() }),
+])
+
+export function staffRoutes(runtime: Runtime, support: ReturnType<typeof defineSupport>): Hono {
+  const routes = new Hono().use(csrf())
+
+  routes.get('/chats', async context => {
+    const chats = []
+    for await (const { key, value } of runtime.list(support, { order: 'newest', limit: 50 }))
+      chats.push({ id: key, isWaiting: value === 'waiting' })
+    return context.json(chats)
+  })
+
+  routes.get('/chats/:id', async context => {
+    const id = context.req.param('id')
+    const chat = runtime.actor(support, id)
+    const snapshot = await chat.getSnapshot()
+    if (snapshot === undefined) return context.text('There is no such chat.', 404)
+    const isWithStaff = (await runtime.actor(handover, id).getSnapshot())?.context.isWithStaff ?? false
+    // The page polls, and the messages may have large files. So an unchanged chat is not sent again.
+    const version = `"${snapshot.seq}-${isWithStaff}"`
+    context.header('etag', version)
+    context.header('cache-control', 'private, no-cache')
+    if (context.req.header('if-none-match') === version) return context.body(null, 304)
+    return context.json({
+      messages: await chatMessages(chat, { last: 100, atSeq: snapshot.seq }),
+      waiting: snapshot.context.waiting,
+      isWithStaff,
+    })
+  })
+
+  routes.post('/chats/:id', async context => {
+    const id = context.req.param('id')
+    const chat = runtime.actor(support, id)
+    const { data: posted, error } = action.safeParse(await context.req.json().catch(() => undefined))
+    if (posted === undefined) return context.text(z.prettifyError(error), 400)
+    if (posted.type === 'handOver') {
+      await runtime.actor(handover, id).ask({ type: 'set', isWithStaff: posted.isWithStaff })
+      return context.body(null, 204)
+    }
+    if (posted.type === 'reply') {
+      const parts = [{ type: 'text', text: posted.text } as const]
+      const message = { id: posted.id, role: 'assistant', metadata: { by: STAFF_NAME }, parts } as const
+      await chat.ask({ type: 'MESSAGE', mode: 'append', message })
+      return context.body(null, 204)
+    }
+    const { toolCallId } = posted
+    const { handled } = await chat.ask(
+      posted.type === 'decide'
+        ? { type: 'TOOL_APPROVAL', toolCallId, approved: posted.approved, by: STAFF_NAME }
+        : { type: 'TOOL_OUTPUT', toolCallId, output: posted.text },
+    )
+    return handled ? context.body(null, 204) : context.text(TOO_LATE, 409)
+  })
+
+  return routes
+}

@@ -1,0 +1,46 @@
+/**
+ * While a refund waits for the staff, the customer writes twice and the staff reply. Then the process crashes. The refund
+ * must still wait and be paid once, and each message must be in the conversation once.
+ */
+import { chatMessages } from 'perdure/agents'
+import type { Row } from './rows.js'
+
+const EXPECTED = 'question assistant correction reply thanks assistant'
+
+export function staffedChatRow(crash: Row['run']): Row {
+  return {
+    weight: 0.5,
+    hosts: ['virtual', 'directory'],
+    needsNewNames: true,
+    async run(scene, draw) {
+      const { host, outside, findings } = scene
+      const key = scene.newId('helpdesk')
+      const chat = () => host.client.actor(host.definitions.helpdesk, key)
+      const write = (id: string, role: string, mode: string) =>
+        host.awaited(
+          chat().ask({ type: 'MESSAGE', mode, message: { id, role, parts: [{ type: 'text', text: key }] } }),
+        )
+      // Late responses may hold all slots.
+      await host.awaited(outside.repair(host.client))
+      await write('question', 'user', 'steer')
+      const { context } = await host.awaited(chat().waitFor('#waiting'))
+      await write('correction', 'user', 'steer')
+      await write('reply', 'assistant', 'append')
+      await write('thanks', 'user', 'steer')
+      const crashed = await crash(scene, draw)
+      // The customer's page repeats its last request.
+      await write('thanks', 'user', 'steer')
+      const approval = { type: 'TOOL_APPROVAL', toolCallId: context.waiting[0].toolCallId, approved: true }
+      const { handled } = await host.awaited(chat().ask(approval))
+      await host.awaited(chat().waitFor('idle'))
+      const keys = new Set(outside.calls.filter(({ step }) => step === `${key}.tool`).map(call => call.key))
+      if (!handled || keys.size !== 1)
+        findings.push(`promise 2: helpdesk/${key} has refunded ${keys.size} times`)
+      const messages = await host.awaited(chatMessages<{ id: string; role: string }>(chat() as never))
+      const found = messages.map(({ id, role }) => (id.startsWith('answer-') ? role : id)).join(' ')
+      if (found !== EXPECTED) findings.push(`promise 1: helpdesk/${key} has the messages ${found}`)
+      await host.awaited(chat().cancel('the chat is closed'))
+      return `the outside world recovers, and the refund of helpdesk/${key} waits for the staff while ${crashed}`
+    },
+  }
+}

@@ -1,0 +1,21 @@
+/** A member that runs the agent of the chat example. Argument: its setting as JSON. The model's id is the member's name. */
+import { appendFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { defineSupport } from '#examples/agents/chat/actors.js'
+import { modelAt } from '#examples/agents/model-server.js'
+import { createRuntime } from '#runtime/index.js'
+import { testLimits } from './timeouts.js'
+
+const { directory, cluster, modelUrl } = JSON.parse(process.argv[2]!)
+const support = defineSupport(modelAt(modelUrl, cluster.member), order => {
+  appendFileSync(join(directory, 'refunds'), `${order}\n`)
+  return 'refunded'
+})
+await createRuntime({
+  actors: [support],
+  path: join(directory, cluster.member),
+  control: false,
+  limits: testLimits,
+  cluster,
+})
+process.stdout.write('ready\n')
