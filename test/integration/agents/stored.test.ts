@@ -13,6 +13,8 @@ import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.j
 import { createRuntime } from '#runtime/index.js'
 import { clockFrom, unpack } from '#test/released/archives.js'
 import { agentFixture } from '#test/support/agent-fixture.js'
+import { textOfMessages } from '#test/support/chat-page.js'
+import { staffReply } from '#test/support/chat-route.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 
 // The archive is a data directory with two agents of this definition: one has ended, one waits for the approval of 2 + 2.
@@ -148,6 +150,31 @@ test('conversations that were stored in format 5 continue by the present rules, 
     [[20], [80, 80, 80], undefined],
   )
   assert.deepEqual(verifyJournal(runtime.shard.journal, bindings, limits).differences, [])
+})
+
+// Release 1.5 has stored this conversation, and has ignored the field `mode` of its messages: `append` for m1 and for an
+// assistant's message, `dark` for the message that m2 has replaced, `queue` for m4, which has interrupted the call of m3,
+// and `steer` for m5, which is queued behind the call of m4.
+test('a conversation that was stored in format 11 replays without its modes, and takes new ones', async t => {
+  await using server = await startModelServer([says('a4'), says('a5')])
+  const clerk = defineAgent({
+    type: 'clerk',
+    version: '1',
+    model: modelAt(server.url),
+    tools: { pay: tool({ inputSchema: z.object({}), execute: () => 'paid' }) },
+    toolApproval: { pay: 'user-approval' },
+  })
+  const path = unpack(t, 'formats/agents-format-11.tar.gz')
+  await using runtime = (await createRuntime({ actors: [clerk], path })) as EmbeddedRuntime
+  const chat = runtime.actor(clerk, 'c')
+  const { snapshot } = await chat.ask(staffReply('reply', 'Ann here'))
+  const { toolCallId } = snapshot.context.waiting[0]!
+  await chat.ask({ type: 'TOOL_APPROVAL', toolCallId, approved: true }, { until: 'idle' })
+  assert.equal(
+    textOfMessages(await chatMessages(chat)),
+    'm1 | a1 | m2 | a3 | m3 | [output-denied] | m4 | [output-available]a4 | m5 | a5 | Ann here',
+  )
+  assert.deepEqual(verifyJournal(runtime.shard.journal, new Bindings([clerk]), limits).differences, [])
 })
 
 test('the call of an answer tool that began to wait in format 5 gets its output', async t => {

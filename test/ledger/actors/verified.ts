@@ -7,3 +7,4 @@ const all = definitions(new Outside(), code, settings)
 
 export const { order, job, teller, wallet, shipment, account, tab, thinker, bill, renewal, dossier } = all
 export const { errand, charge, tally, voucher, invoice, parcel, payroll, courier, letter, echo } = all
+export const { helpdesk } = all
