@@ -63,7 +63,7 @@ test('the notes of an upgrade and of a batch reach a member that does not own th
     assert.match((await member.actor(next, key).upgrade()).notes?.[0]?.message ?? '', /keeps its time/)
   const batch = await member.batch('rest', next, { version: '1' }, { upgrade: true })
   assert.deepEqual(
-    (await batch.output()).notes?.map(({ actors }) => actors),
+    (await batch.waitFor('done')).context.notes?.map(({ actors }) => actors),
     [2],
   )
 })

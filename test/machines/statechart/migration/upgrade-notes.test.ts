@@ -161,8 +161,8 @@ test('the preview names a kept timer, a batch counts such actors across its page
   assert.deepEqual(warnings, [])
 
   const batch = await runtime.batch('all', next, { version: '1' }, { upgrade: true })
-  const { applied, notes = [] } = await batch.output()
-  assert.equal(applied, 120)
+  assert.deepEqual(await batch.output(), { matched: 120, applied: 120, skipped: 0, failed: 0 })
+  const { notes = [] } = (await batch.getSnapshot())!.context
   assert.deepEqual(
     notes.map(({ actors, actor }) => [actors, actor]),
     [[60, 'subscription/s-101']],
