@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { z } from 'zod'
 import { renamedClassesIn } from '#actors/errors/renamed-classes.js'
 import { activity, createRuntime, defineWorkflow, NonRetryableError } from '#runtime/index.js'
 
@@ -91,6 +92,7 @@ async function afterRenaming(before: ErrorClass, after: ErrorClass, isListed: bo
     const order = defineWorkflow({
       type: 'order',
       version: '1',
+      events: { REVIEWED: z.object({}) },
       actors: { charge: activity(() => Promise.reject(new Declined()), { retry }) },
       *run({ charge, receive }) {
         let isDeclined = false

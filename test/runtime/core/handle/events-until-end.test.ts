@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { z } from 'zod'
 import { limits } from '#actors/limits/limits.js'
 import { defineWorkflow } from '#runtime/index.js'
 import { ALL, eventsUntilEndContract, importing, pagesIn } from '#test/contracts/events-until-end.contract.js'
@@ -47,6 +48,7 @@ test('the stream of a child ends with the child', async () => {
   const parent = defineWorkflow({
     type: 'parent',
     version: '1',
+    events: { NEVER: z.object({}) },
     actors: { importing },
     *run({ importing, receive }) {
       yield* importing()
