@@ -30,7 +30,7 @@ import {
   workflow,
 } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertRefolds, deadLetters, gate, listeningLogger } from '#test/support/engine-fixture.js'
+import { assertReplays, deadLetters, gate, listeningLogger } from '#test/support/engine-fixture.js'
 import { until } from '#test/support/until.js'
 
 const quiet = { warn() {}, error() {} }
@@ -120,7 +120,7 @@ test('a child keeps its edition, and a bare machine or activity takes that of it
       parent.type.startsWith('waits'),
       parent.type,
     )
-  assertRefolds(rt)
+  assertReplays(rt)
   const fingerprintWith = (job: AnyActorLogic | AnyDefinition) => calling('p', job)[behavior].fingerprint
   assert.equal(fingerprintWith(newer), fingerprintWith(older))
   assert.equal(fingerprintWith(each(older)), fingerprintWith(each(machine)))
@@ -167,7 +167,7 @@ test('a plain promise has no time limit, and is repeated after a crash but not a
   reply.open()
   await assert.rejects(rt.actor(order, 'a').output(), /504/)
   assert.equal(calls, 2)
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 class Declined extends Error {}
@@ -278,7 +278,7 @@ test('a listed class and NonRetryableError are instances in catch and onError, a
     const rt = open(t, definition)
     await rt.actor(definition, 'a').start(undefined)
     assert.equal(await rt.actor(definition, 'a').output(), true)
-    assertRefolds(rt)
+    assertReplays(rt)
   }
 })
 
@@ -332,7 +332,7 @@ test('a second start with another input and an event for an ended actor are refu
     deadLetters(rt).map(({ error }) => error.code),
     ['NotHandled'],
   )
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('a second start is a repeat if its schema makes the same input of it', async t => {
@@ -359,7 +359,7 @@ test('an event can be sent again exactly while a reset has undone it', async t =
     await rt.crash()
     assert.equal(await isDuplicate(), expected, `after resets to ${resets}`)
   }
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 for (const hold of ['pause', 'quarantine'])
@@ -396,7 +396,7 @@ for (const hold of ['pause', 'quarantine'])
       charged,
       orders.map(() => 'patient'),
     )
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
 test('an attempt that has timed out keeps its place until it returns or a minute has passed, and repeated timeouts give advice', async t => {
@@ -420,7 +420,7 @@ test('an attempt that has timed out keeps its place until it returns or a minute
   await until(() => ends.length === 3 || undefined)
   ends[2]!()
   await rt.actor(report, 'a').output()
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('an attempt that has timed out on a worker keeps its slot until it returns', async t => {

@@ -7,7 +7,7 @@ import { type TestContext, test } from 'node:test'
 import type { ProblemsReply } from '#actors/contract/problems.js'
 import { type Client, createRuntime, type PerdureError } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertRefolds, historyOf } from '#test/support/engine-fixture.js'
+import { assertReplays, historyOf } from '#test/support/engine-fixture.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { DEPRECATED_NAMES, type Names } from '#test/support/names.js'
 import { faultTestLimits, NEVER_MS, testLimits } from '#test/support/timeouts.js'
@@ -301,7 +301,7 @@ async function inVirtualTime(t: TestContext, subject: Subject, { shape, upgrade,
     advance: (ms: number) => client.advance(ms),
     stop: unsupported,
     takeOver: unsupported,
-    check: () => void assertRefolds(client),
+    check: () => void assertReplays(client),
   }
 }
 

@@ -10,7 +10,7 @@ import {
   defineMachine,
   defineWorkflow,
 } from '#runtime/index.js'
-import { assertRefolds, engineFixture } from '#test/support/engine-fixture.js'
+import { assertReplays, engineFixture } from '#test/support/engine-fixture.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { testLimits } from '#test/support/timeouts.js'
 
@@ -129,7 +129,7 @@ test('neither a sender nor an activity can change a value that it has given or g
   await rt.advance('1m')
   assert.deepEqual(inputs, [['book'], ['book']])
   assert.equal((await actor.getSnapshot())?.value, 'packed')
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 for (const [name, options] of [

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
 import { sendTo, setup } from 'xstate'
 import { type AnyDefinition, activity, defineMachine, defineWorkflow, each, starts } from '#runtime/index.js'
-import { assertNoFailedSteps, assertRefolds, engineFixture, entriesAt } from '#test/support/engine-fixture.js'
+import { assertNoFailedSteps, assertReplays, engineFixture, entriesAt } from '#test/support/engine-fixture.js'
 
 const [MINUTE, DAY] = [60_000, 86_400_000]
 const act = activity(
@@ -78,7 +78,7 @@ suite('a child workflow', () => {
       await runtime.crash()
       await runtime.advance(1)
       assert.deepEqual([calls(), await parent.output()], [['release b'], 'cancelled'])
-      assertRefolds(runtime)
+      assertReplays(runtime)
     })
 
     test(`as ${how}: makes that race throw the error of its finally block`, async t => {
@@ -88,7 +88,7 @@ suite('a child workflow', () => {
       await parent.send({ type: 'CANCEL' })
       await runtime.advance(MINUTE)
       await assert.rejects(parent.output(), /the release failed/)
-      assertRefolds(runtime)
+      assertReplays(runtime)
     })
   }
 
@@ -140,7 +140,7 @@ suite('a child workflow', () => {
     await runtime.advance(MINUTE)
     assert.deepEqual(calls(), ['HELLO at 0', 'release at 0', 'HELLO at 2000'])
     assertNoFailedSteps(runtime)
-    assertRefolds(runtime)
+    assertReplays(runtime)
   })
 
   test('keeps its ended parent from expiring until the clean-up is done', async t => {
@@ -265,7 +265,7 @@ suite('an each that loses a race', () => {
       await runtime.crash()
       await runtime.advance(DAY)
       assert.deepEqual([calls().sort(), await parent.output()], [['release a', 'release b'], 'cancelled'])
-      assertRefolds(runtime)
+      assertReplays(runtime)
     })
 
     test(`of ${how} workflows: throws the error of a finally block`, async t => {
@@ -273,7 +273,7 @@ suite('an each that loses a race', () => {
       await runtime.advance(MINUTE)
       await assert.rejects(parent.output(), /the release failed/)
       assert.deepEqual(calls().sort(), ['release b', 'release broken'])
-      assertRefolds(runtime)
+      assertReplays(runtime)
     })
   }
 
@@ -317,7 +317,7 @@ suite('a reset during the clean-up of a cancelled actor', () => {
     await reset()
     await reset()
     assert.equal((await started.getSnapshot())?.status, 'active')
-    assertRefolds(runtime)
+    assertReplays(runtime)
   })
 
   test('is refused for a started machine that has received its cancelEvent', async t => {
@@ -363,7 +363,7 @@ suite('a reset during the clean-up of a cancelled actor', () => {
     await parent.send({ type: 'CANCEL' })
     await runtime.advance(MINUTE)
     assert.deepEqual([calls(), await parent.output()], [['release b', 'release b'], 'cancelled'])
-    assertRefolds(runtime)
+    assertReplays(runtime)
   })
 })
 

@@ -94,7 +94,7 @@ export function sendUnawaited(
 }
 
 /** Asserts that replaying each actor's entries gives its committed record. Returns the number of entries replayed. */
-export function assertRefolds(rt: VirtualTimeRuntime): number {
+export function assertReplays(rt: VirtualTimeRuntime): number {
   const { bindings, service, shard } = rt.engine
   const { differences, entries } = verifyJournal(shard.journal, bindings, service.limits)
   assert.deepEqual(differences, [])

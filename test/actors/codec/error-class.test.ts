@@ -7,7 +7,7 @@ import type { ErrorValue } from '#actors/errors/errors.js'
 import { errorOf } from '#actors/errors/wire-error.js'
 import { redacted } from '#runtime/core/util/redacted-value.js'
 import { activity, defineClass, defineWorkflow, each } from '#runtime/index.js'
-import { assertRefolds, engineFixture } from '#test/support/engine-fixture.js'
+import { assertReplays, engineFixture } from '#test/support/engine-fixture.js'
 import { BOTH_NAMES } from '#test/support/names.js'
 
 class Declined extends Error {
@@ -58,7 +58,7 @@ test('a workflow catches the instance, also in a replay, and passes it on as it 
   await rt.crash()
   await rt.actor(order, 'o').send({ type: 'GO' })
   assert.deepEqual(await rt.actor(order, 'o').output(), ['visa', 'visa', 'amex'].map(expected))
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 for (const names of BOTH_NAMES)
@@ -95,7 +95,7 @@ for (const names of BOTH_NAMES)
       [['Declined', names.isDeprecated ? '402' : 402, 'visa', undefined, 'bank'], expected('amex')],
     )
     assert.match(toJson(error), /^\{"name":"Declined","message":"amex was declined","code":"402"/)
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
 test('a process without the class sees name, message and code, and passes the instance on', () => {

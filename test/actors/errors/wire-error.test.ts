@@ -7,7 +7,7 @@ import { decode, decodeReceived, encode, toErrorValue } from '#actors/codec/code
 import { errorOf, fromWireError, stepFailed, storedError, toWireError } from '#actors/errors/wire-error.js'
 import { activity, calls, each, starts } from '#runtime/index.js'
 import { fewRuns } from '#test/support/effort.js'
-import { assertRefolds, engineFixture } from '#test/support/engine-fixture.js'
+import { assertReplays, engineFixture } from '#test/support/engine-fixture.js'
 import { fieldsIn, type Generated, generatedError } from '#test/support/generated-errors.js'
 import { BOTH_NAMES, type Names } from '#test/support/names.js'
 import { until } from '#test/support/until.js'
@@ -147,5 +147,5 @@ for (const names of BOTH_NAMES)
         if (names.isDeprecated || path !== 7)
           assert.deepEqual({ index, path, error: fieldsIn(error) }, { index, path, error: kept })
     }
-    assertRefolds(rt)
+    assertReplays(rt)
   })

@@ -9,7 +9,7 @@ import type { ActorInstance } from '#runtime/core/engine/step/actor-instance.js'
 import { applyCommand } from '#runtime/core/engine/step/apply-command.js'
 import { Bindings } from '#runtime/core/engine/step/bindings.js'
 import { defineMachine } from '#runtime/index.js'
-import { assertNoFailedSteps, assertRefolds, engineFixture } from '#test/support/engine-fixture.js'
+import { assertNoFailedSteps, assertReplays, engineFixture } from '#test/support/engine-fixture.js'
 
 const kid = setup({
   types: {
@@ -128,7 +128,7 @@ for (const executor of ['compiled', 'reference'] as const)
     await runtime.advance(60_000)
     assert.equal((await heard()).length, 5)
     assertNoFailedSteps(runtime)
-    assertRefolds(runtime)
+    assertReplays(runtime)
   })
 
 /** Applies commands one at a time, as a cluster whose members read `format` would. */

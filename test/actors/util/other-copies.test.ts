@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { type AnyActorRef, assign, createMachine, sendTo } from 'xstate'
 import { UnavailableError } from '#actors/errors/errors.js'
 import * as own from '#runtime/index.js'
-import { assertNoFailedSteps, assertRefolds, engineFixture } from '#test/support/engine-fixture.js'
+import { assertNoFailedSteps, assertReplays, engineFixture } from '#test/support/engine-fixture.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 
 const other: typeof own = await import(new URL('../../../bundle/index.js', import.meta.url).href)
@@ -78,7 +78,7 @@ test('references of either copy are stored, and take events from steps and actio
       await rt.crash()
     }
     assertNoFailedSteps(rt)
-    assertRefolds(rt)
+    assertReplays(rt)
   }
 })
 
@@ -147,7 +147,7 @@ test('a catch block does not hide that a step is of another copy', async () => {
   await rt.actor(mixed, 'k').start(undefined)
   await assert.rejects(rt.actor(mixed, 'k').output(), /imported from one copy/)
   assert.equal(refunds, 0)
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test("a workflow recognizes a subclass of another copy's NonRetryableError", async () => {

@@ -16,7 +16,7 @@ import { defineMachine } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { Random } from '#test/simulation/random.js'
 import { isSoak } from '#test/support/effort.js'
-import { assertRefolds } from '#test/support/engine-fixture.js'
+import { assertReplays } from '#test/support/engine-fixture.js'
 import { SteadyClock } from '../families/walks.js'
 import { EVENTS, machineOf, Outside } from './machines.js'
 
@@ -184,7 +184,7 @@ for (const executor of ['compiled', 'reference'] as const)
         limits: { digestEvery: 1 },
       })
       for (const lane of lanes) await walk(runtime, lane, tally)
-      assertRefolds(runtime)
+      assertReplays(runtime)
     }
     t.diagnostic(JSON.stringify(tally))
     assert.ok(

@@ -8,7 +8,7 @@ import { defineAgent } from '#machines/agent/index.js'
 import { defineWorkflow, step } from '#runtime/index.js'
 import { createTestRuntime } from '#runtime/tools/testing/index.js'
 import { Deploys } from '#test/support/edited-code.js'
-import { assertRefolds, engineFixture, listeningLogger } from '#test/support/engine-fixture.js'
+import { assertReplays, engineFixture, listeningLogger } from '#test/support/engine-fixture.js'
 import { until } from '#test/support/until.js'
 
 const OK = { type: 'text', text: 'ok' }
@@ -51,7 +51,7 @@ for (const [trouble, maxRetries, statusCode, expected] of [
     await rt.actor(review, 'r').start({ prompt: 'Is this fraud?' })
     await rt.advance('1h')
     assert.deepEqual([(await rt.actor(review, 'r').getSnapshot())?.status, calls], expected)
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
 test('an answer that takes too long is not retried without end', async () => {
@@ -110,7 +110,7 @@ test('a conversation leaves out old files only if that helps, and links first', 
   assert.deepEqual(await whileRefusing(/png/), ['png,gif', 'gif', undefined])
   assert.deepEqual(await whileRefusing(/png/), ['gif', undefined])
   assert.deepEqual(await whileRefusing(/png|gif/), ['gif', '', undefined])
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('lists find a workflow by the tag of its waiting agents, once and in order', async () => {

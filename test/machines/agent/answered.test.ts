@@ -7,7 +7,7 @@ import { behavior } from '#actors/model/definition.js'
 import { type Answered, defineAgent } from '#machines/agent/index.js'
 import { generated } from '#test/ledger/actors/agent.js'
 import { Deploys } from '#test/support/edited-code.js'
-import { assertRefolds, engineFixture } from '#test/support/engine-fixture.js'
+import { assertReplays, engineFixture } from '#test/support/engine-fixture.js'
 
 /** Calls the tool that a message names, and repeats any other message. Each call takes two tokens. */
 const model = new MockLanguageModelV4({
@@ -53,7 +53,7 @@ test('a consumer group gets each answer in order and with its tokens, through an
     ],
   )
   assert.equal((await chat.getSnapshot())?.context.usage.totalTokens, 12)
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('entries replay as they were when the setting is turned on and off', async t => {

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { MockLanguageModelV4 } from 'ai/test'
 import { defineAgent, modelActivity } from '#machines/agent/index.js'
 import { defineWorkflow } from '#runtime/index.js'
-import { assertRefolds, engineFixture } from '#test/support/engine-fixture.js'
+import { assertReplays, engineFixture } from '#test/support/engine-fixture.js'
 
 test("a model's timeouts name the setting of defineAgent that gives it more time", async () => {
   const model = new MockLanguageModelV4({ doGenerate: () => new Promise(() => {}) })
@@ -19,7 +19,7 @@ test("a model's timeouts name the setting of defineAgent that gives it more time
     assert.match(text, /raise 'timeout.stepMs'/)
     assert.doesNotMatch(text, /attemptMs/)
   }
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test("a call whose total time has run out is not told to raise 'timeout.stepMs'", async () => {

@@ -5,7 +5,7 @@ import { type ToolSet, tool, type UIMessage } from 'ai'
 import { z } from 'zod'
 import { startModelServer, status } from '#examples/agents/model-server.js'
 import { defineAgent } from '#machines/agent/index.js'
-import { assertRefolds, engineFixture, listeningLogger } from '#test/support/engine-fixture.js'
+import { assertReplays, engineFixture, listeningLogger } from '#test/support/engine-fixture.js'
 import { FORMATS, type Item } from '#test/support/provider-formats.js'
 
 type Provider = keyof typeof FORMATS
@@ -60,7 +60,7 @@ async function startChat(t: TestContext, first: Provider, chooser = 'prepareCall
     const before = requests.length
     const { snapshot } = await rt.actor(agent, 'c').ask({ type: 'MESSAGE', message }, { until: 'idle' })
     assert.equal(snapshot.context.error, undefined)
-    assertRefolds(rt)
+    assertReplays(rt)
     return requests.length - before
   }
   return { state, requests, say, logged: logger.logged }

@@ -6,7 +6,7 @@ import { z } from 'zod'
 import { startModelServer, status } from '#examples/agents/model-server.js'
 import { defineAgent, modelActivity } from '#machines/agent/index.js'
 import { defineWorkflow } from '#runtime/index.js'
-import { assertRefolds, engineFixture } from '#test/support/engine-fixture.js'
+import { assertReplays, engineFixture } from '#test/support/engine-fixture.js'
 import { FORMATS, type Item } from '#test/support/provider-formats.js'
 
 const FLAGGED = 'Invalid prompt: your prompt was flagged as potentially violating our usage policy.'
@@ -89,7 +89,7 @@ async function startChat(t: TestContext, kind: string, name: keyof typeof FORMAT
     requests.length = 0
     if (kind === 'modelActivity') await think({ role: 'user', content: message })
     else await rt.actor(agent, 'c').ask({ type: 'MESSAGE', message }, { until: 'idle' })
-    assertRefolds(rt)
+    assertReplays(rt)
     return requests.map(json => json.match(/\b([A-D]|POISON)\b(?! content)/g)?.join(' '))
   }
   return { ...provider, say }
@@ -185,5 +185,5 @@ for (const isPrepared of [false, true])
     stored.clear()
     await actor.send({ type: 'TOOL_APPROVAL', toolCallId, approved: true })
     assert.deepEqual([(await actor.output()).text, refunds], ['Hello', 1])
-    assertRefolds(rt)
+    assertReplays(rt)
   })

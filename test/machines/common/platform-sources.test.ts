@@ -5,7 +5,7 @@ import { promisify } from 'node:util'
 import { assign, createMachine } from 'xstate'
 import { runDeterministically } from '#machines/index.js'
 import { type AnyDefinition, activity, defineMachine, defineStore, defineWorkflow } from '#runtime/index.js'
-import { assertRefolds, engineFixture } from '#test/support/engine-fixture.js'
+import { assertReplays, engineFixture } from '#test/support/engine-fixture.js'
 
 const context = { at: 1_700_000_000_123, seed: 42 }
 const inside = <Result>(task: () => Result) => runDeterministically(context, task)
@@ -50,7 +50,7 @@ test('a workflow has the same values after a crash and in a fork, and its activi
     assert.deepEqual(await rt.actor(order, key).output(), before)
   }
   assert.equal(new Set([...before, ...drawn]).size, before.length + 2 * draw().length)
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('machines, stores and workflows replay, and actors at the same position and time get different ids', async () => {
@@ -82,7 +82,7 @@ test('machines, stores and workflows replay, and actors at the same position and
       const { snapshot } = await rt.actor(definition as AnyDefinition, key).start(undefined)
       for (const id of (snapshot as unknown as { context: { id: string } }).context.id.split(' ')) ids.add(id)
     }
-    assertRefolds(rt)
+    assertReplays(rt)
   }
   assert.equal(ids.size, 18)
 })

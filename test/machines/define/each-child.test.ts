@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, createActor, type OutputFrom, setup, toPromise } from 'xstate'
 import { activity, defineMachine, defineStore, defineWorkflow, each } from '#machines/index.js'
-import { assertRefolds, engineFixture } from '#test/support/engine-fixture.js'
+import { assertReplays, engineFixture } from '#test/support/engine-fixture.js'
 
 interface Item {
   readonly name: string
@@ -99,7 +99,7 @@ test('runs a child per item, two at once, and keeps outcomes in order across cra
   assert.deepEqual([one, ...others], [paid(1), paid(3), paid(4)])
   assert.ok(failed?.status === 'rejected')
   assert.deepEqual([failed.reason.name, failed.reason.message], ['Declined', 'b has no money'])
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('leaving the state stops all children, and an empty list is done at once', async () => {

@@ -13,7 +13,7 @@ import {
   starts,
   type Task,
 } from '#runtime/index.js'
-import { assertRefolds, engineFixture, gate, historyOf } from '#test/support/engine-fixture.js'
+import { assertReplays, engineFixture, gate, historyOf } from '#test/support/engine-fixture.js'
 import { until } from '#test/support/until.js'
 
 const echo = activity(async ({ input }: { input: string }) => input)
@@ -121,7 +121,7 @@ test('log writes each line once, with the values that it had then', async t => {
   await handle.send({ type: 'GO' })
   await handle.reset({ toSeq: 2, reason: 'a test' })
   await handle.send({ type: 'GO' })
-  assertRefolds(rt)
+  assertReplays(rt)
   assert.deepEqual(lines, [
     ['info', 'has 1', { actor: 'flow/f', items: ['tea'] }],
     ['warn', 'went', { actor: 'flow/f', part: 2 }],
@@ -179,7 +179,7 @@ suite("onStop: 'wait'", () => {
     await until(() => calls[0])
     const finish = async () => {
       assert.equal((await handle.waitFor('done')).status, 'stopped')
-      assertRefolds(rt)
+      assertReplays(rt)
       return calls
     }
     return { rt, lines, handle, end, finish, cancel: () => handle.cancel('a test') }
@@ -255,7 +255,7 @@ test('a stopped each of an each waits for the clean-up of the innermost workflow
   assert.equal((await handle.getSnapshot())?.status, 'active')
   await rt.advance(1)
   assert.equal((await handle.getSnapshot())?.status, 'stopped')
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('cancel gives an actor its cancelEvent, ends any other at once, and counts once for an id', async t => {
@@ -273,7 +273,7 @@ test('cancel gives an actor its cancelEvent, ends any other at once, and counts 
   assert.equal((await first.getSnapshot())?.value, 'off')
   assert.equal((await second.getSnapshot())?.status, 'stopped')
   assert.match(JSON.stringify(await historyOf(second)), /"type":"cancel","reason":"a test"/)
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('a start without waiting reports an actor that fails to start, and the option cancel', async t => {
@@ -299,5 +299,5 @@ test('a start without waiting reports an actor that fails to start, and the opti
     one => one.status === 'rejected' && one.reason.message,
   )
   assert.match(reasons.join(), /it broke,cancel: not allowed/)
-  assertRefolds(rt)
+  assertReplays(rt)
 })

@@ -14,7 +14,7 @@ import {
   ref,
   workflow,
 } from '#runtime/index.js'
-import { assertRefolds, deadLetters, engineFixture, entriesAt } from '#test/support/engine-fixture.js'
+import { assertReplays, deadLetters, engineFixture, entriesAt } from '#test/support/engine-fixture.js'
 import { ask } from '#test/support/http-fixture.js'
 
 type Event =
@@ -72,7 +72,7 @@ test('a pending call is applied once, however many commands come before its repe
   for (let value = 0; value < 100; value++) await handle.send({ type: 'ECHO', value })
   await assert.rejects(handle.call({ type: 'LATER' }, { id: 'h' }), { code: 'IdConflict' })
   assert.equal(await handle.call({ type: 'HOLD' }, { id: 'h' }), 1)
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('many callers get their replies from one step, and the state then keeps few of them', async t => {
@@ -95,7 +95,7 @@ test('large replies do not fill the state, and are read from the history for a r
     await handle.send({ type: 'DO', what: 'restart' })
   }
   assert.equal(await echo('a'), 'a'.repeat(200_000))
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('only the first of reply and reject counts, and a rejection is kept like a reply', async t => {
@@ -120,7 +120,7 @@ test('only the first of reply and reject counts, and a rejection is kept like a 
   for (let index = 0; index < 70; index++) assert.equal(await call('reply', `${index}`), `${index}`)
   await assert.rejects(call('reject', 'no'), rejected)
   await assert.rejects(call('nothing', 'what'), /reject: expected an error/)
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('recentCommandsMax also says how many calls are remembered', async t => {
@@ -184,7 +184,7 @@ test('continueAsNew waits for a shield, an awaited attempt and the clean-up of a
   finishBooking()
   await handle.output()
   assert.deepEqual([await booked, seen], ['released', ['paid', 'released', 'second run']])
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('a call that can get no reply fails and says why', async t => {
@@ -224,7 +224,7 @@ test('calls in the mailbox and replies survive an upgrade', async t => {
   await handle.call({ type: 'ECHO', value: 7 }, { id: 'e' })
   await rt.actor(newer, 'd').upgrade()
   assert.deepEqual([await later, await handle.call({ type: 'ECHO', value: 7 }, { id: 'e' })], ['at last', 7])
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('a reply to a copy of the event, and a call to a machine, are errors', async t => {
@@ -257,7 +257,7 @@ test('accepts stores nothing that it refuses, keeps the events of actors as dead
   assert.equal(entriesAt(rt, 'desk/d').length, entries)
   assert.match(deadLetters(rt)[0]!.error.message, /the desk is closed/)
   assert.equal(await handle.select('holds', 1), true)
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('asks passes its argument to the selector', async t => {
@@ -274,7 +274,7 @@ test('asks passes its argument to the selector', async t => {
   const { rt } = await fixture(t, [desk, asker])
   await rt.actor(asker, 'a').start()
   assert.deepEqual(await rt.actor(asker, 'a').output(), [false, true])
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('call, cancel and a selector with an argument over HTTP', async t => {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { type AnyDefinition, activity, defineWorkflow } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertRefolds, retryFailed } from '#test/support/engine-fixture.js'
+import { assertReplays, retryFailed } from '#test/support/engine-fixture.js'
 import { DEPRECATED_NAMES, NEW_NAMES } from '#test/support/names.js'
 import { SteppedWorkflow } from '#test/support/stepped-workflow.js'
 
@@ -67,7 +67,7 @@ test('a handler that fails is a problem at once, and serves its caller after a r
   soldOut.clear()
   assert.equal((await retryFailed(rt, 'cart')).applied, 1)
   assert.deepEqual([await add('gone'), await add('tea')], ['added', 'added'])
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('a handler that fails on an event is reported, and the next call fails the workflow, also after a crash', async t => {
@@ -79,7 +79,7 @@ test('a handler that fails on an event is reported, and the next call fails the 
   await rt.crash()
   await assert.rejects(add('tea'), { code: 'NotHandled' })
   await assert.rejects(handle.output(), /sold out/)
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('with a task for each call, only the call of the failed one is rejected', async t => {
@@ -88,7 +88,7 @@ test('with a task for each call, only the call of the failed one is rejected', a
   await assert.rejects(add('gone'), { code: 'NotHandled', message: /sold out/ })
   await rt.crash()
   assert.equal(await add('tea'), 'added')
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('with two tasks for a call, of which one fails, it is rejected only if the other ends without a reply', async t => {
@@ -97,7 +97,7 @@ test('with two tasks for a call, of which one fails, it is rejected only if the 
   const answers = Promise.all(['tea', 'ignored'].map(sku => add(sku).catch(error => error.cause.message)))
   await rt.advance('2s')
   assert.deepEqual(await answers, ['added', 'sold out'])
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('a caller that a task has left waiting in format 5 gets its error at the next step in format 6 (deprecated names)', t => {
@@ -136,5 +136,5 @@ for (const when of ['before', 'after'] as const)
     const answer = handle.call({ type: 'ASK' }).catch(String)
     await rt.advance('2s')
     assert.equal(await answer, 'served')
-    assertRefolds(rt)
+    assertReplays(rt)
   })

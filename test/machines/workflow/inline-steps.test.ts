@@ -14,7 +14,7 @@ import {
 } from '#runtime/index.js'
 import { createTestRuntime, explore } from '#runtime/tools/testing/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertRefolds } from '#test/support/engine-fixture.js'
+import { assertReplays } from '#test/support/engine-fixture.js'
 
 const logger = { warn() {}, error() {} }
 const named = { type: 'order', version: '1' } as const
@@ -281,7 +281,7 @@ test('a call keeps its options when the code changes them, and its history still
   await rt.crash()
   await rt.advance('1h')
   assert.equal(rt.calls('charge').length, 4)
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('after an upgrade, a pending step runs the new function under its old key', async t => {
@@ -301,5 +301,5 @@ test('after an upgrade, a pending step runs the new function under its old key',
   await rt.advance('1m')
   assert.equal(await rt.actor(order, 'o-1').output(), 'paid')
   assert.deepEqual([rt.calls('charge').length, keys.size], [2, 1])
-  assertRefolds(rt)
+  assertReplays(rt)
 })

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { inspect } from 'node:util'
 import { type AnyDefinition, activity, defineClass, defineWorkflow } from '#runtime/index.js'
-import { assertRefolds, deadLetters, engineFixture, listeningLogger } from '#test/support/engine-fixture.js'
+import { assertReplays, deadLetters, engineFixture, listeningLogger } from '#test/support/engine-fixture.js'
 import { BOTH_NAMES, DEPRECATED_NAMES, NEW_NAMES } from '#test/support/names.js'
 import { createRuntime } from '#test/support/runtime-here.js'
 import { SteppedWorkflow } from '#test/support/stepped-workflow.js'
@@ -168,7 +168,7 @@ test('unchanged code is not stopped by a crash before every step, nor after a re
   for (let count = 0; count < 7; count++) await next()
   assert.equal(await actor.output(), 7)
   assert.deepEqual(deadLetters(runtime), [])
-  assertRefolds(runtime)
+  assertReplays(runtime)
 })
 
 const fanOut = (

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { begin, cart, checkout, definitions } from '#test/released/formats/workflows.js'
-import { assertRefolds, deadLetters, engineFixture, releasedFixture } from '#test/support/engine-fixture.js'
+import { assertReplays, deadLetters, engineFixture, releasedFixture } from '#test/support/engine-fixture.js'
 
 const DAY = 86_400_000
 
 test('workflows of format 4 in a race, a finally block and a cancellation verify, and end by the present rules', async () => {
   await using runtime = await releasedFixture('workflows-format-4.tar.gz', definitions, 120_000)
-  assert.equal(assertRefolds(runtime), 19)
+  assert.equal(assertReplays(runtime), 19)
   for (const key of ['racing', 'child'])
     await runtime.actor(checkout, key).send({ type: 'CANCEL' }, { id: 'later' })
   await runtime.actor(cart, 'racing').send({ type: 'CANCEL' }, { id: 'later' })
@@ -39,7 +39,7 @@ test('workflows of format 4 in a race, a finally block and a cancellation verify
   assert.equal((await runtime.actor(cart, 'racing').output()).left, 7)
   assert.equal((await runtime.actor(cart, 'in-finally').output()).left, undefined)
   assert.deepEqual(deadLetters(runtime), [])
-  assertRefolds(runtime)
+  assertReplays(runtime)
 })
 
 test('the workflows that the archive has cancelled end without a charge when they begin in the present format', async () => {

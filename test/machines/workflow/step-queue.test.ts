@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { itemsOf } from '#actors/util/shared-list.js'
 import { activity, defineWorkflow, each } from '#runtime/index.js'
-import { assertRefolds, deadLetters, engineFixture } from '#test/support/engine-fixture.js'
+import { assertReplays, deadLetters, engineFixture } from '#test/support/engine-fixture.js'
 import { DEPRECATED_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 
 const range = (length: number) => Array.from({ length }, (_, index) => index)
@@ -61,7 +61,7 @@ test('calls beyond the limits start in order when others end, also after a crash
   assert.deepEqual(await handle.output(), expected)
   assert.deepEqual(await rt.actor(wide, 'two').output(), expected)
   assert.deepEqual(deadLetters(rt), [])
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('a queued call that loses a race, or is left by continueAsNew, never starts', async () => {
@@ -94,7 +94,7 @@ test('a queued call that loses a race, or is left by continueAsNew, never starts
     [...range(35), ...range(35).map(index => 100 + index)],
   )
   assert.deepEqual(deadLetters(rt), [])
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('each of more sleeps than an actor has timers ends at its time', async () => {
@@ -119,7 +119,7 @@ test('each of more sleeps than an actor has timers ends at its time', async () =
   await rt.crash()
   await rt.advance(1_000)
   assert.deepEqual(await handle.output(), delays)
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 const text = activity(async ({ input }: { input: number }) => `${input}`.padEnd(2_000, '.'))
@@ -162,7 +162,7 @@ test('recorded steps beyond the limit of a state survive a crash, a reset and a 
     await one.send({ type: 'GO' })
     assert.deepEqual(await one.output(), range(50))
   }
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('an `each` of many items is measured against the limit of the record, and forked', async () => {
@@ -185,7 +185,7 @@ test('an `each` of many items is measured against the limit of the record, and f
   assert.deepEqual(await fits.output(), range(40))
   assert.deepEqual(await rt.actor(some, 'forked').output(), range(40))
   await assert.rejects(exceeds.output(), /its record/)
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('a workflow whose recorded steps fill its record ends in an error that names the limit (deprecated names)', async () => {
@@ -196,5 +196,5 @@ test('a workflow whose recorded steps fill its record ends in an error that name
   const { status, error } = (await handle.getSnapshot())!
   assert.equal(status, 'error')
   assert.match((error as Error).message, /its record .*20,?000.*continueAsNew/)
-  assertRefolds(rt)
+  assertReplays(rt)
 })

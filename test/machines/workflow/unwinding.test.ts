@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
 import { activity, defineWorkflow, type Step, type WorkflowSteps } from '#runtime/index.js'
-import { assertNoFailedSteps, assertRefolds, engineFixture } from '#test/support/engine-fixture.js'
+import { assertNoFailedSteps, assertReplays, engineFixture } from '#test/support/engine-fixture.js'
 
 const DAY = 86_400_000
 const act = activity(
@@ -28,7 +28,7 @@ async function started(t: TestContext, run: (steps: Steps) => Step<unknown>) {
   await actor.start()
   const ended = async () => {
     await runtime.advance(10 * DAY)
-    assertRefolds(runtime)
+    assertReplays(runtime)
     assertNoFailedSteps(runtime)
     const { status, output, error } = (await actor.getSnapshot())!
     const calls = runtime.calls('act').map(({ input }) => input)
@@ -231,5 +231,5 @@ test('a full mailbox is worked off by continueAsNew, with more effects than one 
   await Promise.all(Array.from({ length: 1_000 }, (_, n) => actor.send({ type: 'A', n })))
   await runtime.advance(DAY)
   assert.equal((await actor.getSnapshot())?.output, 999)
-  assertRefolds(runtime)
+  assertReplays(runtime)
 })

@@ -7,7 +7,7 @@ import type { ShardQueues } from '#runtime/features/queues/shard-queues.js'
 import { type ActivityOptions, activity, defineWorkflow } from '#runtime/index.js'
 import { type VirtualTimeOptions, VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { runs } from '#test/support/effort.js'
-import { assertRefolds, listeningLogger } from '#test/support/engine-fixture.js'
+import { assertReplays, listeningLogger } from '#test/support/engine-fixture.js'
 import { mostInASecond, queuedJob, startJobs } from '#test/support/queued-job.js'
 
 function fixture(t: Pick<TestContext, 'after'>, options: VirtualTimeOptions) {
@@ -58,7 +58,7 @@ test('each key has the concurrency to itself, also through a crash, and belongs 
   assert.deepEqual(inputsOf(await poll(10)), [7])
   await rt.engine.api.complete({ token: first[1]!.token, output: 0 })
   assert.deepEqual(inputsOf(await poll(10)), [1_002])
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 for (const queueOffersMax of [100_000, 40])
@@ -258,7 +258,7 @@ for (const [options, message] of mistakes)
     await rt.advance(0)
     assert.deepEqual([errors.length, rt.calls('mail')], [1, []])
     assert.match(errors[0]!.message, message)
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
 test('options without an effect are refused; the functions are no part of the structure', () => {

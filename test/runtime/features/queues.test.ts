@@ -6,14 +6,14 @@ import { SetupError } from '#actors/errors/errors.js'
 import type { Commit } from '#actors/model/commit.js'
 import { activity, createRuntime } from '#runtime/index.js'
 import { type VirtualTimeOptions, VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertRefolds, listeningLogger } from '#test/support/engine-fixture.js'
+import { assertReplays, listeningLogger } from '#test/support/engine-fixture.js'
 import { mostInASecond, queuedJob, startJobs, type Work } from '#test/support/queued-job.js'
 
 function fixture(t: TestContext, options: VirtualTimeOptions) {
   const logger = listeningLogger()
   const rt = new VirtualTimeRuntime({ patienceMs: 0, logger, ...options })
   t.after(async () => {
-    assertRefolds(rt)
+    assertReplays(rt)
     await rt.stop()
   })
   const { api } = rt.engine

@@ -25,7 +25,7 @@ import {
 } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { REASONS, readingOf } from '#test/contracts/beside-xstate/machines.js'
-import { assertRefolds, historyOf } from '#test/support/engine-fixture.js'
+import { assertReplays, historyOf } from '#test/support/engine-fixture.js'
 
 const logger = { warn() {}, error() {} }
 
@@ -68,7 +68,7 @@ for (const executor of ['compiled', 'reference'] as const)
         const { snapshot } = await runtime.actor(definition, `${index}`).start(index, { until: 'done' })
         assert.deepEqual(readingOf(snapshot.output), readingOf(reason))
       }
-      assertRefolds(runtime)
+      assertReplays(runtime)
     })
 
     test("gives a child's snapshot its methods, and stores it as data", async () => {
@@ -112,7 +112,7 @@ for (const executor of ['compiled', 'reference'] as const)
       await handle.start(undefined, { until: ({ context }: { context: object }) => 'last' in context })
       assert.deepEqual([...seen.values()], Array(2).fill([true, true, false, true, { 'c.a': 1 }]))
       assert.deepEqual((await handle.ask({ type: 'ASK' })).snapshot.context.kept, ['a', false])
-      assertRefolds(runtime)
+      assertReplays(runtime)
     })
 
     test('begins a promise that a timer stops at once, but not in a pause', async () => {

@@ -17,7 +17,7 @@ import { toStartSnapshot } from '#machines/index.js'
 import { permissionsFor } from '#runtime/api/http/permissions.js'
 import { defineMachine, defineWorkflow, starts } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertRefolds } from '#test/support/engine-fixture.js'
+import { assertReplays } from '#test/support/engine-fixture.js'
 
 const parcel = createMachine({
   initial: 'out',
@@ -69,7 +69,7 @@ test('a snapshot needs no input, can be sent again, and its delay survives a cra
   assert.deepEqual(asJson(await handle.getPersistedSnapshot()), snapshotAfter('CLOSE'))
   await runtime.actor(order, 'ended').start(undefined as never, { snapshot: snapshotAfter('CLOSE') })
   assert.equal(await runtime.actor(order, 'ended').output(), 9)
-  assertRefolds(runtime)
+  assertReplays(runtime)
 })
 
 test('a child that has ended moves in and out, and ignores events', async () => {

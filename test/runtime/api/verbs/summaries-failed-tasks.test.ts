@@ -5,7 +5,7 @@ import { retrySummary } from '#actors/contract/retry-summary.js'
 import { activity, createRuntime, defineWorkflow } from '#runtime/index.js'
 import { directoryFindings } from '#runtime/tools/cli/doctor/directory-findings.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertRefolds, retryFailed } from '#test/support/engine-fixture.js'
+import { assertReplays, retryFailed } from '#test/support/engine-fixture.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { testLimits } from '#test/support/timeouts.js'
 import { until } from '#test/support/until.js'
@@ -51,7 +51,7 @@ function virtual(t: TestContext, newest = lease) {
   const api = () => rt.engine.service.api
   async function listed() {
     await rt.advance(0)
-    assertRefolds(rt)
+    assertReplays(rt)
     const { problems } = await api().problems({})
     return problems.map(({ kind, activity, name, count }) => `${kind} ${activity} ${name} ${count}`)
   }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { workflow } from '#machines/index.js'
-import { assertRefolds, deadLetters, releasedFixture } from '#test/support/engine-fixture.js'
+import { assertReplays, deadLetters, releasedFixture } from '#test/support/engine-fixture.js'
 
 const HOUR = 3_600_000
 const job = workflow({
@@ -24,7 +24,7 @@ const job = workflow({
  */
 test('schedules of format 4 go on: idle, paused, with queued ticks and in the middle of a backfill', async () => {
   await using runtime = await releasedFixture('schedules-format-4.tar.gz', [job], 3.6 * HOUR)
-  assert.ok(assertRefolds(runtime) > 50)
+  assert.ok(assertReplays(runtime) > 50)
 
   const ticksOf = async (id: string, status?: 'active') => {
     const found: string[] = []
@@ -61,6 +61,6 @@ test('schedules of format 4 go on: idle, paused, with queued ticks and in the mi
   assert.equal(await hoursOf('aws'), '00:12 01:12 02:12 03:12 12:00')
   for await (const { id, started, failed } of runtime.schedules())
     assert.deepEqual([started, failed], [(await ticksOf(id)).length, 0], id)
-  assertRefolds(runtime)
+  assertReplays(runtime)
   assert.deepEqual(deadLetters(runtime), [])
 })

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { defineWorkflow } from '#machines/index.js'
 import { Random } from '#test/simulation/random.js'
 import { isSoak } from '#test/support/effort.js'
-import { assertRefolds, crashFor, deadLetters, engineFixture } from '#test/support/engine-fixture.js'
+import { assertReplays, crashFor, deadLetters, engineFixture } from '#test/support/engine-fixture.js'
 import { type TablePlan, TickTable } from '#test/support/tick-table.js'
 
 const job = defineWorkflow({
@@ -90,7 +90,7 @@ async function compare(seed: number, first: Omit<TablePlan, 'every'>): Promise<v
         log.join(', '),
       )
   }
-  assertRefolds(runtime)
+  assertReplays(runtime)
   assert.deepEqual(deadLetters(runtime), [])
 }
 

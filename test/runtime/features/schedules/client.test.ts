@@ -8,7 +8,7 @@ import { setup } from 'xstate'
 import { z } from 'zod'
 import { activity, defineMachine, defineStore, defineWorkflow } from '#machines/index.js'
 import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { assertRefolds, crashFor, engineFixture, listeningLogger } from '#test/support/engine-fixture.js'
+import { assertReplays, crashFor, engineFixture, listeningLogger } from '#test/support/engine-fixture.js'
 import { until } from '#test/support/until.js'
 
 const HOUR = 3_600_000
@@ -248,7 +248,7 @@ suite('ticks that wait', () => {
       active.map(key => key[0]),
       ['a', 'b', 'c'],
     )
-    assertRefolds(runtime)
+    assertReplays(runtime)
   })
 
   test('take no more space as they grow, and leave their actor running when the schedule is removed', async () => {
@@ -485,5 +485,5 @@ test('a schedule keeps 1,000 entries, and one a day after its removal; it can st
   await runtime.advance(HOUR)
   assert.equal((await keysOf(runtime)).length, 2)
   assert.deepEqual(logger.logged, [])
-  assertRefolds(runtime)
+  assertReplays(runtime)
 })

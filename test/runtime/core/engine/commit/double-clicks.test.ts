@@ -7,7 +7,7 @@ import { verifyJournal } from '#runtime/core/engine/index.js'
 import { Bindings } from '#runtime/core/engine/step/bindings.js'
 import { type AnyDefinition, defineMachine, defineStore } from '#runtime/index.js'
 import { bookingWith } from '#test/support/early-booking.js'
-import { assertRefolds, deadLetters, sendUnawaited } from '#test/support/engine-fixture.js'
+import { assertReplays, deadLetters, sendUnawaited } from '#test/support/engine-fixture.js'
 import { withWallets } from '#test/support/wallets.js'
 
 const CONFIRM = { type: 'CONFIRM' }
@@ -24,7 +24,7 @@ async function duringOutage(t: TestContext, options?: object) {
   const countRefunds = async () => {
     world.error = undefined
     await rt.advance('1m')
-    assertRefolds(rt)
+    assertReplays(rt)
     return (await handle.getSnapshot())?.context.refunds.length
   }
   return { world, rt, logged, handle, store, letters, countRefunds }

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setup } from 'xstate'
 import { type AnyDefinition, activity, defineMachine } from '#runtime/index.js'
-import { assertRefolds, engineFixture, entriesAt } from '#test/support/engine-fixture.js'
+import { assertReplays, engineFixture, entriesAt } from '#test/support/engine-fixture.js'
 import { BOTH_NAMES, DEPRECATED_NAMES, NEW_NAMES } from '#test/support/names.js'
 
 const ENDED = 'an actor ended with an error'
@@ -57,7 +57,7 @@ for (const names of BOTH_NAMES)
     await rt.crash()
     await rt.actor(order, 'o').getSnapshot({ atSeq: last.seq })
     await rt.actor(order, 'o').send({ type: 'LATE' } as never)
-    assertRefolds(rt)
+    assertReplays(rt)
     assert.deepEqual(
       lines(ENDED).map(({ actor, error }) => [actor, error.stack]),
       [['order/o', last.error!.stack]],
@@ -106,7 +106,7 @@ test('a child and its parent that end in the error of an activity are both logge
   )
   assert.match(lines(ENDED)[0]!.error.stack!, /declineCard/)
   assert.match(entriesAt(rt, 'order/o/payment').at(-1)!.error!.stack!, /declineCard/)
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 /** A workflow that catches the error of its only activity. */
@@ -169,5 +169,5 @@ for (const [what, charge, retries] of [
       command.kind === 'result' && command.outcome.status === 'error' ? [command.outcome.retry] : [],
     )
     assert.deepEqual(recorded, retries)
-    assertRefolds(rt)
+    assertReplays(rt)
   })

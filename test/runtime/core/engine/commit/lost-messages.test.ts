@@ -16,7 +16,7 @@ import {
   undo,
   workflow,
 } from '#runtime/index.js'
-import { assertRefolds, deadLetters, listeningLogger, sendUnawaited } from '#test/support/engine-fixture.js'
+import { assertReplays, deadLetters, listeningLogger, sendUnawaited } from '#test/support/engine-fixture.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { creditOf, wallet, withWallets } from '#test/support/wallets.js'
 
@@ -74,7 +74,7 @@ for (const [name, receiver, lost] of [
       deadLetters(rt).map(({ command }) => Object(command).event.type),
       lost,
     )
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
 test('asks, clients and children make no noise, and a stored event warns', async t => {
@@ -223,5 +223,5 @@ test('the mailbox of a failed run becomes dead letters when its key is reopened,
     await rt.advance('1m')
   }
   assert.deepEqual([await centsOf('ann'), deadLetters(rt)], [700, []])
-  assertRefolds(rt)
+  assertReplays(rt)
 })

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createMachine } from 'xstate'
 import { defineMachine, defineWorkflow } from '#runtime/index.js'
-import { assertRefolds, deadLetters, engineFixture, entriesAt } from '#test/support/engine-fixture.js'
+import { assertReplays, deadLetters, engineFixture, entriesAt } from '#test/support/engine-fixture.js'
 
 const machine = createMachine({
   id: 'order',
@@ -28,7 +28,7 @@ test("with unhandled: 'record' a machine that is done stores a late event once, 
     ['unhandled'],
   )
   assert.deepEqual(deadLetters(rt), [])
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('a terminated actor still refuses it', async () => {

@@ -7,7 +7,7 @@ import { FORMAT_OF } from '#actors/model/formats.js'
 import { defineMachine, defineWorkflow, ref } from '#runtime/index.js'
 import { createTestRuntime } from '#runtime/tools/testing/index.js'
 import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertRefolds } from '#test/support/engine-fixture.js'
+import { assertReplays } from '#test/support/engine-fixture.js'
 import { outside, senderWith, WAYS } from '#test/support/sending-actions.js'
 
 async function runtimeWith(...actors: Parameters<typeof createTestRuntime>[0]['actors']) {
@@ -32,7 +32,7 @@ for (const executor of [undefined, 'reference'] as const)
         await handle.waitFor(({ context }) => context.heard.includes(type))
         await runtime.crash()
       }
-      assertRefolds(runtime as VirtualTimeRuntime)
+      assertReplays(runtime as VirtualTimeRuntime)
       await runtime.advance('1m')
       assert.deepEqual((await handle.getSnapshot())!.context.heard, WAYS)
       assert.deepEqual(errors, [])

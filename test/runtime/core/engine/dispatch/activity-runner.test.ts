@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
 import { activity, defineMachine } from '#runtime/index.js'
-import { assertRefolds, engineFixture, gate, historyOf } from '#test/support/engine-fixture.js'
+import { assertReplays, engineFixture, gate, historyOf } from '#test/support/engine-fixture.js'
 import { workerOf } from '#test/support/engine-worker.js'
 
 const hang = () => new Promise<never>(() => {})
@@ -39,7 +39,7 @@ suite('retries', () => {
       const whole = 1_000 * 2 ** index
       assert.ok(waitedMs >= whole / 2 && waitedMs <= whole + 100, `wait ${index + 1} took ${waitedMs} ms`)
     }
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   test('a crash costs an attempt; the idempotency key is stable and differs between actors', async () => {
@@ -58,7 +58,7 @@ suite('retries', () => {
     await other.start({})
     await rt.advance(0)
     assert.ok(!keys.includes(rt.calls('work').at(-1)!.idempotencyKey))
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   test('are exhausted by crashes too', async () => {
@@ -147,7 +147,7 @@ suite('an activity with `once`', () => {
       const { value, context } = (await w.getSnapshot())!
       assert.deepEqual([value, context.error?.code], ['failed', 'OutcomeUnknown'])
       assert.equal(called, 1, `with commits of ${commitCommandsMax}`)
-      assertRefolds(rt)
+      assertReplays(rt)
     }
   })
 

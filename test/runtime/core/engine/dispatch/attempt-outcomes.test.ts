@@ -15,7 +15,7 @@ import {
   undo,
 } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertRefolds, engineFixture, listeningLogger } from '#test/support/engine-fixture.js'
+import { assertReplays, engineFixture, listeningLogger } from '#test/support/engine-fixture.js'
 import { until } from '#test/support/until.js'
 
 /** Runs a step whose attempts take those times, and then none. Resolves with the times after which they were aborted. */
@@ -102,7 +102,7 @@ for (const options of [{}, { attemptMs: '60s' }] as const)
     attempts.at(-1)!.end()
     await rt.actor(report, 'r').output()
     await Promise.all([worker.stop(), rt.advance('1m')])
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
 for (const once of [false, true])
@@ -141,7 +141,7 @@ for (const once of [false, true])
     await (once ? actor.release({ drop: true }) : rt.crash())
     await rt.advance('1h')
     assert.deepEqual(done, once ? ['release'] : ['charge', 'ship'])
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
 test('results that cannot be stored warn once for each name', async () => {
@@ -199,7 +199,7 @@ test('instanceof matches the subclasses of NonRetryableError, through a child an
     await rt.advance('1d')
     assert.deepEqual(await actor.output(), [false, true, true, true, true, 'top up: 5 missing'])
   }
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('and in onError, but not by the name of an error alone', async () => {

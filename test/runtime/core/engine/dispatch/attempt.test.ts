@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { assertRefolds, engineFixture, gate, historyOf, suspendedBy } from '#test/support/engine-fixture.js'
+import { assertReplays, engineFixture, gate, historyOf, suspendedBy } from '#test/support/engine-fixture.js'
 import { type RecordedError, workerOf } from '#test/support/engine-worker.js'
 import { BOTH_NAMES } from '#test/support/names.js'
 
@@ -13,7 +13,7 @@ async function outcomeOf(worker: Worker, ms = 3600_000, arg: unknown = undefined
   await w.start({ arg })
   await rt.advance(ms)
   const { value, context } = (await w.getSnapshot())!
-  assertRefolds(rt)
+  assertReplays(rt)
   return {
     value,
     error: context.error,
@@ -277,7 +277,7 @@ suite('a heartbeat', () => {
       command.kind === 'result' && command.outcome.status === 'error' ? [command.outcome.error] : [],
     )
     assert.match(errors[0]?.message ?? '', /work: no heartbeat within 1000 ms/)
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   test('reaches the next attempt when the process crashes during the attempt', async () => {
@@ -300,7 +300,7 @@ suite('a heartbeat', () => {
     assert.equal((await w.getSnapshot())?.value, 'done')
     // The first heartbeat is stored at once, later ones every five seconds.
     assert.deepEqual(lasts, [undefined, { attempt: 1, page: 1 }, { attempt: 2, page: 2 }])
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   test('that repeats in time keeps the attempt alive', async () => {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createMachine, log } from 'xstate'
 import { defineMachine, defineWorkflow } from '#runtime/index.js'
-import { assertRefolds, engineFixture } from '#test/support/engine-fixture.js'
+import { assertReplays, engineFixture } from '#test/support/engine-fixture.js'
 
 function collectingLogger() {
   const lines: unknown[] = []
@@ -27,7 +27,7 @@ test("XState's log action writes its line once, and not in a replay", async () =
   await rt.actor(order, 'o').start({})
   await rt.actor(order, 'o').send(event)
   await rt.crash()
-  assertRefolds(rt)
+  assertReplays(rt)
   assert.deepEqual(logger.lines, [
     ['paid', { actor }],
     ['amount', { actor, value: 9n }],

@@ -24,7 +24,7 @@ import {
   workflow,
 } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertRefolds, crashFor, deadLetters, listeningLogger } from '#test/support/engine-fixture.js'
+import { assertReplays, crashFor, deadLetters, listeningLogger } from '#test/support/engine-fixture.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { until } from '#test/support/until.js'
 
@@ -79,7 +79,7 @@ function running(t: TestContext, definition: AnyDefinition, limits: LimitOptions
   })
   t.after(async () => {
     try {
-      assertRefolds(rt)
+      assertReplays(rt)
     } finally {
       await rt.stop()
     }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { createMachine, fromPromise } from 'xstate'
 import { activity, defineMachine, workflow } from '#runtime/index.js'
-import { assertRefolds, engineFixture, gate } from '#test/support/engine-fixture.js'
+import { assertReplays, engineFixture, gate } from '#test/support/engine-fixture.js'
 
 const hang = activity(() => new Promise<never>(() => {}))
 /** Its addresses come before those of built-in actors, so that a scan in address order finds its backlog first. */
@@ -75,7 +75,7 @@ suite('while activities of users fill all slots and the queue', () => {
       slow.open()
       await rt.advance(crashes === 1 ? 0 : 60_000)
       assert.equal((await batch.getSnapshot())?.output?.applied, 1)
-      assertRefolds(rt)
+      assertReplays(rt)
     })
 })
 

@@ -4,7 +4,7 @@ import { setImmediate } from 'node:timers/promises'
 import { assign, setup } from 'xstate'
 import { activity, defineActor, each } from '#runtime/index.js'
 import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertRefolds, engineFixture, suspendedBy } from '#test/support/engine-fixture.js'
+import { assertReplays, engineFixture, suspendedBy } from '#test/support/engine-fixture.js'
 import { workerOf } from '#test/support/engine-worker.js'
 import { BOTH_NAMES } from '#test/support/names.js'
 
@@ -63,7 +63,7 @@ suite('an activity that crashes its process', () => {
         assert.equal(suspendedBy(rt, 'worker/v') !== undefined, !names.isDeprecated)
         assert.deepEqual(begun.sort(), keys.sort(), 'all others run again')
         for (const name of keys) assert.equal((await rt.actor(worker, name).getSnapshot())?.value, 'working')
-        assertRefolds(rt)
+        assertReplays(rt)
       })
 
   test('as an item of each() fails alone: the other items have their results (deprecated names)', async () => {
@@ -98,7 +98,7 @@ suite('an activity that crashes its process', () => {
       results.map(one => (one.status === 'fulfilled' ? one.value : one.reason.code)),
       [1, 2, 'Poisonous', 4, 5, 6],
     )
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   test('is not confused with a suspect that survives its trial before each crash', async () => {
@@ -140,6 +140,6 @@ suite('suspected activities', () => {
     }
     await rt.advance(20_000)
     for (const [n, name] of keys.entries()) if (n % 3 === 2) assert.ok(begun.has(name), name)
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 })

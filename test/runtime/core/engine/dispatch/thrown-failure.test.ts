@@ -9,7 +9,7 @@ import { inspect } from 'node:util'
 import { setup } from 'xstate'
 import { joined } from '#actors/codec/split-bytes.js'
 import { activity, defineMachine } from '#runtime/index.js'
-import { assertRefolds, engineFixture, historyOf } from '#test/support/engine-fixture.js'
+import { assertReplays, engineFixture, historyOf } from '#test/support/engine-fixture.js'
 import { workerOf } from '#test/support/engine-worker.js'
 
 /** Like the errors of the `openai` package: a subclass whose `name` is still `Error`. */
@@ -39,7 +39,7 @@ async function triesOf(thrown: () => never, retry: object): Promise<number[]> {
   now = () => rt.clock.now()
   await rt.actor(worker, 'w').start({ arg: undefined })
   await rt.advance(3600_000)
-  assertRefolds(rt)
+  assertReplays(rt)
   return tries
 }
 

@@ -8,7 +8,7 @@ import { MemoryInbox } from '#runtime/core/engine/index.js'
 import { MemberInbox } from '#runtime/hosts/member/shards/inbox.js'
 import { type AnyDefinition, activity, defineMachine, defineWorkflow, ref, workflow } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertRefolds, crashFor, listeningLogger } from '#test/support/engine-fixture.js'
+import { assertReplays, crashFor, listeningLogger } from '#test/support/engine-fixture.js'
 
 const HOUR_MS = 3_600_000
 const types = { events: {} as { type: 'PAID' } }
@@ -83,7 +83,7 @@ test('a loop gets the events that were in time, also across a second crash, and 
     .send({ type: 'PAID' })
     .catch(() => {})
   assert.deepEqual([await bidsOf('a'), await bidsOf('b')], [2, 0])
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('a direct event takes its turn during a backlog, but fires no deadline before what was read for its actor', async t => {
@@ -95,7 +95,7 @@ test('a direct event takes its turn during a backlog, but fires no deadline befo
   await Promise.allSettled([...backlog, ...direct])
   assert.deepEqual([await bidsOf('b'), await bidsOf('c')], [2, 0])
   for await (const { position } of rt.actor(auction, 'c').history()) assert.ok(position < 10)
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test("a client's late command waits for the messages of other shards that were in time, also for a child's deadline", async t => {
@@ -170,7 +170,7 @@ test('a loop that races against a sleep until a date gets the events that were i
   await stored('racing/a', HOUR_MS)
   await report('read')
   for (const actor of actors) assert.equal((await actor.getSnapshot())?.output, 3)
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 for (const executor of ['compiled', 'reference'] as const)
@@ -202,14 +202,14 @@ for (const executor of ['compiled', 'reference'] as const)
     await stored('bill/in-time', HOUR_MS - 1)
     await stored('bill/late', HOUR_MS)
     assert.deepEqual(await states(), ['paid', 'expired', 'waiting'])
-    assertRefolds(rt)
+    assertReplays(rt)
 
     await report('read')
     keys.push('afterwards')
     await rt.actor(bill, 'afterwards').start(payBy)
     await rt.advance(0)
     assert.deepEqual(await states(), ['paid', 'expired', 'expired', 'expired'])
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
 test('messages inherit the time of their cause, also in the journal', async t => {
@@ -329,7 +329,7 @@ test('the deploy that fixes a suspended actor does not fire its deadline before 
   await rt.advance(10_000)
   for (const ms of [2, HOUR_MS + 1]) await stored('auction/a', ms)
   assert.equal(await bidsOf('a'), 3)
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 for (const [name, define] of Object.entries({ defineWorkflow, workflow }))
@@ -384,7 +384,7 @@ test('a late event that resumes a fixed actor still loses', async t => {
   await stored('auction/k-49', HOUR_MS + 1)
   await report('read')
   assert.equal(await bidsOf('k-49'), 1)
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('an order that is started during a pause, after its deadline, gets the payments that were stored in time', async t => {
@@ -397,7 +397,7 @@ test('an order that is started during a pause, after its deadline, gets the paym
   for (const ms of [1, HOUR_MS + 1]) await stored('auction/paid', ms)
   await report('read')
   assert.deepEqual([await bidsOf('paid'), await bidsOf('unpaid')], [1, 0])
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('a pause applies the stored events that reach it, also late ones, and fires no timer', async t => {
@@ -409,7 +409,7 @@ test('a pause applies the stored events that reach it, also late ones, and fires
   assert.equal(await bidsOf('a'), undefined)
   await stored('auction/a', HOUR_MS + 1)
   assert.equal(await bidsOf('a'), 2)
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('events that were queued during a pause still beat the deadline of the actor that they are forwarded to', async t => {
@@ -479,7 +479,7 @@ test('a suspended actor holds a message with the time of its cause', async t => 
   await rt.actor(auction, 'a').release()
   await rt.advance(0)
   assert.equal(await bidsOf('a'), 2)
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 const hold = defineWorkflow({
@@ -516,7 +516,7 @@ for (const count of [1, 40])
     await Promise.allSettled([...backlog, seats[count]!.send({ type: 'PAID' })])
     await report('read')
     for (const actor of seats) assert.equal((await actor.getSnapshot())?.output, 2, actor.id)
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
 test("a machine's deadline of 0 is due when it is set, also while the shard catches up", async t => {

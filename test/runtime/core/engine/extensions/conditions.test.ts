@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
 import { activity, defineMachine } from '#machines/index.js'
-import { assertNoFailedSteps, assertRefolds, engineFixture, historyOf } from '#test/support/engine-fixture.js'
+import { assertNoFailedSteps, assertReplays, engineFixture, historyOf } from '#test/support/engine-fixture.js'
 
 const HOUR = 3_600_000
 const charge = activity(() => Promise.reject(new Error('the service is down')), {
@@ -105,7 +105,7 @@ for (const operation of operations)
         assert.equal(await seqOf('a'), before[0])
         assert.notEqual(await seqOf('b'), before[1])
         assertNoFailedSteps(rt)
-        assertRefolds(rt)
+        assertReplays(rt)
       })
 
     test('counts an actor that it changed before a crash as applied, and changes it once', async () => {
@@ -116,7 +116,7 @@ for (const operation of operations)
       assert.deepEqual(await batch.output(), { matched: 2, applied: 2, skipped: 0, failed: 0 })
       const history = await historyOf(rt.actor(order, 'b'))
       assert.equal(history.filter(({ command }) => command.commandId === 'perdure:batch/it').length, 1)
-      assertRefolds(rt)
+      assertReplays(rt)
     })
   })
 

@@ -7,7 +7,7 @@ import type { DeadLetterOperation } from '#actors/model/command.js'
 import { asks, ref } from '#runtime/index.js'
 import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import {
-  assertRefolds,
+  assertReplays,
   crashFor,
   deadLetters,
   engineFixture,
@@ -172,7 +172,7 @@ suite('a redriven dead letter', () => {
           [letter, 'applied'],
         ],
       )
-      assertRefolds(rt)
+      assertReplays(rt)
       await crashFor(rt, 10)
       assert.deepEqual(deadLetters(rt), [])
       assert.equal((await one.getSnapshot())?.context.n, 1)
@@ -192,7 +192,7 @@ suite('a redriven dead letter', () => {
       fixed = true
       await settle(rt, { type: 'redrive', letter: second })
       assert.equal((await one.getSnapshot())?.context.n, 1)
-      assertRefolds(rt)
+      assertReplays(rt)
     })
 
   for (const names of BOTH_NAMES)
@@ -220,7 +220,7 @@ suite('a redriven dead letter', () => {
     await settle(rt, { type: 'redrive', letter: only(rt) })
     const { value, context } = (await one.getSnapshot())!
     assert.deepEqual([value, context.got], ['idle', 'rang'])
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   test('that its actor no longer waits for is removed and reported as not handled (deprecated names)', async () => {
@@ -234,7 +234,7 @@ suite('a redriven dead letter', () => {
     fixed = true
     assert.equal((await settle(rt, { type: 'redrive', letter })).handled, false)
     assert.deepEqual(deadLetters(rt), [])
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 })
 
@@ -258,7 +258,7 @@ for (const [event, about] of [
       rt.engine.shard.journal.list({ limit: 10 }).map(({ address }) => address),
       ['dependent/d'],
     )
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
 suite('the dead letter of an actor whose creation failed', () => {
@@ -272,7 +272,7 @@ suite('the dead letter of an actor whose creation failed', () => {
       await settle(rt, { type: 'redrive', letter: only(rt) })
       assert.equal((await rt.actor(lateUnder(names), 'x').getSnapshot())?.context.n, 7)
       assert.deepEqual(deadLetters(rt), [])
-      assertRefolds(rt)
+      assertReplays(rt)
     })
 
   test('holds the message that would have created it, which a redrive then applies', async () => {
@@ -287,7 +287,7 @@ suite('the dead letter of an actor whose creation failed', () => {
     fixed = true
     await settle(rt, { type: 'redrive', letter: only(rt) })
     assert.equal((await rt.actor(late, 'told').getSnapshot())?.context.n, 41)
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   for (const names of BOTH_NAMES)

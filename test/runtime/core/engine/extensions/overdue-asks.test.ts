@@ -10,7 +10,7 @@ import {
   each,
   ref,
 } from '#runtime/index.js'
-import { assertRefolds, crashFor } from '#test/support/engine-fixture.js'
+import { assertReplays, crashFor } from '#test/support/engine-fixture.js'
 import { creditOf, wallet, withWallets } from '#test/support/wallets.js'
 
 const TAKE = { type: 'TAKE' }
@@ -94,7 +94,7 @@ for (const [name, stockOf] of Object.entries(STOCKS))
       await rt.advance('1m')
       for (const [key, output] of Object.entries(expected))
         assert.equal(await outputOf(booking, key), output, key)
-      if (what === 'meets a message first') assertRefolds(rt)
+      if (what === 'meets a message first') assertReplays(rt)
     })
 
 test('an actor that is suspended without that option times out after 30 s, unless the deploy of its fix takes that time', async t => {
@@ -116,7 +116,7 @@ test('an actor that is suspended without that option times out after 30 s, unles
   await crashFor(rt, 60_000)
   await rt.advance('1m')
   assert.deepEqual([await outputOf(booking, 'a'), await outputOf(booking, 'b')], ['Timeout at 30000', 0])
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('asks that were under way at a crash get their answers after the downtime', async t => {
@@ -134,5 +134,5 @@ test('asks that were under way at a crash get their answers after the downtime',
   await crashFor(rt, 3_600_000)
   await rt.advance('1m')
   assert.deepEqual([await outputOf(payroll, 'p'), await centsOf('ann')], [100, 100])
-  assertRefolds(rt)
+  assertReplays(rt)
 })

@@ -6,7 +6,7 @@ import { defineMachine, ref } from '#runtime/index.js'
 import { counterMachine } from '#test/support/engine-counter.js'
 import {
   assertNoFailedSteps,
-  assertRefolds,
+  assertReplays,
   deadLetters,
   engineFixture,
 } from '#test/support/engine-fixture.js'
@@ -62,7 +62,7 @@ for (const names of BOTH_NAMES)
     await rt.advance(0)
     for (let n = 0; n < 10; n++)
       assert.equal((await rt.actor(counterUnder(names), `c-${n}`).getSnapshot())?.context.n, 1, `c-${n}`)
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
 test('external commands wait while many actor messages are pending, so no step overflows', async () => {
@@ -116,7 +116,7 @@ for (const names of BOTH_NAMES)
     for (let n = 0; n < 3; n++)
       assert.equal((await rt.actor(counterUnder(names), `c-${n}`).getSnapshot())?.context.n, 1, `c-${n}`)
     assert.equal(await rt.actor(counterUnder(names), 'c-3').getSnapshot(), undefined)
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
 test('external commands wait while many bytes are pending, and a full inbox refuses them', async () => {

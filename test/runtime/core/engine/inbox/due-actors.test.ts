@@ -4,7 +4,7 @@ import { assign, cancel, raise, sendTo, setup } from 'xstate'
 import { ref } from '#runtime/index.js'
 import { counterMachine } from '#test/support/engine-counter.js'
 import {
-  assertRefolds,
+  assertReplays,
   crashFor,
   deadLetters,
   engineFixture,
@@ -120,7 +120,7 @@ suite('timers', () => {
       ['a', 500],
       ['c', 500],
     ])
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   test('survive a crash', async () => {
@@ -148,7 +148,7 @@ suite('timers', () => {
       ['late', 60_000],
     ])
     for (const key of ['c', 'd', 'e']) assert.deepEqual(await rung(key), [[key, 60_000]])
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   test('can target another actor, which is created when they fire', async () => {
@@ -191,7 +191,7 @@ suite('timers', () => {
         )
         assert.equal((await historyOf(b)).filter(one => one.outcome === 'failed').length, 1)
       } else assert.deepEqual([await rung(), deadLetters(rt), suspendedBy(rt, b.id)], [[], [], 'broken bell'])
-      assertRefolds(rt)
+      assertReplays(rt)
     })
 
   test('all fire at their own time when the clock advances in one large jump', async () => {
@@ -243,7 +243,7 @@ suite('a delayed send', () => {
     assert.equal((await c.getSnapshot())?.context.n, 1)
     await rt.advance(60_000)
     assert.equal((await c.getSnapshot())?.context.n, 1)
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   test('does not outlive its actor', async () => {

@@ -4,7 +4,7 @@ import { type TestContext, test } from 'node:test'
 import { setup } from 'xstate'
 import { type AnyDefinition, activity, defineMachine, defineWorkflow } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertRefolds, listeningLogger } from '#test/support/engine-fixture.js'
+import { assertReplays, listeningLogger } from '#test/support/engine-fixture.js'
 
 const actors = { charge: activity(async () => {}), check: activity(async () => {}) }
 const charging = { invoke: { src: 'charge' } }
@@ -57,7 +57,7 @@ async function countCharges(t: TestContext, trip: AnyDefinition, startAfterMs?: 
       }),
     )
   await rt.advance('1s')
-  assertRefolds(rt)
+  assertReplays(rt)
   return rt.calls('charge').length
 }
 

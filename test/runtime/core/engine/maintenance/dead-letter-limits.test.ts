@@ -10,7 +10,7 @@ import { lettersExpireAt } from '#runtime/core/engine/maintenance/dead-letter-ag
 
 import { isSoak, slowTest } from '#test/support/effort.js'
 import {
-  assertRefolds,
+  assertReplays,
   crashFor,
   deadLetters,
   engineFixture,
@@ -74,7 +74,7 @@ for (const names of BOTH_NAMES)
     await runtime.crash()
     await send(1)
     assert.deepEqual(kept(), [299, 300, 301])
-    assertRefolds(runtime)
+    assertReplays(runtime)
   })
 
 for (const names of BOTH_NAMES)

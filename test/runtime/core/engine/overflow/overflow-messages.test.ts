@@ -5,7 +5,7 @@ import { asks, calls, createRuntime, defineWorkflow, ref, sends, sleep, step } f
 import { perdure } from '#test/scenarios/cli/terminal.js'
 import {
   assertNoFailedSteps,
-  assertRefolds,
+  assertReplays,
   deadLetters,
   listeningLogger,
 } from '#test/support/engine-fixture.js'
@@ -81,7 +81,7 @@ for (const key of ['answers', 'ends', 'fails', 'is terminated', 'is erased'])
     await rt.advance('51m')
     assert.deepEqual(await outputOf(caller, key), key === 'answers' ? [...range(12), true] : ERRORS)
     assert.deepEqual(deadLetters(rt), [])
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
 test('those beyond the limit of all queues get an error', async t => {

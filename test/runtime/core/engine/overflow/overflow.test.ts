@@ -14,7 +14,7 @@ import {
   step,
   undo,
 } from '#runtime/index.js'
-import { assertRefolds, engineFixture } from '#test/support/engine-fixture.js'
+import { assertReplays, engineFixture } from '#test/support/engine-fixture.js'
 import { until } from '#test/support/until.js'
 
 type Event = { type: 'SALE'; n: number; text?: string } | { type: 'STOP'; n: number }
@@ -101,7 +101,7 @@ test('events beyond the bytes of a mailbox are queued visibly, once, and booked 
   await store([{ type: 'SALE', n: 10 }])
   await rt.advance('1h')
   assert.deepEqual([world.booked, queued(), await letters()], [range(11), 0, []])
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('events beyond the count of a mailbox are queued, and a receive without a wait does not see them', async t => {
@@ -187,7 +187,7 @@ for (const obstacle of ['quarantine', 'bug', 'sleep'])
       hasBug = false
       await (obstacle === 'quarantine' ? actor.release() : rt.crash())
       assert.equal(await actor.output(), outcome)
-      assertRefolds(rt)
+      assertReplays(rt)
     })
 
 test('a failed actor keeps its queue for a retry, beyond its retention', async t => {

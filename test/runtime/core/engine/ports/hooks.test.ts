@@ -12,7 +12,7 @@ import {
   ref,
 } from '#runtime/index.js'
 import { type VirtualTimeOptions, VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertRefolds, gate, listeningLogger } from '#test/support/engine-fixture.js'
+import { assertReplays, gate, listeningLogger } from '#test/support/engine-fixture.js'
 import { BOTH_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 import { ownServices } from '#test/support/own-services.js'
 import { queuedJob, startJobs } from '#test/support/queued-job.js'
@@ -240,7 +240,7 @@ for (const names of BOTH_NAMES)
     await rt.crash()
     await handle.getSnapshot({ atSeq: 6 })
     await rt.advance(1_000)
-    assertRefolds(rt)
+    assertReplays(rt)
     assert.deepEqual(
       reports.map(({ kind, actor, event, activity, action, attempt }) =>
         [kind, actor.id, activity ?? action ?? event, attempt].join(' ').trim(),

@@ -3,7 +3,7 @@ import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
 import { activity, asks, defineMachine, each } from '#runtime/index.js'
 import { counterMachine } from '#test/support/engine-counter.js'
-import { assertRefolds, engineFixture, historyOf } from '#test/support/engine-fixture.js'
+import { assertReplays, engineFixture, historyOf } from '#test/support/engine-fixture.js'
 import { workerOf } from '#test/support/engine-worker.js'
 
 const hang = () => new Promise<never>(() => {})
@@ -118,7 +118,7 @@ suite('recovery', () => {
       [...perActor.values()].every(times => times <= 2),
       'once before the crash, once after',
     )
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   test('restarts all lost attempts, and writes no entry until an actor is touched', async () => {
@@ -148,7 +148,7 @@ suite('recovery', () => {
         .map(one => one.attempt),
       Array(40).fill(3),
     )
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   for (const lossesMax of [8, 2])
@@ -176,7 +176,7 @@ suite('recovery', () => {
       await rt.actor(worker, 'w-new').start({})
       const kept = rt.engine.shard.journal.losses()
       assert.ok(kept.length <= 1, 'with the next commit those go that nobody counts by')
-      assertRefolds(rt)
+      assertReplays(rt)
     })
 
   test('does not count attempts that were still waiting for a free slot', async () => {
@@ -194,7 +194,7 @@ suite('recovery', () => {
     assert.equal(values.at(0), 'failed', 'it was begun again and again')
     const last = rt.calls('work').filter(one => one.idempotencyKey.startsWith('worker/w-29:'))
     assert.deepEqual([values.at(-1), last.map(one => one.attempt)], ['done', [2]])
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   test('fails `once` activities with OutcomeUnknown and does not run them again', async () => {
@@ -210,7 +210,7 @@ suite('recovery', () => {
       assert.deepEqual([found?.value, found?.context.error?.code], ['failed', 'OutcomeUnknown'])
     }
     assert.equal(rt.calls('work').length, 9)
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   test('after repeated crashes loses no work and records each result once', async () => {
@@ -228,7 +228,7 @@ suite('recovery', () => {
       const done = (await historyOf(handle)).filter(one => one.command.kind === 'result')
       assert.equal(done.length, 1)
     }
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   test('is followed by a reply to every concurrent sender of one command id', async () => {

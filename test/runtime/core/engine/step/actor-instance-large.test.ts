@@ -6,7 +6,7 @@ import { encode } from '#actors/codec/codec.js'
 import { joined } from '#actors/codec/split-bytes.js'
 import { defineMachine } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertRefolds } from '#test/support/engine-fixture.js'
+import { assertReplays } from '#test/support/engine-fixture.js'
 
 const initial = () => ({ rows: Array.from({ length: 300 }, (_, id) => ({ id, n: -1, at: new Date(id) })) })
 type Context = ReturnType<typeof initial>
@@ -57,5 +57,5 @@ test('of the changes in place to a large state, only those of a successful `assi
   await changeAndCheck()
   await assert.rejects(actor.send({ type: 'SYMBOL' }), /context\.rows\[3\].*a symbol for a key/)
   await changeAndCheck()
-  assertRefolds(rt)
+  assertReplays(rt)
 })

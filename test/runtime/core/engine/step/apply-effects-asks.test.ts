@@ -4,7 +4,7 @@ import { assign, setup } from 'xstate'
 import { asks, defineMachine } from '#runtime/index.js'
 import { counterMachine } from '#test/support/engine-counter.js'
 import {
-  assertRefolds,
+  assertReplays,
   crashFor,
   deadLetters,
   engineFixture,
@@ -78,7 +78,7 @@ async function asked(type: string, selector: string, event: unknown, key: unknow
   await a.start({ key, event })
   await rt.advance(0)
   const { value, context } = (await a.getSnapshot())!
-  assertRefolds(rt)
+  assertReplays(rt)
   return { value, ...context, letters: deadLetters(rt), target: await rt.actor(counter, 'k').getSnapshot() }
 }
 
@@ -224,7 +224,7 @@ suite('circular asks', () => {
         assert.deepEqual([value, context.answers, context.error], ['idle', 1, undefined], key)
       }
       assert.equal((await a.getSnapshot())?.context.heard, 2)
-      assertRefolds(rt)
+      assertReplays(rt)
     }
   })
 })
@@ -246,5 +246,5 @@ test('an ask whose deadline passes during downtime gets one result: Timeout or t
   if (value === 'refused') assert.equal(context.error?.code, 'Timeout')
   else assert.equal(context.answer, 101)
   assert.equal((await rt.actor(counter, 'k').getSnapshot())?.context.n, 101, 'what was asked is done once')
-  assertRefolds(rt)
+  assertReplays(rt)
 })

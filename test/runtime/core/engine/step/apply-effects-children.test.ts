@@ -4,7 +4,7 @@ import { type ActorRefFrom, assign, enqueueActions, sendParent, sendTo, setup, s
 import { activity, defineMachine } from '#runtime/index.js'
 import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import {
-  assertRefolds,
+  assertReplays,
   deadLetters,
   engineFixture,
   entriesAt,
@@ -175,7 +175,7 @@ for (const commitCommandsMax of [512, 1])
           [5, 'message', 'applied'],
         ],
       )
-      assertRefolds(rt)
+      assertReplays(rt)
     })
 
     test('stops with its timers and activities on state exit; re-entry starts a new instance', async () => {
@@ -196,7 +196,7 @@ for (const commitCommandsMax of [512, 1])
       assert.ok((second?.seq ?? 0) > (first?.seq ?? 0), 'numbers of entries go on')
       await rt.advance(60_000)
       assert.equal((await p.getSnapshot())?.context.output, 'ann: hello')
-      assertRefolds(rt)
+      assertReplays(rt)
     })
 
     test('whose step throws stays active, and so does its parent', async () => {
@@ -207,7 +207,7 @@ for (const commitCommandsMax of [512, 1])
       assert.equal(deadLetters(rt)[0]?.error.message, 'the step broke')
       await tell({ type: 'TELL', what: 'still here' })
       assert.equal((await p.getSnapshot())?.context.heard.at(-1), 'ann: still here')
-      assertRefolds(rt)
+      assertReplays(rt)
     })
 
     test('that fails with an unhandled error reports it to its parent', async () => {
@@ -216,7 +216,7 @@ for (const commitCommandsMax of [512, 1])
       await tell({ type: 'FAIL' })
       const { value, context } = (await p.getSnapshot())!
       assert.deepEqual([kidStatus(), value, context.error?.message], ['error', 'sad', 'work failed'])
-      assertRefolds(rt)
+      assertReplays(rt)
     })
 
     for (const names of BOTH_NAMES)
@@ -230,7 +230,7 @@ for (const commitCommandsMax of [512, 1])
         )
         assert.equal(suspendedBy(rt, p.id), names.isDeprecated ? undefined : 'never was')
         assert.equal(entriesAt(rt, 'parent/p/kid').length, 0)
-        assertRefolds(rt)
+        assertReplays(rt)
       })
 
     test('stops when its root is terminated', async () => {
@@ -242,7 +242,7 @@ for (const commitCommandsMax of [512, 1])
       assert.equal((await p.getSnapshot())?.status, 'stopped')
       await rt.advance(120_000)
       assert.equal(kidStatus(), 'stopped')
-      assertRefolds(rt)
+      assertReplays(rt)
     })
   })
 
@@ -262,7 +262,7 @@ suite('a spawned machine', () => {
     await p.send({ type: 'END' })
     await rt.advance(0)
     assert.deepEqual([kidStatus('eve'), (await p.getSnapshot())?.status], ['stopped', 'done'])
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 })
 
@@ -311,7 +311,7 @@ suite('children of children', () => {
     await rt.advance(60_000)
     assert.equal((await t.getSnapshot())?.context.output, 'middle of deep: ')
     assert.equal(rt.engine.shard.journal.read('top/t/mid/kid')?.record.status, 'done')
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   test('stop at every level when the root is terminated', async () => {
@@ -364,5 +364,5 @@ test('onSnapshot receives each state of a child', async () => {
   await rt.crash()
   await rt.advance(1_000)
   assert.deepEqual((await w.getSnapshot())?.context.seen, [0, 1, 2, 3])
-  assertRefolds(rt)
+  assertReplays(rt)
 })

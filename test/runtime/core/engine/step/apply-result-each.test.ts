@@ -4,7 +4,7 @@ import { assign, type PromiseActorLogic, setup } from 'xstate'
 import { type ActivityArguments, type ActivityOptions, activity, asks, each } from '#machines/index.js'
 import { defineMachine } from '#runtime/index.js'
 import { counterMachine } from '#test/support/engine-counter.js'
-import { assertRefolds, engineFixture, historyOf } from '#test/support/engine-fixture.js'
+import { assertReplays, engineFixture, historyOf } from '#test/support/engine-fixture.js'
 
 type Run = (call: ActivityArguments<unknown, { type: string }>) => Promise<unknown>
 type Results = PromiseSettledResult<unknown>[]
@@ -92,7 +92,7 @@ suite('each', () => {
     ])
     const keys = new Set(rt.calls('many').map(call => call.idempotencyKey))
     assert.equal(keys.size, 6, 'a key an item')
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   test('runs at most `concurrency` items at once', async () => {
@@ -123,7 +123,7 @@ suite('each', () => {
       await rt.crash()
       await rt.advance(0)
       assert.deepEqual((await f.getSnapshot())?.context.results, [])
-      assertRefolds(rt)
+      assertReplays(rt)
     }
   })
 
@@ -143,7 +143,7 @@ suite('each', () => {
     const attemptsOf = (n: number) =>
       rt.calls<number>('many').flatMap(call => (call.input === n ? [call.attempt] : []))
     assert.deepEqual([0, 1, 2, 3, 4, 5].map(attemptsOf), [[1], [1, 2], [1], [1, 2], [1], [1, 2]])
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   test('aborts its running items on state exit, and starts no more', async () => {
@@ -186,7 +186,7 @@ suite('each', () => {
     assert.equal(first?.status === 'rejected' && (first.reason as { code: string }).code, 'OutcomeUnknown')
     assert.deepEqual(second, { status: 'fulfilled', value: 'ran' })
     assert.deepEqual(calls, ['hang', 'next'])
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   test('fails the step if its input is not an array or has too many items', async () => {
@@ -229,5 +229,5 @@ test('each over asks returns replies and errors in input order, with concurrency
   assert.match(String(shown[2]), /never born/)
   assert.match(String(shown[4]), /bad key/)
   assert.equal((await historyOf(rt.actor(counter, '1'))).length, 2)
-  assertRefolds(rt)
+  assertReplays(rt)
 })

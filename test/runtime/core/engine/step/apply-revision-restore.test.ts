@@ -5,7 +5,7 @@ import { type ActorRefFrom, assign, sendTo, setup } from 'xstate'
 import { activity, defineMachine, defineWorkflow, each } from '#runtime/index.js'
 import {
   assertNoFailedSteps,
-  assertRefolds,
+  assertReplays,
   engineFixture,
   gate,
   historyOf,
@@ -39,7 +39,7 @@ suite('reset', () => {
     await assert.rejects(o.reset({ toSeq: 0.5, reason }), { code: 'InvalidEvent' })
     await assert.rejects(rt.actor(order, 'none').reset({ toSeq: 1, reason }), { code: 'NotFound' })
     assertNoFailedSteps(rt)
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   test('an ended actor that is reset does not expire', async () => {
@@ -65,7 +65,7 @@ suite('reset', () => {
     assert.equal(await valueAfter(4 * HOUR), 'cancelled')
     await o.reset({ toSeq: 2, reason })
     assert.deepEqual([await valueAfter(4 * HOUR - 1), await valueAfter(1)], ['open', 'cancelled'])
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   test('keeps running work and finished results, and aborts work begun after that entry', async () => {
@@ -109,7 +109,7 @@ suite('reset', () => {
       rt.calls('double').map(call => call.input),
       [1, 2, 2],
     )
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 })
 
@@ -135,7 +135,7 @@ suite('fork', () => {
       ],
     )
     assert.equal((await o.getSnapshot())?.seq, 4)
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   test('with rerun starts its own children, and its references point to those', async () => {
@@ -175,6 +175,6 @@ suite('fork', () => {
     await original.reset({ toSeq: 2, reason, rerun: true })
     await original.send({ type: 'POKE' })
     assert.equal(await countOf(original), 11)
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 })

@@ -6,7 +6,7 @@ import { Bindings } from '#runtime/core/engine/step/bindings.js'
 import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
 import { activity, defineMachine, defineStore, defineWorkflow } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertRefolds, deadLetters, engineFixture, gate } from '#test/support/engine-fixture.js'
+import { assertReplays, deadLetters, engineFixture, gate } from '#test/support/engine-fixture.js'
 import { HOUR, machineV2, orderV2 as order, startOld } from '#test/support/versioned-orders.js'
 
 suite('upgrade', () => {
@@ -29,7 +29,7 @@ suite('upgrade', () => {
       [],
     )
     assert.equal((await o.reset({ toSeq: 1, reason: 'back' })).snapshot.version, '1')
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   test('a running charge continues in a renamed state', async () => {
@@ -42,7 +42,7 @@ suite('upgrade', () => {
     paid.open('paid')
     await o.waitFor('paid')
     assert.equal(rt.calls('charge').length, 1)
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   test('a batch upgrades all that it can; a failing migrate leaves no entry and no dead letter', async () => {
@@ -94,7 +94,7 @@ suite('upgrade', () => {
     assert.equal((await rt.actor(v2, 'choice').upgrade()).snapshot.status, 'done')
     await assert.rejects(rt.actor(v2, 'end').upgrade(), /final state/)
     await assert.rejects(rt.actor(v2, 'unknown').upgrade(), /'unknown' does not exist/)
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   test('a store gets the new context', async () => {
@@ -114,7 +114,7 @@ suite('upgrade', () => {
     await startOld(rt, 's/k')
     await rt.actor(v2, 'k').upgrade()
     assert.deepEqual((await rt.actor(v2, 'k').ask({ type: 'ADD' })).snapshot.context, { total: 4 })
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   test('a workflow restarts once no activity runs, and keeps its unreceived events', async () => {
@@ -158,7 +158,7 @@ suite('upgrade', () => {
     assert.equal((await plan.getSnapshot())?.status, 'active')
     await rt.advance(HOUR)
     assert.equal(await plan.output(), 'ann 1 kept')
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 })
 
@@ -177,7 +177,7 @@ suite('reopen', () => {
     await o.send({ type: 'CANCEL' })
     assert.equal((await o.start({ cents: 2 }, { id: 'second' })).duplicate, true)
     assert.equal((await o.getSnapshot())?.status, 'done')
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   test("with 'failed' a key is free after an error, but not after success", async () => {

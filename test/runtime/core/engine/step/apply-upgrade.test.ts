@@ -8,7 +8,7 @@ import type { ActorInstance } from '#runtime/core/engine/step/actor-instance.js'
 import { applyCommand } from '#runtime/core/engine/step/apply-command.js'
 import { Bindings } from '#runtime/core/engine/step/bindings.js'
 import { type ActivityArguments, activity, defineStore, defineWorkflow, workflow } from '#runtime/index.js'
-import { assertRefolds, engineFixture, gate } from '#test/support/engine-fixture.js'
+import { assertReplays, engineFixture, gate } from '#test/support/engine-fixture.js'
 import { HOUR, startOld } from '#test/support/versioned-orders.js'
 
 suite('an upgrade without migrate', () => {
@@ -51,7 +51,7 @@ suite('an upgrade without migrate', () => {
     shipped.open()
     assert.equal(await order.output(), 'shipped with receipt 900')
     assert.deepEqual([rt.calls('charge').length, rt.calls('ship').length], [1, 1])
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   test('is refused, and changes nothing, if a step, an input or a time-out differs', async () => {
@@ -156,7 +156,7 @@ suite('an upgrade without migrate', () => {
     await rt.crash()
     await rt.advance(4 * HOUR)
     assert.deepEqual((await rt.actor(v2, 'p').getSnapshot())?.output, ['2', 'child 1', 'child 2'])
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 })
 
@@ -189,7 +189,7 @@ for (const migrate of [undefined, () => undefined])
         await bill.send({ type: 'OPEN' })
         await rt.advance(HOUR)
         const output = await bill.output()
-        assertRefolds(rt)
+        assertReplays(rt)
         return output
       }
       return { bill, received, [Symbol.asyncDispose]: () => rt.stop() }
@@ -266,7 +266,7 @@ test('a replay gives the new code the input and the received events as its schem
   await rt.crash()
   await rt.advance(HOUR)
   assert.equal(await bill.output(), 935)
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('a delayed event of a store passes the new schema too', async () => {
@@ -290,7 +290,7 @@ test('a delayed event of a store passes the new schema too', async () => {
   await till.upgrade()
   await rt.advance(HOUR)
   assert.deepEqual((await till.getSnapshot())?.context.last, { type: 'PAY', tip: 0 })
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 suite('a workflow that ran in format 5', () => {

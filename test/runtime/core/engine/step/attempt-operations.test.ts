@@ -3,7 +3,7 @@ import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
 import type { Limits } from '#actors/limits/limits.js'
 import { type ActivityOptions, activity } from '#machines/index.js'
-import { assertRefolds, crashFor, engineFixture, suspendedBy } from '#test/support/engine-fixture.js'
+import { assertReplays, crashFor, engineFixture, suspendedBy } from '#test/support/engine-fixture.js'
 import { workerOf } from '#test/support/engine-worker.js'
 import { BOTH_NAMES, NEW_NAMES } from '#test/support/names.js'
 
@@ -47,7 +47,7 @@ suite('an attempt that is completed externally', () => {
       assert.deepEqual(again, { ...told, duplicate: true }, 'whose answer was lost is told the same')
       await assert.rejects(api.complete({ token: tokens[0]!, output: 'again' }), VOID)
       await assert.rejects(api.beat({ token: tokens[0]! }), VOID)
-      assertRefolds(rt)
+      assertReplays(rt)
       await rt.stop()
     }
   })
@@ -65,7 +65,7 @@ suite('an attempt that is completed externally', () => {
     await api.complete({ token: tokens[1]!, error: { message: 'never', name: 'Fatal', retry: false } })
     const { error } = (await w.getSnapshot())!.context
     assert.deepEqual([error?.name, error?.message], ['Fatal', 'never'])
-    assertRefolds(rt)
+    assertReplays(rt)
     await rt.stop()
   })
 
@@ -87,7 +87,7 @@ suite('an attempt that is completed externally', () => {
         assert.ok(seen instanceof Error && seen.cause instanceof Error)
         assert.deepEqual([seen.message, seen.cause.message], ['no', 'busy'])
       }
-      assertRefolds(rt)
+      assertReplays(rt)
       await rt.stop()
     })
 
@@ -133,7 +133,7 @@ suite('an attempt that is completed externally', () => {
         else assert.equal((await api.complete(second!)).duplicate, n > 0)
       assert.equal(suspendedBy(rt, 'failing/k'), names.isDeprecated ? undefined : 'not like this')
       assert.equal((await api.deadLetters({})).length, names.isDeprecated ? 1 : 0)
-      assertRefolds(rt)
+      assertReplays(rt)
       await rt.stop()
     })
 
@@ -161,7 +161,7 @@ suite('an attempt that is completed externally', () => {
     host.submit({ ...held()[0]!, attempts: 1 })
     await rt.advance(0)
     assert.equal(held().length, 1)
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   test('fails after heartbeatMs or attemptMs, in the time of the actor and across crashes', async () => {
@@ -185,7 +185,7 @@ suite('an attempt that is completed externally', () => {
     const seen = (await w.getSnapshot())!
     assert.deepEqual([seen.value, seen.context.error?.code], ['failed', 'Timeout'])
     assert.match(seen.context.error?.message ?? '', /no result in time/)
-    assertRefolds(rt)
+    assertReplays(rt)
     await rt.stop()
   })
 

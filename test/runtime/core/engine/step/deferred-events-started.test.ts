@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { setup } from 'xstate'
 import { activity, defineMachine, NonRetryableError, starts } from '#runtime/index.js'
 import { bookingWith } from '#test/support/early-booking.js'
-import { assertRefolds, deadLetters } from '#test/support/engine-fixture.js'
+import { assertReplays, deadLetters } from '#test/support/engine-fixture.js'
 import { withWallets } from '#test/support/wallets.js'
 
 test('a retry of the starter undoes the cancellation, keeps an earlier event, and does not charge again', async t => {
@@ -35,5 +35,5 @@ test('a retry of the starter undoes the cancellation, keeps an earlier event, an
   isRefused = false
   await starter.retry()
   assert.deepEqual([await laterState(), rt.calls('pay').length, deadLetters(rt)], ['confirmed', length, []])
-  assertRefolds(rt)
+  assertReplays(rt)
 })

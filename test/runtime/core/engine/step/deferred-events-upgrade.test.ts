@@ -4,7 +4,7 @@ import { type TestContext, test } from 'node:test'
 import { z } from 'zod'
 import { type AnyDefinition, defineStore } from '#runtime/index.js'
 import { bookingWith } from '#test/support/early-booking.js'
-import { assertRefolds, deadLetters } from '#test/support/engine-fixture.js'
+import { assertReplays, deadLetters } from '#test/support/engine-fixture.js'
 import { startOld } from '#test/support/versioned-orders.js'
 import { withWallets } from '#test/support/wallets.js'
 
@@ -19,7 +19,7 @@ async function startHolding(t: TestContext, defineNext: (first: AnyDefinition) =
   for (const cents of [1, 2]) await handle.send({ type: 'REFUND', cents }, { id: `r-${cents}` })
   const refunds = async () => {
     await rt.advance('1m')
-    assertRefolds(rt)
+    assertReplays(rt)
     assert.deepEqual(deadLetters(rt), [])
     return (await handle.getSnapshot())?.context.refunds
   }

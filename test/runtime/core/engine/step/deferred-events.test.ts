@@ -8,7 +8,7 @@ import { verifyJournal } from '#runtime/core/engine/index.js'
 import { Bindings } from '#runtime/core/engine/step/bindings.js'
 import { activity, asks, defineMachine, defineStore, NonRetryableError } from '#runtime/index.js'
 import { bookingWith } from '#test/support/early-booking.js'
-import { assertRefolds, deadLetters, sendUnawaited } from '#test/support/engine-fixture.js'
+import { assertReplays, deadLetters, sendUnawaited } from '#test/support/engine-fixture.js'
 import { withWallets } from '#test/support/wallets.js'
 
 async function duringOutage(t: TestContext, options?: object) {
@@ -26,7 +26,7 @@ async function duringOutage(t: TestContext, options?: object) {
   const outcome = async () => {
     world.error = undefined
     await rt.advance('1m')
-    assertRefolds(rt)
+    assertReplays(rt)
     const { value, context } = (await handle.getSnapshot())!
     return [value, ...context.refunds].join(' ')
   }
@@ -144,7 +144,7 @@ for (const executor of ['compiled', 'reference'] as const)
       await handle.send({ type: 'B', isGood: true })
       await rt.advance('2s')
       assert.equal(await value(), 'right')
-      assertRefolds(rt)
+      assertReplays(rt)
     })
 
     test('rule 6: beyond the room, a client may try again and stored events are queued in order', async t => {
@@ -224,7 +224,7 @@ test('a child defers by its own definition, with the times of forwarded events, 
       .join(),
     /^[^,]*busy, and has no room[^,]*$/,
   )
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('the event of an asks is not deferred', async t => {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { recordFields } from '#journal/segment/fields.js'
 import { Draft } from '#runtime/core/engine/step/draft.js'
-import { assertRefolds, engineFixture } from '#test/support/engine-fixture.js'
+import { assertReplays, engineFixture } from '#test/support/engine-fixture.js'
 import { talker } from '#test/support/talker.js'
 
 test('a draft begins with every field that a record can have', () => {
@@ -25,6 +25,6 @@ test('a step that sends or emits more than stepSendsBytesMax fails and has no ef
     })
   assert.equal((await one.ask({ type: 'SEND', times: 2, bytes: 40_000 })).snapshot.context.said, 1)
   await fixture.actor(talker, 't-0').waitFor(({ context }) => context.heard === 1)
-  assertRefolds(fixture)
+  assertReplays(fixture)
   await fixture.stop()
 })

@@ -4,7 +4,7 @@ import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
 import { activity, asks, defineWorkflow, each, workflow } from '#runtime/index.js'
 import {
-  assertRefolds,
+  assertReplays,
   crashFor,
   deadLetters,
   engineFixture,
@@ -105,7 +105,7 @@ suite('a result on which the step throws', () => {
       const failed = (await historyOf(one)).filter(entry => entry.outcome === 'failed')
       assert.deepEqual([failed.length, deadLetters(rt).length, failuresIn(logged)], [1, 1, 1])
       assert.match(logged[0] ?? '', /"actor":"reader\/r","entry":\d+,.*"invocation":.*asJson/)
-      assertRefolds(rt)
+      assertReplays(rt)
       await crashFor(rt, 1_000)
       assert.equal((await one.getSnapshot())?.value, 'failed')
       await rt.stop()
@@ -117,7 +117,7 @@ suite('a result on which the step throws', () => {
     assert.equal(value, 'failed')
     assert.match(context.error?.message ?? '', /its state has 30\d+ bytes, at most 20000/)
     assert.deepEqual([context.error?.code, context.error?.cause?.code], ['StepFailed', 'InvalidEvent'])
-    assertRefolds(rt)
+    assertReplays(rt)
     await rt.stop()
   })
 
@@ -136,7 +136,7 @@ suite('a result on which the step throws', () => {
         await assert.rejects(wait, { code: 'StepFailed', actorId: 'reader/r', message: /JSON|its state/ })
       assert.equal((await one.getSnapshot())?.status, 'error')
       assert.ok(failuresIn(logged) >= 1 && deadLetters(rt).length === failuresIn(logged))
-      assertRefolds(rt)
+      assertReplays(rt)
       await rt.stop()
     })
 })
@@ -187,7 +187,7 @@ test('an actor whose state has no space for an error still ends with that error'
     await one.start()
     await rt.advance(60_000)
     await assert.rejects(one.output(), { code: 'StepFailed', message: /its state has \d+ bytes/ })
-    assertRefolds(rt)
+    assertReplays(rt)
   }
 })
 
@@ -203,7 +203,7 @@ for (const src of ['activity', 'ask', 'each', 'child'] as const)
     await crashFor(rt, 60_000)
     await rt.advance(0)
     assert.match(String((await one.waitFor('read')).context.answer), /not \{ json/)
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
 function failuresIn(logged: readonly string[]): number {

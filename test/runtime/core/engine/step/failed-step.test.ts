@@ -3,7 +3,7 @@ import { suite, test } from 'node:test'
 import { assign, emit, raise, setup } from 'xstate'
 import { PerdureError, StepFailedError } from '#actors/errors/errors.js'
 import { activity, defineMachine } from '#runtime/index.js'
-import { assertRefolds, deadLetters, engineFixture, historyOf } from '#test/support/engine-fixture.js'
+import { assertReplays, deadLetters, engineFixture, historyOf } from '#test/support/engine-fixture.js'
 import { BOTH_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 
 type Bad =
@@ -112,7 +112,7 @@ suite('a step that fails', () => {
         await rt.crash()
         assert.equal((await f.ask({ type: 'FINE' })).snapshot.context.n, 2)
         assert.equal(rt.calls('work').length, 0)
-        assertRefolds(rt)
+        assertReplays(rt)
       })
 
   test('stores the name, code and stack of the error in the history', async () => {
@@ -176,7 +176,7 @@ suite('a start that fails', () => {
         await rt.crash()
         const { created } = await p.start({ how: 'well' }, { id: 's' })
         assert.equal(created, true)
-        assertRefolds(rt)
+        assertReplays(rt)
       })
 
   test('because `create` throws or returns a bad input creates no actor', async () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { activity, defineWorkflow, each, step, undo } from '#runtime/index.js'
-import { assertRefolds, deadLetters, engineFixture, listeningLogger } from '#test/support/engine-fixture.js'
+import { assertReplays, deadLetters, engineFixture, listeningLogger } from '#test/support/engine-fixture.js'
 
 const BYTES_MAX = 1_000_000
 const PAGES = Array.from({ length: 14 }, (_, page) => page)
@@ -51,7 +51,7 @@ for (const shape of SHAPES) {
     assert.equal((await actor.getSnapshot())?.status, 'done')
     assert.deepEqual(done, PAGES)
     assert.deepEqual(deadLetters(rt), [])
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   test(`a run that fills its record in ${shape} compensates only when an operator gives it up`, async () => {
@@ -63,7 +63,7 @@ for (const shape of SHAPES) {
     const snapshot = await actor.getSnapshot()
     assert.match(Object(snapshot?.error).message, /its record/)
     assert.equal(done.indexOf('rollBack'), done.length - 1)
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 }
 

@@ -3,7 +3,7 @@ import { type TestContext, test } from 'node:test'
 import { activity, defineWorkflow, ref, type Step, workflow } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import {
-  assertRefolds,
+  assertReplays,
   deadLetters,
   engineFixture,
   listeningLogger,
@@ -68,7 +68,7 @@ for (const [how, pages] of [
     )
     assert.deepEqual(deadLetters(rt), [])
     assert.deepEqual(await retryFailed(rt, 'export'), { applied: 0, failed: 1 })
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
 test('a task that is in its finally block when the record fills finishes that block (deprecated names)', async () => {
@@ -94,7 +94,7 @@ test('a task that is in its finally block when the record fills finishes that bl
   await handle.start()
   await rt.advance('1m')
   assert.deepEqual([(await handle.getSnapshot())?.status, unlocks], ['error', 1])
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('an event that would only wait in a full record is refused, and one that is received stops the workflow (deprecated names)', async t => {
@@ -105,7 +105,7 @@ test('an event that would only wait in a full record is refused, and one that is
   await failure()
   assert.deepEqual(unlocked, [7])
   await handle.send({ type: 'PAGE', page: PAGE })
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('a workflow whose mailbox has filled its record to the last byte can be canceled', async t => {
@@ -115,7 +115,7 @@ test('a workflow whose mailbox has filled its record to the last byte can be can
   await handle.cancel('a test')
   assert.equal((await handle.waitFor('done')).status, 'stopped')
   assert.deepEqual(unlocked, [6])
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('a workflow whose mailbox has filled its state can be canceled', async () => {
@@ -140,13 +140,13 @@ test('a workflow whose mailbox has filled its state can be canceled', async () =
   await handle.cancel('a test')
   assert.equal((await handle.waitFor('done')).status, 'stopped')
   assert.equal(unlocks, 1)
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('a clean-up that never ends fails when it has used up the reserve (deprecated names)', async t => {
   const { rt, handle } = await filled(t, 'endless clean-up', DEPRECATED_NAMES)
   await assert.rejects(handle.output(), /its record with the cleanup has \d+ bytes, at most 52768 /)
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 for (const [stop, by, status] of [
@@ -213,7 +213,7 @@ for (const [stop, by, status] of [
     )
     assert.equal((await handle.getSnapshot())?.status, status)
     assert.equal((await rt.actor(lock, 'l').getSnapshot())?.status, 'done')
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
 /** Another actor sends that many events in one step, so all of them are queued before the operation that stops the workflow. */
@@ -252,7 +252,7 @@ async function flooded(
   await handle.start()
   await rt.actor(source, 's').start()
   await rt.advance(1_000)
-  assertRefolds(rt)
+  assertReplays(rt)
   return [(await handle.getSnapshot())?.status, unlocks]
 }
 
@@ -299,5 +299,5 @@ for (const [room, length, expected] of [
     await rt.advance('1m')
     assert.notEqual((await handle.getSnapshot())?.status, 'active')
     assert.match(await handle.output().then(String, ({ message }) => message), expected)
-    assertRefolds(rt)
+    assertReplays(rt)
   })

@@ -10,7 +10,7 @@ import { directoryFindings } from '#runtime/tools/cli/doctor/directory-findings.
 import { createTestRuntime } from '#runtime/tools/testing/index.js'
 import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import {
-  assertRefolds,
+  assertReplays,
   crashFor,
   deadLetters,
   engineFixture,
@@ -70,7 +70,7 @@ for (const [verb, asked] of [
         range(300).map(n => n + 1),
       )
       assert.deepEqual(deadLetters(rt), [])
-      assertRefolds(rt)
+      assertReplays(rt)
     })
 
     for (const end of ['terminate', 'erase'] as const)
@@ -127,7 +127,7 @@ suite('the event of a batch', () => {
         [1, 0, 1],
       )
       assert.deepEqual(deadLetters(rt), [])
-      assertRefolds(rt)
+      assertReplays(rt)
     })
 
   test('that fails is logged, and doctor shows its batch for a week', async () => {

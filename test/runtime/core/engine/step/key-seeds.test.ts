@@ -17,7 +17,7 @@ import {
   step,
 } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertRefolds, listeningLogger } from '#test/support/engine-fixture.js'
+import { assertReplays, listeningLogger } from '#test/support/engine-fixture.js'
 import { temporaryDirectory, testHolder } from '#test/support/journal-files.js'
 
 let keys: string[] = []
@@ -72,7 +72,7 @@ async function keysOf(orders: string, cents: number, id = 'webhook'): Promise<st
         await rt.advance(0)
         await rt.crash()
       }
-    assertRefolds(rt)
+    assertReplays(rt)
     return keys
   } finally {
     await rt.stop()
@@ -121,7 +121,7 @@ for (const id of ['webhook', undefined])
       keys = []
       await rt.actor(payout, 'p').start(undefined, { id })
       await rt.advance('2s')
-      assertRefolds(rt)
+      assertReplays(rt)
       return keys
     }
     const before = await keysIfFirst('ann')
@@ -183,7 +183,7 @@ test('each tick of a schedule keeps its keys, also at another position in the jo
     keys = []
     await rt.schedule('often', { cron: '*/10 * * * * *', start: parcel, input: {}, overlap: 'allow' })
     await rt.advance('25s')
-    assertRefolds(rt)
+    assertReplays(rt)
     return [...keys]
   }
   const first = await keysOfTicks(false)
@@ -215,7 +215,7 @@ test('only the first step with a name and input keeps its key after another even
   async function inNewRuntime(policy: string, to: string): Promise<string[]> {
     await using rt = new VirtualTimeRuntime({ actors: [claim] })
     const found = await keysOfClaim(rt, policy, to)
-    assertRefolds(rt)
+    assertReplays(rt)
     return found
   }
   const lost = await inNewRuntime('p-1', 'ann')
@@ -242,7 +242,7 @@ test('a machine without a start id has its keys at any position, unless its inpu
   async function lastKeyOf(...purchases: [key: string, sku: string][]): Promise<string> {
     await using rt = new VirtualTimeRuntime({ actors: [checkout] })
     for (const [key, sku] of purchases) await buy(rt, key, sku)
-    assertRefolds(rt)
+    assertReplays(rt)
     return keys.at(-1)!
   }
   const lost = await lastKeyOf(['ann', 'pen'], ['cy', 'cup'], ['ann', 'book'])
@@ -255,7 +255,7 @@ test('an id that a browser has generated does not count as a start id', async ()
     await using rt = new VirtualTimeRuntime({ actors: [checkout] })
     await rt.actor(checkout, 'ann').start(undefined, { id })
     await rt.actor(checkout, 'ann').output()
-    assertRefolds(rt)
+    assertReplays(rt)
     return keys.at(-1)!
   }
   assert.equal(await keyUnder(`random-${'a'.repeat(32)}`), await keyUnder(`random-${'b'.repeat(32)}`))

@@ -4,7 +4,7 @@ import { type TestContext, test } from 'node:test'
 import { type AnyActorLogic, createMachine, fromPromise, setup } from 'xstate'
 import { type Limits, limits } from '#actors/limits/limits.js'
 import { activity, asks, defineMachine, defineWorkflow, each, sends, starts } from '#runtime/index.js'
-import { assertNoFailedSteps, assertRefolds, suspendedBy } from '#test/support/engine-fixture.js'
+import { assertNoFailedSteps, assertReplays, suspendedBy } from '#test/support/engine-fixture.js'
 import { wallet, withWallets } from '#test/support/wallets.js'
 
 const text = 'x'.repeat(600_000)
@@ -63,7 +63,7 @@ for (const [kind, [logic, input]] of Object.entries(CALLS))
     const { rt, centsOf, settle } = await startOrder(t, logic, () => input, 'fallback')
     assert.deepEqual([await settle(), callCount, await centsOf('w')], ['paid', 0, undefined])
     assertNoFailedSteps(rt)
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
 for (const [name, onError] of Object.entries({
@@ -75,7 +75,7 @@ for (const [name, onError] of Object.entries({
     const { rt, settle } = await startOrder(t, summarize, () => input, onError)
     await settle()
     assert.match(suspendedBy(rt, 'order/o') ?? '', /the input of .* raise limits.payloadBytesMax/)
-    assertRefolds(rt)
+    assertReplays(rt)
     input = 'short'
     await rt.crash()
     assert.deepEqual([await settle(), callCount, rt.calls('charge').length], ['summarized', 1, 1])
@@ -86,14 +86,14 @@ test('a child takes its onError also if its input is more than a whole step may 
     stepSendsBytesMax: 550_000,
   })
   assert.deepEqual([await settle(), callCount], ['paid', 0])
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('if the record cannot hold the input, the actor is suspended in spite of its onError', async t => {
   const { rt, settle } = await startOrder(t, summarize, () => 'x'.repeat(limits.recordBytesMax), 'paid')
   assert.equal(await settle(), 'charging')
   assert.match(suspendedBy(rt, 'order/o') ?? '', /the input of .* raise limits.payloadBytesMax/)
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('in a workflow that call throws, and the charge is compensated', async t => {
@@ -114,7 +114,7 @@ test('in a workflow that call throws, and the charge is compensated', async t =>
   const { rt } = withWallets(t, [order])
   await rt.actor(order, 'o').start()
   assert.deepEqual([await rt.actor(order, 'o').output(), rt.calls('refund').length], ['TooLargeError', 1])
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 for (const kind of ['sends', 'starts', 'child'])

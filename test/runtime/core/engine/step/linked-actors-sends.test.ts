@@ -17,7 +17,7 @@ import {
   step,
   undo,
 } from '#runtime/index.js'
-import { assertNoFailedSteps, assertRefolds, suspendedBy } from '#test/support/engine-fixture.js'
+import { assertNoFailedSteps, assertReplays, suspendedBy } from '#test/support/engine-fixture.js'
 import { creditOf, wallet, withWallets } from '#test/support/wallets.js'
 
 const actors = { credit: sends(wallet) }
@@ -47,7 +47,7 @@ test('an edit that moves or changes a message suspends its runs, and each is sen
     for (const key of keys) assert.equal(suspendedBy(rt, `rental/${key}`) !== undefined, isEdited, key)
   }
   assert.deepEqual(await Promise.all(keys.map(centsOf)), [85, 85, 0])
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('a retry sends no message again', async t => {
@@ -94,7 +94,7 @@ test('a retry sends no message again', async t => {
     assert.equal(await centsOf(key), cents, key)
   }
   assert.equal(await rt.count(order, { status: 'done' }), 4)
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 for (const executor of [undefined, 'reference'] as const)
@@ -126,7 +126,7 @@ for (const executor of [undefined, 'reference'] as const)
     }
     assert.deepEqual([await centsOf('ann'), await rt.count(desk, { status: 'done' })], [10, 2])
     assertNoFailedSteps(rt)
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
 test('a wrong input is a type error, and sends nothing', async t => {

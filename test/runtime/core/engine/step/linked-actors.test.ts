@@ -7,7 +7,7 @@ import { itemsOf } from '#actors/util/shared-list.js'
 import { applyCommand } from '#runtime/core/engine/step/apply-command.js'
 import { Bindings } from '#runtime/core/engine/step/bindings.js'
 import { activity, defineMachine, defineWorkflow, each, type Start, starts } from '#runtime/index.js'
-import { assertNoFailedSteps, assertRefolds, crashFor, engineFixture } from '#test/support/engine-fixture.js'
+import { assertNoFailedSteps, assertReplays, crashFor, engineFixture } from '#test/support/engine-fixture.js'
 
 const DAY = 86_400_000
 const undo = activity(async ({ input }: { input: string }) => `${input} undone`)
@@ -131,7 +131,7 @@ suite('an actor that another starts', () => {
     await crashFor(runtime, 1_000)
     assert.equal(await parent.output(), 'shipped')
     assert.equal(await child.output(), 'o-s to Ulm')
-    assertRefolds(runtime)
+    assertReplays(runtime)
     await runtime.stop()
   })
 
@@ -190,7 +190,7 @@ suite('an actor that another starts', () => {
       assert.equal((await child.getSnapshot())?.status, later)
       assert.equal(await parent.output(), 'stopped')
       assert.equal(runtime.calls('undo').length, later === 'stopped' ? 1 : 0)
-      assertRefolds(runtime)
+      assertReplays(runtime)
       await runtime.stop()
     })
 
@@ -230,7 +230,7 @@ suite('an actor that another starts', () => {
       boxes.map(one => one?.value),
       ['closing', 'closing', undefined],
     )
-    assertRefolds(again.runtime)
+    assertReplays(again.runtime)
     await again.runtime.stop()
   })
 

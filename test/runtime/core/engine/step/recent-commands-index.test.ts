@@ -14,7 +14,7 @@ import { SystemClock } from '#runtime/core/util/system-clock.js'
 import { defineStore, defineWorkflow } from '#runtime/index.js'
 import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { counterMachine } from '#test/support/engine-counter.js'
-import { assertRefolds, engineFixture, listeningLogger } from '#test/support/engine-fixture.js'
+import { assertReplays, engineFixture, listeningLogger } from '#test/support/engine-fixture.js'
 import { BOTH_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 import { filesWith } from '#test/support/stored-text.js'
 import { verbTransport } from '#test/support/verb-transport.js'
@@ -65,7 +65,7 @@ suite('the id of a caller', () => {
       const { context, seq } = (await c.getSnapshot())!
       // Under the new names a refusal leaves its id free, so each repetition is an entry.
       assert.deepEqual([context.n, seq], [10, names.isDeprecated ? 204 : 208])
-      assertRefolds(rt)
+      assertReplays(rt)
     })
 
   test('is kept when each command has its own commit, through pruning, a crash and a compaction', async () => {
@@ -75,7 +75,7 @@ suite('the id of a caller', () => {
       for (const end = count + 45; count < end; count++) assert.equal(await isRepeat(rt, `${count}`), false)
       await between()
       for (let id = 0; id < count; id++) assert.equal(await isRepeat(rt, `${id}`), true, `${id} of ${count}`)
-      assertRefolds(rt)
+      assertReplays(rt)
     }
   })
 
@@ -101,7 +101,7 @@ suite('the id of a caller', () => {
       await flood(rt, 1)
       assert.equal(await isRepeat(rt, 'webhook'), false)
       assert.equal(await isRepeat(rt, 'webhook'), true)
-      assertRefolds(rt)
+      assertReplays(rt)
     })
 
   test('lasts as long as the definition says, whatever the limits do', async () => {
@@ -153,7 +153,7 @@ suite('the id of a caller', () => {
       assert.deepEqual([duplicate, created], [true, true])
     }
     assert.equal(recordOf(rt).status, 'done')
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   test('goes with its actor', async () => {
@@ -182,7 +182,7 @@ suite('the id of a caller', () => {
     await rt.crash()
     await flood(rt, 1)
     assert.equal(await isRepeat(rt, 'pay'), true)
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   test('of a call gets the first reply', async () => {
@@ -258,7 +258,7 @@ suite('a generated id', () => {
       }),
     )
     assert.equal((await rt.actor(counter, 'c').getSnapshot())?.context.n, 5)
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
   test('is not resent once its actor may have forgotten it', async () => {

@@ -8,7 +8,7 @@ import { commandHash, isHashOf } from '#runtime/core/engine/step/recent-commands
 
 import { defineWorkflow } from '#runtime/index.js'
 import { counterMachine } from '#test/support/engine-counter.js'
-import { assertRefolds, deadLetters, engineFixture, historyOf } from '#test/support/engine-fixture.js'
+import { assertReplays, deadLetters, engineFixture, historyOf } from '#test/support/engine-fixture.js'
 import { DEPRECATED_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 
 const counterUnder = perNames(names =>
@@ -207,7 +207,7 @@ suite('a field that is undefined in a command and missing in its repeat, or the 
         await assert.rejects(actor.start(other), { code: 'AlreadyExists' })
         await assert.rejects(actor.send({ type: 'SET', ...other }, { id: 'set' }), { code: 'IdConflict' })
       }
-      assertRefolds(rt)
+      assertReplays(rt)
     })
 
   test('still matches the hash that an earlier release has stored', () => {

@@ -16,7 +16,7 @@ import {
   step,
 } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertRefolds, listeningLogger } from '#test/support/engine-fixture.js'
+import { assertReplays, listeningLogger } from '#test/support/engine-fixture.js'
 
 class Charge {
   id = 'ch_1'
@@ -125,7 +125,7 @@ for (const [use, define] of Object.entries(USES))
     assert.equal(await actor.output(), 'ch_1')
     const [first, ...repeated] = rt.calls('charge')
     assert.deepEqual(repeated, [first, first, first])
-    assertRefolds(rt)
+    assertReplays(rt)
   })
 
 test('code that ignores an unstorable result goes on', async t => {

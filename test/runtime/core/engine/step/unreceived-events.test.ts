@@ -9,7 +9,7 @@ import { timelineOf } from '#runtime/core/views/timeline.js'
 import { defineWorkflow } from '#runtime/index.js'
 import { entryLine, historyLine } from '#runtime/tools/cli/output/history.js'
 import {
-  assertRefolds,
+  assertReplays,
   engineFixture,
   entriesAt,
   historyOf,
@@ -53,7 +53,7 @@ for (const end of ['CLOSE', 'FAIL', 'cancel', 'terminate'] as const)
       else await actor.send({ type: end })
       await assertTooLate(actor.ask(edit('after the end')), names)
       await runtime.crash()
-      assertRefolds(runtime)
+      assertReplays(runtime)
       assert.deepEqual(
         (await historyOf(actor)).flatMap(({ unreceived }) => unreceived ?? []),
         ['first', 'due', 'later'].map(edit),

@@ -6,7 +6,7 @@ import { Bindings } from '#runtime/core/engine/step/bindings.js'
 import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
 import { type ActivityArguments, type AnyDefinition, activity, defineWorkflow } from '#runtime/index.js'
 import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertRefolds, engineFixture, gate, listeningLogger } from '#test/support/engine-fixture.js'
+import { assertReplays, engineFixture, gate, listeningLogger } from '#test/support/engine-fixture.js'
 import { HOUR, startOld } from '#test/support/versioned-orders.js'
 
 const charge = activity(async (_: ActivityArguments<string>) => {})
@@ -73,10 +73,10 @@ test('each month is charged once, the next by the new code, in the step that end
   assert.equal(await rt.count(v2, { version: '2', where: { currency: 'EUR' } }), 1)
   assert.equal((await plan.getSnapshot({ atSeq: before.seq }))?.version, '1')
   assert.equal((await plan.getSnapshot({ atSeq: snapshot.seq + 1 }))?.context.currency, 'EUR')
-  assertRefolds(rt)
+  assertReplays(rt)
   assert.deepEqual(differencesUnder(rt, v2With(z.number().max(0), z.string())), [])
   assert.equal((await plan.reset({ toSeq: before.seq, reason: 'back' })).snapshot.version, '1')
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('without the option a workflow stays on its version, and a later option changes no replay', async () => {
@@ -116,7 +116,7 @@ test('while its input does not pass, it continues on the old version and says so
   assert.deepEqual(charges(rt), ['month 1 by v1', 'month 2 by v1', 'month 3 by v2 in EUR'])
   assert.equal(logger.logged.length, 1)
   assert.match(logger.logged[0]!, /continues on version 1.*its input to match its schema in version 2.*month/)
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('an event that does not pass keeps the workflow on the old version, and is not lost', async () => {
@@ -182,7 +182,7 @@ test("the old run's clean-up ends on the old version, and the new run's child ha
   await rt.actor(holder, 'h').waitFor(({ version }) => version === '2')
   await rt.advance(HOUR)
   assert.deepEqual(log, ['take 1', 'release 1', 'take 2'])
-  assertRefolds(rt)
+  assertReplays(rt)
 })
 
 test('the option takes only its one value', () => {

@@ -16,7 +16,7 @@ import { verifyJournal, verifyWaiting } from '#runtime/core/engine/verify/verify
 import { activity, defineActor, defineWorkflow, workflow } from '#runtime/index.js'
 import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { runs } from '#test/support/effort.js'
-import { assertRefolds, engineFixture, historyOf } from '#test/support/engine-fixture.js'
+import { assertReplays, engineFixture, historyOf } from '#test/support/engine-fixture.js'
 import { pal, type RichEvent, rich } from '#test/support/engine-rich.js'
 import { createRuntime } from '#test/support/runtime-here.js'
 
@@ -272,11 +272,11 @@ test('replay reproduces every actor after any sequence of commands and crashes',
         await using rt = await engineFixture([rich, pal], { commitCommandsMax, digestEvery: 1 })
         for (const deed of plan) await perform(rt, deed)
         await rt.advance(0)
-        assertRefolds(rt)
+        assertReplays(rt)
         await rt.crash()
         for (const address of ADDRESSES) await perform(rt, { do: 'release', address })
         await rt.advance(100_000)
-        assertRefolds(rt)
+        assertReplays(rt)
         for (const key of ['a', 'b', 'c']) await assertSettled(rt, key)
       },
     ),

@@ -9,7 +9,7 @@ import {
   sleep,
   undo,
 } from '#runtime/index.js'
-import { assertRefolds, gate } from '#test/support/engine-fixture.js'
+import { assertReplays, gate } from '#test/support/engine-fixture.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { retryAll } from '#test/support/retry-fixture.js'
 import { caught, type ShopTools, sagaShop } from '#test/support/saga-shop.js'
@@ -51,7 +51,7 @@ test('a failed compensation is a problem at once, and a retry repeats it under i
   await shop.runtime.crash()
   await shop.runtime.advance('30d')
   assert.deepEqual([await shop.status(), shop.done], ['done', ['undo money', 'renew']])
-  assertRefolds(shop.runtime)
+  assertReplays(shop.runtime)
 })
 
 test('retries at once, amid events, repeat the compensation once and lose no event', async t => {
@@ -69,7 +69,7 @@ test('retries at once, amid events, repeat the compensation once and lose no eve
   await Promise.allSettled([shop.run.retry(), shop.run.retry()])
   assert.equal(await shop.status(), 'active')
   assert.deepEqual(shop.done.toSorted(), [...items, 'money', 'undo money'].sort())
-  assertRefolds(shop.runtime)
+  assertReplays(shop.runtime)
 })
 
 test('a compensation is retried after a deploy that has edited the definition of its run', async t => {
@@ -180,7 +180,7 @@ test('instead of continuing as new the run fails, and keeps its events, also del
   await shop.runtime.advance('2h')
   assert.equal(await replied, 'handled')
   assert.deepEqual(shop.done, ['money', 'undo money', 'waiting', 'called', 'delayed'])
-  assertRefolds(shop.runtime)
+  assertReplays(shop.runtime)
 })
 
 test('a retry never goes back behind a compensation, even with harmless', async t => {
@@ -284,5 +284,5 @@ for (const then of ['fails', 'continues as new'])
     await shop.runtime.engine.service.api.retry({ address: 'parent/o/order', resume: true })
     await shop.status()
     assert.deepEqual(shop.done, ['undo pay'])
-    assertRefolds(shop.runtime)
+    assertReplays(shop.runtime)
   })

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { activity, defineWorkflow, each, NonRetryableError, starts, step, undo } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertRefolds, gate } from '#test/support/engine-fixture.js'
+import { assertReplays, gate } from '#test/support/engine-fixture.js'
 import { getJson, Outside, retryAll, runtimeFor } from '#test/support/retry-fixture.js'
 
 type Refund = 'steps' | 'parallel' | 'child'
@@ -269,7 +269,7 @@ for (const way of ['child', 'grandchild', 'item', 'started actor'] as const)
     reply.open()
     await assert.rejects(run.output(), /the customer asked/)
     assert.deepEqual(done, ['charge', 'refund'])
-    assertRefolds(runtime)
+    assertReplays(runtime)
   })
 
 for (const way of ['activity', 'child'] as const)
