@@ -6,6 +6,8 @@ import { now, sleep } from './timeline.js'
 
 export const AMOUNT = 20
 
+const WEBHOOK_ORDER = ['DECIDED', 'CHARGED', 'BOOKED', 'SETTLED']
+
 export class Order {
   readonly id: string
   readonly placedAt = now()
@@ -35,6 +37,8 @@ export class Order {
   /** Empty if each effect has happened as often as it must. */
   findMismatches(): string[] {
     const ifCanceled = Number(this.isCanceled)
+    const arrived = [...this.webhooks.values()].filter(type => WEBHOOK_ORDER.includes(type))
+    const isInOrder = `${arrived}` === `${WEBHOOK_ORDER.filter(type => arrived.includes(type))}`
     const compare = (what: string, found: number, expected = 1) =>
       found === expected ? [] : [`${found} ${what} instead of ${expected}`]
     return [
@@ -46,6 +50,7 @@ export class Order {
         compare(`${type} webhooks`, this.countWebhooks(type)),
       ),
       ...compare('SETTLED webhooks', this.countWebhooks('SETTLED'), ifCanceled),
+      ...(isInOrder ? [] : [`webhooks in the order ${arrived}`]),
       ...(this.prints.size > 1 ? compare('labels', this.prints.size) : []),
     ]
   }
@@ -55,6 +60,7 @@ export class Books {
   readonly orders: Order[] = []
   /** Calls that came again with the same key, which is allowed. */
   repeats = 0
+  repeatedWebhooks = 0
 
   constructor(address: string) {
     for (const port of [PORTS.providers, PORTS.webhooks])
@@ -92,6 +98,7 @@ export class Books {
         await sleep(5)
         return { key }
       case '/':
+        if (order.webhooks.has(String(headers['webhook-id']))) this.repeatedWebhooks++
         order.webhooks.set(String(headers['webhook-id']), type)
         if (type === 'DECIDED') order.webhookAt ??= now()
         return {}

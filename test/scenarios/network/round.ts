@@ -143,7 +143,7 @@ async function awaitRecovery(): Promise<number> {
 }
 
 function printResult(): void {
-  const { orders, repeats } = shop.books
+  const { orders, repeats, repeatedWebhooks } = shop.books
   const format = (seconds: number) => `${seconds.toFixed(1)} s`
   const longestWait = (timeOf: (order: Order) => number | undefined) => {
     const struck = orders.filter(order => order.placedAt > struckAt - 2)
@@ -162,7 +162,8 @@ function printResult(): void {
         `${format(longestGap(shop.verdicts, healedAt, closedAt))} after it; whole after ${format(wholeAt - healedAt)}`,
       `an order's longest wait: charge ${longestWait(order => order.chargedAt)}, ` +
         `webhook ${longestWait(order => order.webhookAt)}, ORDERS_OUT ${longestWait(order => order.decisions[0])}`,
-      `${orders.length} orders, ${repeats} calls repeated with their key; load average ${loadavg()[0]!.toFixed(1)}`,
+      `${orders.length} orders, ${repeats} calls and ${repeatedWebhooks} webhooks repeated with their key; ` +
+        `load average ${loadavg()[0]!.toFixed(1)}`,
     ].join('\n  '),
   )
 }
