@@ -70,6 +70,11 @@ async function placeOrders(service: OrderService): Promise<Record<'bot' | 'accep
   return { bot, accepted, real }
 }
 
+async function signIn(tab: Tab, token: string): Promise<void> {
+  await tab.fill('Token', token)
+  await tab.click('Sign in')
+}
+
 const submitButton = (page: Page) => page.getByRole('button', { name: 'Reject the selected orders' })
 
 /** The response lasts as long as the rejections, so this waits only for its beginning. */
@@ -86,6 +91,37 @@ async function awaitResult(page: Page): Promise<string> {
     await page.locator('.progress').nth(line).or(result).waitFor({ state: 'attached' })
   await page.waitForLoadState('load')
   return (await result.textContent())!
+}
+
+/** Kills the service once the page has counted some rejections. */
+async function killDuringForm(page: Page, service: OrderService): Promise<void> {
+  await page
+    .getByText(/^[1-9]\d* of 246 done/)
+    .filter({ visible: true })
+    .waitFor()
+  await service.stop('SIGKILL')
+}
+
+/** Returns the number of all forms, with the first. */
+async function sendFurtherForms(page: Page): Promise<number> {
+  let forms = 1
+  for (; await submitButton(page).isVisible(); forms++) {
+    await sendForm(page)
+    assert.match(await awaitResult(page), /You have rejected [1-9]/)
+  }
+  assert.ok(forms <= 10, `${forms} forms`)
+  return forms
+}
+
+async function findAccepted(tab: Tab, accepted: readonly string[]): Promise<void> {
+  await tab.click('See the accepted orders with this IP address')
+  await tab.shows('To cancel an order, open it')
+  assert.ok(accepted.length > 0)
+  assert.deepEqual((await tab.page.locator('td a').allTextContents()).sort(), accepted.toSorted())
+  await tab.check('staff-accepted')
+  const link = await tab.page.locator('td a').first().getAttribute('href')
+  await tab.page.goto(new URL(link!, tab.page.url()).href)
+  await tab.shows('Cancel this order')
 }
 
 async function assertRejectedOnce(service: OrderService, id: string): Promise<void> {
@@ -127,8 +163,7 @@ test('two reviewers clear and block a bot, find its accepted orders, and change 
   const tab = await Tab.open(t, await browser.newContext(), `${service.url}/reviews`)
   const { page } = tab
   const listedIds = () => page.locator('td a').allTextContents()
-  await tab.fill('Token', KIM)
-  await tab.click('Sign in')
+  await signIn(tab, KIM)
 
   // The real cases come first in the list of the largest reviews.
   await tab.click('Largest reviews first')
@@ -143,8 +178,7 @@ test('two reviewers clear and block a bot, find its accepted orders, and change 
   await tab.check('staff-bulk')
 
   const lee = await Tab.open(t, await browser.newContext(), page.url())
-  await lee.fill('Token', LEE)
-  await lee.click('Sign in')
+  await signIn(lee, LEE)
   await lee.shows('Selected at first')
   const newCustomer = (of: Page) => of.locator(`[name="order.${NEW_CUSTOMERS_ORDER}"]`)
   assert.ok(await newCustomer(lee.page).isChecked())
@@ -152,11 +186,7 @@ test('two reviewers clear and block a bot, find its accepted orders, and change 
   await newCustomer(page).uncheck()
   await page.getByLabel('Also block this IP address').check()
   await sendForm(page)
-  await page
-    .getByText(/^[1-9]\d* of 246 done/)
-    .filter({ visible: true })
-    .waitFor()
-  await service.stop('SIGKILL')
+  await killDuringForm(page, service)
   if (process.env.PERDURE_SCREENSHOTS) await tab.check('staff-bulk-progress')
   await service.start(undefined, path)
   t.diagnostic(`${bot.length + real.length - (await openCases())} orders were rejected before the kill`)
@@ -164,13 +194,8 @@ test('two reviewers clear and block a bot, find its accepted orders, and change 
   const [, leesResult] = await Promise.all([awaitResult(page), awaitResult(lee.page)])
   assert.match(leesResult, /has skipped 1 order that a reviewer had left out/)
 
-  let forms = 1
-  for (; await submitButton(page).isVisible(); forms++) {
-    await sendForm(page)
-    assert.match(await awaitResult(page), /You have rejected [1-9]/)
-  }
+  const forms = await sendFurtherForms(page)
   t.diagnostic(`${forms} forms have rejected ${bot.length} orders`)
-  assert.ok(forms <= 10, `${forms} forms`)
   await tab.shows('This IP address is blocked until')
   await tab.shows('You have reached the end')
 
@@ -178,13 +203,7 @@ test('two reviewers clear and block a bot, find its accepted orders, and change 
   await lee.shows('Left out by kim')
   assert.equal(await lee.page.locator('[name^="order."]:checked').count(), 0)
   if (process.env.PERDURE_SCREENSHOTS) await lee.check('staff-bulk-rest')
-  await lee.click('See the accepted orders with this IP address')
-  await lee.shows('To cancel an order, open it')
-  assert.ok(accepted.length > 0)
-  assert.deepEqual((await lee.page.locator('td a').allTextContents()).sort(), accepted.toSorted())
-  await lee.check('staff-accepted')
-  await lee.page.goto(service.url + (await lee.page.locator('td a').first().getAttribute('href')))
-  await lee.shows('Cancel this order')
+  await findAccepted(lee, accepted)
 
   await untilEqual(openCases, real.length)
   await tab.click('All open cases')
