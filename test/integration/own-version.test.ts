@@ -81,8 +81,7 @@ for (const called of ['on the old version', 'upgraded since', 'on the new versio
         *run({ receive, reject, context }) {
           for (;;) {
             const event = yield* receive(['TAKE', 'NOISE'])
-            if (event.type === 'NOISE') continue
-            context.taken++
+            if (event.type === 'TAKE') context.taken++
             reject(event, new Error('sold out'))
           }
         },
@@ -105,7 +104,9 @@ for (const called of ['on the old version', 'upgraded since', 'on the new versio
     await assert.rejects(runtime.actor(order, 'o').output(), /sold out/)
     const failedAt = Date.now()
     await until(() => Date.now() > failedAt + 2 || undefined)
-    await handle.send({ type: 'NOISE' }, { id: 'drops the older ids' })
+    // A workflow's state also keeps its last 64 calls, so more calls than that must follow.
+    const laterIds = Array.from({ length: 70 }, (_, index) => `noise-${index}`)
+    await Promise.allSettled(laterIds.map(id => handle.call({ type: 'NOISE' }, { id })))
     if (called === 'upgraded since') await handle.upgrade()
 
     const { applied, reason } = await retryAll(runtime, order)
