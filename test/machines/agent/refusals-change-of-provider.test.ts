@@ -48,9 +48,8 @@ async function startChat(t: TestContext, first: Provider, chooser = 'prepareCall
     ...present(),
     stream: false,
     onWarning() {},
-    ...(chooser === 'prepareCall'
-      ? { prepareCall: settings => ({ ...settings, ...present() }) }
-      : { prepareStep: () => ({ model: present().model }) }),
+    prepareCall: settings => (chooser === 'prepareCall' ? { ...settings, ...present() } : settings),
+    prepareStep: () => (chooser === 'prepareStep' ? { model: present().model } : undefined),
   })
   const logger = listeningLogger()
   const rt = await engineFixture([agent], {}, logger)

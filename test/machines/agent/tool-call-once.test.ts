@@ -116,7 +116,7 @@ test('a reset to before the result makes a new call, which runs', async () => {
   await using w = await agentFixture([...script(), says('Done again.')], () => ({ tools }))
   await w.actor.send({ type: 'MESSAGE', message: 'Refund it' })
   await hasBegun()
-  const { seq: toSeq } = await w.actor.getSnapshot()
+  const toSeq = (await w.actor.getSnapshot())!.seq
   await w.runtime.crash()
   await w.actor.waitFor('idle')
   await w.actor.reset({ toSeq, rerun: true, reason: 'the refund has not arrived' })
