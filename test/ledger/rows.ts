@@ -18,6 +18,7 @@ import { equalPaymentsRow } from './equal-payments.js'
 import { failedEventRow } from './failed-events.js'
 import { growthRows } from './growth.js'
 import type { ClusterHost, DirectoryHost, HostKind } from './hosts.js'
+import { keptRecordRow } from './kept-records.js'
 import { sendLate } from './late-events.js'
 import { localConsumersRow } from './local-consumers.js'
 import { messageRows } from './messages.js'
@@ -705,6 +706,7 @@ const table = {
   ...growthRows,
   earlyEvents: earlyEventsRow(machine.crash.run),
   equalPayments: equalPaymentsRow(machine.crash.run),
+  keptRecord: keptRecordRow(machine.crash.run),
   failedEvent: failedEventRow(machine.crash.run),
   localConsumers: localConsumersRow(sends, [machine.crash.run, machine.isolate.run, pause.run]),
 }

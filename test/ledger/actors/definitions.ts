@@ -52,6 +52,7 @@ export type Definitions = Record<
   | 'tab'
   | 'tally'
   | 'courier'
+  | 'quote'
   | 'voucher'
   | 'dossier'
   | 'invoice'
@@ -124,6 +125,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
         run: (steps: unknown, _: Input) => payForCallers(steps as Steps),
       }),
       charge: chargeOf(asWorkflow, after('charge')),
+      quote: quoteOf(asWorkflow, after('quote')),
       letter: letterOf(asWorkflow, { ...after('letter'), ...(kept && { retainMs: 1 }) }),
       invoice: asWorkflow({ ...after('invoice'), ...invoiceParts, type: 'invoice' }),
       bill: asMachine({ ...after('bill'), ...migrate, machine: billMachine }),
@@ -188,6 +190,19 @@ function chargeOf(define: typeof defineWorkflow, versioned: { version: string })
     actors: { debit },
     *run({ debit }, input: unknown) {
       return yield* debit(input)
+    },
+  })
+}
+
+/** Its call never gets a result. */
+function quoteOf(define: typeof defineWorkflow, versioned: { version: string }) {
+  return define({
+    ...versioned,
+    type: 'quote',
+    emitChanges: true,
+    actors: { price: activity(({ signal }) => new Promise(end => signal.addEventListener('abort', end))) },
+    *run({ price }, input: unknown) {
+      yield* price(input)
     },
   })
 }

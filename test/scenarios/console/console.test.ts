@@ -15,6 +15,7 @@ import { debtTasks } from './debts.js'
 import { deferredTasks } from './deferred.js'
 import { findTasks } from './find.js'
 import { inferredTasks } from './inferred.js'
+import { pastCallTasks } from './past-calls.js'
 import { problemTasks } from './problems.js'
 import { repairTasks } from './repairs.js'
 import { selectionTasks } from './selection.js'
@@ -38,6 +39,7 @@ const PARTS: Record<string, (t: TestContext, fixture: Fixture) => Promise<void>>
   deferred: deferredTasks,
   debts: debtTasks,
   inferred: inferredTasks,
+  pastCalls: pastCallTasks,
   upgrade: upgradeTasks,
 
   types: typeTasks,

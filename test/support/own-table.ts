@@ -1,0 +1,96 @@
+/** Runs the recipe of "Keep a table of your own" through everything that can happen to its actors. */
+import assert from 'node:assert/strict'
+import type { TestContext } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
+import type { Client, Runtime } from '#runtime/index.js'
+import { all, BackupFixture, report } from './bank.js'
+import { importPage, type PageMachine } from './import-page.js'
+import { owningAll } from './members.js'
+import { untilEqual } from './until.js'
+
+interface Page {
+  readonly subscription: PageMachine
+  keepTable(client: Client, table: Table): Promise<{ sweep(): Promise<void> }>
+}
+
+const PAGE = 'docs/guides/own-table.md'
+const SECOND_VERSION = `
+export const subscription = defineMachine({
+  type: 'subscription', version: '2', emitChanges: true, machine: first.machine,
+  previous: [first], migrate: ({ value, context }) => ({ value, context }),
+})`
+
+function withSecondVersion(code: string): string {
+  const renamed = code.replace('export const subscription', 'const first')
+  return renamed === code ? code : renamed + SECOND_VERSION
+}
+
+/** Stands for the user's database. Each write takes a moment, so that writers can overtake each other. */
+class Table {
+  readonly rows = new Map<string, object>()
+  get = async (key: string) => this.rows.get(key)
+  put = (key: string, row: object) => setImmediate().then(() => this.rows.set(key, row))
+  remove = (key: string) => setImmediate().then(() => this.rows.delete(key))
+  keys = async () => [...this.rows.keys()]
+}
+
+/** @param servers the NATS server for a cluster of two members. Without it, the runtime is embedded. */
+export async function assertTableStaysTrue(t: TestContext, servers?: string): Promise<void> {
+  const fixture = await BackupFixture.open(t, [])
+  const table = new Table()
+
+  /** Starts the service with the page's code. Each of its processes has a consumer. */
+  async function deploy({ subscription, keepTable }: Page, name: string) {
+    const cluster = servers === undefined ? undefined : { servers, name, shards: 2 }
+    const runtimes: Runtime[] = []
+    for (const path of cluster === undefined ? [name] : [`${name}-1`, `${name}-2`])
+      runtimes.push(await fixture.start(path, { actors: [subscription], cluster }))
+    if (cluster !== undefined) await owningAll(...(runtimes as ClusterMember[]))
+    const keepers = await Promise.all(runtimes.map(runtime => keepTable(runtime, table)))
+    const runtime = runtimes[0]!
+    const actor = (key: string) => runtime.actor(subscription, key)
+    async function actualRows() {
+      const rows = new Map<string, object>()
+      for (const { key } of await all(runtime.list(subscription))) {
+        const { value, status, version } = (await actor(key).getSnapshot())!
+        rows.set(key, { state: value, status, version })
+      }
+      return rows
+    }
+    return { runtime, actor, actualRows, sweep: keepers[0]!.sweep }
+  }
+
+  let service = await deploy(await importPage<Page>(PAGE), 'data')
+  /** Waits until the table equals the actors. The change must be one that the table shows. */
+  async function follows(change: () => Promise<unknown>) {
+    const before = new Map(table.rows)
+    await change()
+    const expected = await service.actualRows()
+    assert.notDeepEqual(expected, before)
+    await untilEqual(() => table.rows, expected)
+  }
+  const keys = ['a', 'b', 'c', 'd', 'e', 'f']
+  await follows(() =>
+    Promise.all(keys.map(key => service.actor(key).send({ type: 'PAYMENT_FAILED' }, { start: undefined }))),
+  )
+  await follows(() => service.actor('a').reset({ toSeq: 1, reason: 'a test' }))
+  await follows(() => service.actor('b').terminate('a test'))
+
+  await fixture.stopAll()
+  const second = await importPage<Page>(PAGE, withSecondVersion)
+  service = await deploy(second, 'data')
+  await follows(() => Promise.all(['a', 'c', 'd'].map(key => service.actor(key).upgrade())))
+  await follows(() => service.actor('c').erase().then(service.sweep))
+
+  const backup = fixture.path('backup')
+  await service.runtime.backup(backup)
+  await follows(() => Promise.all([service.actor('d').send({ type: 'PAID' }), service.actor('new').start(undefined)]))
+  await fixture.stopAll()
+  const target =
+    servers === undefined ? [fixture.path('restored')] : ['--nats', servers, '--cluster-name', 'restored']
+  await report('restore', backup, ...target)
+  service = await deploy(second, 'restored')
+  await follows(service.sweep)
+  assert.deepEqual([...table.rows.keys()].sort(), ['a', 'b', 'd', 'e', 'f'])
+}
