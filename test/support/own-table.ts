@@ -85,7 +85,9 @@ export async function assertTableStaysTrue(t: TestContext, servers?: string): Pr
 
   const backup = fixture.path('backup')
   await service.runtime.backup(backup)
-  await follows(() => Promise.all([service.actor('d').send({ type: 'PAID' }), service.actor('new').start(undefined)]))
+  await follows(() =>
+    Promise.all([service.actor('d').send({ type: 'PAID' }), service.actor('new').start(undefined)]),
+  )
   await fixture.stopAll()
   const target =
     servers === undefined ? [fixture.path('restored')] : ['--nats', servers, '--cluster-name', 'restored']
