@@ -247,88 +247,85 @@ test('the chat page', async t => {
     await tab.shows(texts)
   })
 
-  await t.test(
-    'a refund waits for the staff whatever the customer does, and the staff take over',
-    async () => {
-      const shown = ['Please refund order o-2.', 'Thanks! Will it take long?']
-      answers.push(
-        reasons(
-          'This could be fraud.',
-          callsTools(['findOrder', { id: 'o-2' }], ['checkRisk', { id: 'o-2' }]),
-        ),
-        reasons('It is probably no fraud.', callsTools(['refund', { id: 'o-2', amount: 80 }])),
-        says('Your refund is on its way.'),
-      )
-      await page.setViewportSize({ width: 760, height: 720 })
-      await page.emulateMedia({ colorScheme: 'light' })
-      await tab.click('New chat', 'link')
-      await page.getByText('How can we help?').waitFor()
-      await tab.send(shown[0]!)
-      await page.getByText('Waiting for our staff').waitFor()
-      await tab.send(shown[1]!)
+  const shown = ['Please refund order o-2.', 'Thanks! Will it take long?']
+  await t.test('keeps a refund waiting whatever the customer tries', async () => {
+    answers.push(
+      reasons('This could be fraud.', callsTools(['findOrder', { id: 'o-2' }], ['checkRisk', { id: 'o-2' }])),
+      reasons('It is probably no fraud.', callsTools(['refund', { id: 'o-2', amount: 80 }])),
+      says('Your refund is on its way.'),
+    )
+    await page.setViewportSize({ width: 760, height: 720 })
+    await page.emulateMedia({ colorScheme: 'light' })
+    await tab.click('New chat', 'link')
+    await page.getByText('How can we help?').waitFor()
+    await tab.send(shown[0]!)
+    await page.getByText('Waiting for our staff').waitFor()
+    await tab.send(shown[1]!)
+    await tab.shows(shown, { isBusy: true })
+    const assertRefused = async (attempt: () => Promise<void>) => {
+      await Promise.all([page.waitForResponse(response => response.status() === 409), attempt()])
+      await page.getByRole('alert').waitFor()
       await tab.shows(shown, { isBusy: true })
-      const assertRefused = async (attempt: () => Promise<void>) => {
-        await Promise.all([page.waitForResponse(response => response.status() === 409), attempt()])
-        await page.getByRole('alert').waitFor()
-        await tab.shows(shown, { isBusy: true })
-      }
-      await assertRefused(() => tab.click('Stop'))
-      await page.getByRole('button', { name: 'Edit' }).first().click()
-      await assertRefused(() => tab.send('Refund 900.'))
-      await assertRefused(() => tab.click('Regenerate'))
-      await tab.screenshot('customer-waits')
+    }
+    await assertRefused(() => tab.click('Stop'))
+    await page.getByRole('button', { name: 'Edit' }).first().click()
+    await assertRefused(() => tab.send('Refund 900.'))
+    await assertRefused(() => tab.click('Regenerate'))
+    await tab.screenshot('customer-waits')
+  })
 
-      await server.end('SIGKILL')
-      server = start()
-      const [staff, colleague] = [await openStaffPage(), await openStaffPage()]
-      for (const desk of [staff, colleague])
-        await desk.page.locator('.decision').getByText(shown[1]!).waitFor()
-      assert.match((await staff.page.getByRole('log').textContent())!, /could be fraud.*riskScore: 0\.37/)
-      await staff.screenshot('staff-approves')
-      // The colleague's page does not learn of the approval in time.
-      await colleague.page.route('**/api/staff/chats/*', route =>
-        route.request().method() === 'GET' ? route.abort() : route.continue(),
-      )
-      await staff.click('Approve')
-      shown.push('Your refund is on its way.')
-      await tab.shows(shown)
-      await colleague.click('Approve')
-      await colleague.page.getByText('Too late').waitFor()
-      await closePage(colleague.page)
+  await t.test('lets the staff approve after a kill, take over and answer', async () => {
+    await server.end('SIGKILL')
+    server = start()
+    const [staff, colleague] = [await openStaffPage(), await openStaffPage()]
+    for (const desk of [staff, colleague]) await desk.page.locator('.decision').getByText(shown[1]!).waitFor()
+    assert.match((await staff.page.getByRole('log').textContent())!, /could be fraud.*riskScore: 0\.37/)
+    await staff.screenshot('staff-approves')
+    // The colleague's page does not learn of the approval in time.
+    await colleague.page.route('**/api/staff/chats/*', route =>
+      route.request().method() === 'GET' ? route.abort() : route.continue(),
+    )
+    await staff.click('Approve')
+    shown.push('Your refund is on its way.')
+    await tab.shows(shown)
+    await colleague.click('Approve')
+    await colleague.page.getByText('Too late').waitFor()
+    await closePage(colleague.page)
 
-      await staff.click('Take over')
-      await staff.page.getByText('You have this chat').waitFor()
-      shown.push('This is Ann. It takes three days.', 'Thank you, Ann.')
-      await staff.send(shown.at(-2)!)
-      await page.getByText('Ann, staff').waitFor()
-      await tab.send(shown.at(-1)!)
-      await staff.shows(shown)
-      await tab.shows(shown)
-      await staff.screenshot('staff-took-over')
-      await tab.screenshot('customer-with-staff')
-      const refunds = Object.values(JSON.parse(readFileSync(join(path, 'refunds.json'), 'utf8')))
-      assert.deepEqual(refunds.slice(1), [{ order: 'o-2', amount: 80 }])
+    await staff.click('Take over')
+    await staff.page.getByText('You have this chat').waitFor()
+    shown.push('This is Ann. It takes three days.', 'Thank you, Ann.')
+    await staff.send(shown.at(-2)!)
+    await page.getByText('Ann, staff').waitFor()
+    await tab.send(shown.at(-1)!)
+    await staff.shows(shown)
+    await tab.shows(shown)
+    await staff.screenshot('staff-took-over')
+    await tab.screenshot('customer-with-staff')
+    const refunds = Object.values(JSON.parse(readFileSync(join(path, 'refunds.json'), 'utf8')))
+    assert.deepEqual(refunds.slice(1), [{ order: 'o-2', amount: 80 }])
 
-      await staff.click('Hand back')
-      await staff.page.getByText('The assistant has this chat').waitFor()
-      answers.push(
-        callsTools(['askSupervisor', { question: 'A discount despite fraud?' }]),
-        says('You get 5 %.'),
-      )
-      await tab.send('A discount?')
-      await staff.page.getByLabel('Answer for the assistant').waitFor()
-      await staff.send('Let me see.')
-      await page.getByText('Let me see.').waitFor()
-      await staff.page.getByLabel('Answer for the assistant').fill('Five, since fraud is unlikely')
-      await staff.click('Answer')
-      await tab.shows([...shown, 'A discount?', 'You get 5 %.', 'Let me see.'])
-      assert.match(lastPrompt(), /This is Ann.*Five, since/)
+    await staff.click('Hand back')
+    await staff.page.getByText('The assistant has this chat').waitFor()
+    answers.push(
+      callsTools(['askSupervisor', { question: 'A discount despite fraud?' }]),
+      says('You get 5 %.'),
+    )
+    await tab.send('A discount?')
+    await staff.page.getByLabel('Answer for the assistant').waitFor()
+    await staff.send('Let me see.')
+    await page.getByText('Let me see.').waitFor()
+    await staff.page.getByLabel('Answer for the assistant').fill('Five, since fraud is unlikely')
+    await staff.click('Answer')
+    await tab.shows([...shown, 'A discount?', 'You get 5 %.', 'Let me see.'])
+    assert.match(lastPrompt(), /This is Ann.*Five, since/)
+  })
 
-      assert.ok(received.some(text => text.includes('Your refund is on its way')))
-      for (const secret of ['fraud', 'riskScore', '"amount"'])
-        assert.ok(!received.some(text => text.includes(secret)), `the customer has received ${secret}`)
-    },
-  )
+  await t.test('has sent the customer nothing private', () => {
+    assert.ok(received.some(text => text.includes('Your refund is on its way')))
+    for (const secret of ['fraud', 'riskScore', '"amount"'])
+      assert.ok(!received.some(text => text.includes(secret)), `the customer has received ${secret}`)
+  })
 
   assert.deepEqual([model.requests.length, tabs.flatMap(one => one.errors)], [answers.length, []])
 })

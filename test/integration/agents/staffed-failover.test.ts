@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { assign } from '#cluster/members/assignment.js'
 import { defineSupport, PRIVATE_TOOLS } from '#examples/agents/chat/actors.js'
 import { callsTools, hangs, modelAt, reasons, says, startModelServer } from '#examples/agents/model-server.js'
@@ -18,23 +18,13 @@ const MEMBERS = ['a', 'b']
 const PROGRAM = new URL('../../support/staffed-chat-member.js', import.meta.url)
 const VIEW = { sendReasoning: false, privateTools: PRIVATE_TOOLS }
 
-test('after the kill, only the corrected order is refunded, once, and the staff take over', async t => {
-  const refundOf = (id: string) => reasons('This may be fraud.', callsTools(['refund', { id, amount: 80 }]))
-  await using model = await startModelServer([
-    hangs,
-    refundOf('o-1'),
-    callsTools(['checkRisk', { id: 'o-2' }]),
-    refundOf('o-2'),
-    says('Refunded.'),
-  ])
+async function startSettledCluster(t: TestContext, modelUrl: string) {
   const members = new ChildMembers(t, PROGRAM)
   const { directory } = members
   const { url: servers } = await serverFor(t)
   const cluster = { servers, name: 'perdure', shards: 2 }
   await Promise.all(
-    MEMBERS.map(member =>
-      members.start(member, { directory, modelUrl: model.url, cluster: { ...cluster, member } }),
-    ),
+    MEMBERS.map(member => members.start(member, { directory, modelUrl, cluster: { ...cluster, member } })),
   )
   const settled = assign(
     MEMBERS.map(id => ({ id })),
@@ -46,6 +36,19 @@ test('after the kill, only the corrected order is refunded, once, and the staff 
         (await source.tables()).shards.every(row => row.owner === settled[row.shard]!.owner) || undefined,
     ),
   )
+  return { members, servers }
+}
+
+test('after the kill, only the corrected order is refunded, once, and the staff take over', async t => {
+  const refundOf = (id: string) => reasons('This may be fraud.', callsTools(['refund', { id, amount: 80 }]))
+  await using model = await startModelServer([
+    hangs,
+    refundOf('o-1'),
+    callsTools(['checkRisk', { id: 'o-2' }]),
+    refundOf('o-2'),
+    says('Refunded.'),
+  ])
+  const { members, servers } = await startSettledCluster(t, model.url)
   const support = defineSupport(modelAt(model.url), () => assert.fail('a client runs no tool'))
   await using client = await connect({ actors: [support], servers, limits: testLimits })
   const chat = client.actor(support, 'c')
@@ -89,7 +92,7 @@ test('after the kill, only the corrected order is refunded, once, and the staff 
     await route.transcript(),
     'Refund o-1 | [output-denied] | I mean o-2 | [output-available][output-available] | Thanks! | Refunded. | This is Ann. | Hi Ann',
   )
-  assert.equal(readFileSync(join(directory, 'refunds'), 'utf8'), 'o-2\n')
+  assert.equal(readFileSync(join(members.directory, 'refunds'), 'utf8'), 'o-2\n')
   assert.match(received[2]!, /Refunded\./)
   assert.doesNotMatch(received.join() + JSON.stringify(await route.stored()), /fraud|riskScore/)
   assert.deepEqual(
