@@ -23,7 +23,7 @@ export function staffedChatRow(crash: Row['run']): Row {
       // Late responses may hold all slots.
       await host.awaited(outside.repair(host.client))
       await write('question', 'user', 'steer')
-      const { context } = await host.awaited(chat().waitFor('#waiting'))
+      const { context } = Object(await host.awaited(chat().waitFor('#waiting')))
       await write('correction', 'user', 'steer')
       await write('reply', 'assistant', 'append')
       await write('thanks', 'user', 'steer')
@@ -32,7 +32,7 @@ export function staffedChatRow(crash: Row['run']): Row {
       await write('thanks', 'user', 'steer')
       const approval = { type: 'TOOL_APPROVAL', toolCallId: context.waiting[0].toolCallId, approved: true }
       const { handled } = await host.awaited(chat().ask(approval))
-      await host.awaited(chat().waitFor('idle'))
+      await host.awaited(chat().waitFor('idle' as never))
       const keys = new Set(outside.calls.filter(({ step }) => step === `${key}.tool`).map(call => call.key))
       if (!handled || keys.size !== 1)
         findings.push(`promise 2: helpdesk/${key} has refunded ${keys.size} times`)

@@ -89,7 +89,7 @@ async function forwardTo(
     const index = received.push('') - 1
     pipeline(socket, target, socket, () => socket.destroy())
     target.on('data', data => {
-      received[index] += data
+      received[index] = `${received[index]}${data}`
     })
   })
   await once(proxy.listen(0, '127.0.0.1'), 'listening')
