@@ -60,7 +60,7 @@ async function measure(members: number, options: BenchOptions): Promise<Measurem
     SHARDS: String(PER_MEMBER.shards * members),
     SIGNAL_KEY: 'a secret of the bench',
     GATEWAY_RELEASE: 'true',
-    BENCH_SLOWDOWN: String(Math.max(1, (CORES_PER_MEMBER * members) / availableParallelism())),
+    BENCH_SLOWDOWN: String(Math.ceil((CORES_PER_MEMBER * members) / availableParallelism())),
   }
   const services = Array.from({ length: members }, (_, n) => {
     return new OrderService({ ...env, ZONE: `zone-${n}`, PERDURE_PATH: join(directory, `${members}-${n}`) })

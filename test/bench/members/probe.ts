@@ -2,7 +2,14 @@
  * Replaces `createRuntime` in the order service, for the members bench. It counts the events that the member's consumers
  * read and handle, and prints a `Probe` as a line of JSON at each SIGUSR2.
  */
-import { createRuntime as createOriginal, type Runtime, type RuntimeOptions } from 'perdure'
+import {
+  type ConsumerOptions,
+  createRuntime as createOriginal,
+  type Runtime,
+  type RuntimeOptions,
+} from 'perdure'
+import { CLUSTER_LEASE_MS } from '#actors/limits/limits.js'
+import { toMs } from '#actors/options/duration.js'
 import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
 
 /** The totals of a member since its start, and the number of shards that it owns now. */
@@ -58,14 +65,22 @@ function countHandledEvents(runtime: Runtime): void {
         counts.eventsHandled++
         return handler(delivery)
       }
-      // A timer does not slow down with the member, and so would gather fewer events than on a machine of its own.
-      const { gatherMs } = options
-      return group.consume(
-        counting,
-        typeof gatherMs === 'number' ? { ...options, gatherMs: gatherMs * slowdown } : options,
-      )
+      return group.consume(counting, slowedDown(options))
     }
     return { ...group, consume }
   }
   Object.assign(runtime, { consumerGroup })
+}
+
+/**
+ * A consumer's timers do not slow down with its member, so each of its reports would cover fewer events than on a machine
+ * of its own. `gatherMs` and `leaseMs` decide how often it reports.
+ */
+function slowedDown(options: ConsumerOptions): ConsumerOptions {
+  const { gatherMs, leaseMs = CLUSTER_LEASE_MS } = options
+  return {
+    ...options,
+    leaseMs: toMs(leaseMs) * slowdown,
+    ...(gatherMs !== undefined && { gatherMs: toMs(gatherMs) * slowdown }),
+  }
 }
