@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
-import { execFileSync, execSync, spawnSync } from 'node:child_process'
+import { execFileSync, execSync, spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { delimiter, join, resolve } from 'node:path'
 import { test } from 'node:test'
 
 const AS_NODE_20 = "data:text/javascript,Object.defineProperty(process.versions,'node',{value:'20.19.0'})"
@@ -64,6 +65,29 @@ test("'npm start' and 'npm test' install the packages first, unless there is a f
   const { status, stdout } = run(install)
   assert.deepEqual({ status, stdout }, { status: 0, stdout: '' })
 })
+
+for (const [how, ending] of [
+  ['fails', 'exit 1'],
+  ['is interrupted with Ctrl+C', 'kill -INT 0'],
+])
+  test(`a first installation that ${how} leaves no node_modules, so the next command tries again`, async t => {
+    const root = mkdtempSync(join(tmpdir(), 'perdure clone-'))
+    t.after(() => rmSync(root, { recursive: true }))
+    // This stands for an npm that ends halfway, as when SQLite cannot be compiled.
+    writeFileSync(join(root, 'npm'), `#!/bin/sh\nmkdir -p node_modules/tool began\n${ending}\n`, {
+      mode: 0o755,
+    })
+    const env = { ...process.env, PATH: `${root}${delimiter}${process.env.PATH}` }
+    // A process group of its own keeps the signal away from this test.
+    const options = { cwd: root, env, detached: true, stdio: 'ignore' } as const
+    const [status] = await once(
+      spawn(process.execPath, [resolve('scripts/install-if-missing.mjs')], options),
+      'exit',
+    )
+    assert.ok(existsSync(join(root, 'began')))
+    assert.equal(existsSync(join(root, 'node_modules')), false)
+    assert.equal(status, 1)
+  })
 
 function writePackage(folder: string, version: string): void {
   mkdirSync(folder, { recursive: true })
