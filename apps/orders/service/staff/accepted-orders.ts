@@ -8,7 +8,7 @@ import { dayMs } from '../../actors/common/time.js'
 import { signalPrefix } from '../../actors/order/options.js'
 import { order } from '../definitions.js'
 import { requestApi } from '../http/api.js'
-import { hasKnownCardOrEmail, type ListedOrder, mayBeAccepted, wasAccepted } from './cautions.js'
+import { findWithKnownCardOrEmail, type ListedOrder, mayBeAccepted, wasAccepted } from './cautions.js'
 import { addHistory, describeItems, type FullFile } from './history.js'
 import { amountText, type Html, orderLink, orderPath, page, table, timeText, type Visit } from './layout.js'
 import { type SignalSubject, subjectInWords } from './marks.js'
@@ -47,21 +47,31 @@ export async function readAcceptedPage(
   subject: SignalSubject,
   after: string | undefined,
 ): Promise<AcceptedPage> {
-  const orders: AcceptedOrder[] = []
+  const { files, next } = await readAcceptedFiles(client, subject, after)
+  const returning = await findWithKnownCardOrEmail(
+    client,
+    files.map(file => file.purchase!),
+  )
+  const orders = files.map(file => ({ ...file, isReturning: returning.has(file.purchase!) }))
+  return { subject, orders, next }
+}
+
+async function readAcceptedFiles(
+  client: Client,
+  subject: SignalSubject,
+  after: string | undefined,
+): Promise<{ files: FullFile[]; next: string | undefined }> {
+  const files: FullFile[] = []
   let end: string | undefined
   for await (const row of listRecent(client, subject, after)) {
     if (!mayBeAccepted(row)) continue
     const file = await readOrderFile(client, row.key)
     if (!file.order || !wasAccepted(file.order.context)) continue
-    if (orders.length === pageSize) return { subject, orders, next: end }
-    const [full, isReturning] = await Promise.all([
-      addHistory(client, file),
-      hasKnownCardOrEmail(client, file.purchase!),
-    ])
-    orders.push({ ...full, isReturning })
+    if (files.length === pageSize) return { files, next: end }
+    files.push(await addHistory(client, file))
     end = cursorOf(row)
   }
-  return { subject, orders, next: undefined }
+  return { files, next: undefined }
 }
 
 /** Asks the HTTP API, since `client.list` takes no cursor. */

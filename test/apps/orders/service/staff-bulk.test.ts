@@ -193,6 +193,22 @@ test('a guest begins unselected if the card or email address had an accepted ord
   assert.equal(text.match(/Returning customer/g)!.length, 3)
 })
 
+test('a returning guest begins unselected, however many earlier orders were not accepted', async t => {
+  const shop = await openAttackedShop(t)
+  const signals = { email: 'guest@example.com' }
+  for (let number = 0; number < 21; number++) {
+    await shop.place(`refused-${number}`, { ts: Date.now() - (30 - number) * dayMs, signals })
+    await shop.send(`refused-${number}`, { type: 'REFUSE', by: 'lee', reason: 'a mistake' })
+  }
+  await shop.buy('accepted', { ts: Date.now() - 2 * dayMs, signals })
+  await shop.place('returning', { signals: { ip, ...signals } })
+  await shop.buy('today', { signals: { ip, ...signals } })
+
+  assert.deepEqual((await shop.show(byAddress)).checked, ['bot-1', 'bot-2', 'bot-3'])
+  const { text } = await shop.show('/accepted?id=bot-1&signal=ip')
+  assert.match(text, /today.*Has bought before with this card or email address/)
+})
+
 test("any signal gathers orders, but a shop's own preselects only those whose verdict names it", async t => {
   const shop = await openAttackedShop(t, { REVIEW_IF: 'shop:risk=high,domain.ordersHour>=2.5' })
   const signals = { domain: 'example.com', device: 'd-1' }
