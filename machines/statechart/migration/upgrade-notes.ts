@@ -90,14 +90,12 @@ export function upgradeNotes(change: Change, work: WorkAfterUpgrade, sources: No
 }
 
 function timerNote(timer: ContinuedTimer, comparison: Comparison): UpgradeNote | undefined {
-  const { old, next, before, after } = timer
+  const { next, before, after } = timer
   const { step } = comparison
   if (after.dueAt !== before.dueAt) {
     const detail = `it was due at ${timeText(before.dueAt)}, and is now due at ${timeText(after.dueAt)}`
-    if (after.dueAt <= step.at && before.dueAt > step.at) return dueAtOnce(next, detail)
-    // A fixed delay that changes is meant to move its timer.
-    if (!isComputed(old)) return undefined
-    return { message: `${timerName(next)} moves, because its computed delay has become a fixed one`, detail }
+    // Only the timer of a fixed delay moves, and a change of that delay is meant to move it.
+    return after.dueAt <= step.at && before.dueAt > step.at ? dueAtOnce(next, detail) : undefined
   }
   const ms = trialCall(delayIn(comparison.next.machine, next.key), comparison.next.context, step)
   if (typeof ms !== 'number' || !Number.isFinite(ms + after.dueAt)) return undefined
@@ -119,6 +117,8 @@ function hasDelayChanged(
   { old, next, hasOldCode, step }: Comparison,
 ): boolean {
   if (!isComputed(timer.old)) return timer.old.ms !== ms
+  // A timer that outlasts its new fixed delay is out of step, whatever the old function gives today.
+  if (!isComputed(timer.next) && timer.after.dueAt > step.at + ms) return true
   if (hasOldCode) return trialCall(delayIn(old.machine, timer.old.key), old.context, step) !== ms
   const delay = delayIn(next.machine, timer.next.key)
   // Without the old function, a change of the code shows only if the new one counts down to a date.

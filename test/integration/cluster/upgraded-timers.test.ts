@@ -6,12 +6,19 @@ import { OperatorSettings, WRITTEN_FORMAT } from '#cluster/members/operator-sett
 import { holdFormat } from '#cluster/members/written-format.js'
 import { connectionFor } from '#test/support/cluster-log.js'
 import { deployments, keyOn, owningAll } from '#test/support/deployments.js'
-import { recordedUpgrades } from '#test/support/renewals.js'
+import { DAY, forDays, recordedUpgrades, subscriptionWith } from '#test/support/renewals.js'
 import { until } from '#test/support/until.js'
 
 test('below format 12 an upgrade is refused if its timers would be wrong', async t => {
   const deploy = await deployments(t)
-  const upgrades = recordedUpgrades()
+  const computed = subscriptionWith(['renewal', forDays], { type: 'fixed' })
+  const fixed = subscriptionWith(DAY, {
+    type: 'fixed',
+    version: '2',
+    previous: [computed],
+    migrate: ({ context }) => ({ context }),
+  })
+  const upgrades = [...recordedUpgrades(), { old: computed, next: fixed }]
   const old = await deploy(
     'a',
     upgrades.map(({ old }) => old),
@@ -36,7 +43,7 @@ test('below format 12 an upgrade is refused if its timers would be wrong', async
           ),
       ),
     )
-  const [dated, renamed, rescheduled, unchanged] = await outcomes()
+  const [dated, renamed, rescheduled, unchanged, shortened] = await outcomes()
   assert.match(
     dated,
     /an upgrade that sets the timer 'renewal' right needs format 12, which a cluster writes/,
@@ -44,6 +51,7 @@ test('below format 12 an upgrade is refused if its timers would be wrong', async
   assert.match(renamed, /an upgrade that sets the timer 'term' right needs/)
   assert.match(rescheduled, /an upgrade with 'reschedule' needs/)
   assert.equal(unchanged, 'upgraded')
+  assert.match(shortened, /an upgrade that sets the timer '86400000' right needs/)
 
   await holdFormat(cluster, false, 3)
   await until(async () => (await outcomes()).every(outcome => outcome === 'upgraded'))

@@ -176,9 +176,18 @@ const CASES: Readonly<Record<string, Case>> = {
     ...PAID_YEAR,
     from: periodWith('period', 30),
     to: MONTH,
-    chargedOn: 50,
-    note: /moves, because/,
+    chargedOn: 365,
+    note: /keeps its time.*stays due at 2027-01-01T.*would set it to 2026-02-20T/,
   },
+  'a computed delay becomes a shorter fixed one, and is rescheduled': {
+    ...PAID_YEAR,
+    from: periodWith('period', 30),
+    to: MONTH,
+    reschedule: [`${MONTH}`],
+    chargedOn: 50,
+  },
+  'a computed delay becomes an equal fixed one': { from: DAYS, to: MONTH, chargedOn: 30 },
+  'a computed delay becomes a longer fixed one': { from: DAYS, to: 2 * MONTH, chargedOn: 30, note: KEPT },
   'a duration of an unlisted version is unchanged': { from: DAYS, to: DAYS, deploy: unlisted, chargedOn: 30 },
   'the date function of an unlisted version is corrected': {
     from: DATE,
@@ -266,6 +275,24 @@ for (const [reschedule, message] of [
     await assert.rejects(runtime.actor(next, 'ann').upgrade(), { code: 'StepFailed', message })
     assert.equal((await runtime.actor(next, 'ann').getSnapshot())?.version, '1')
   })
+
+test('a computed timer that a fixed delay has taken over keeps its time in the next upgrade too', async () => {
+  const migrate = ({ context }: { context: Plan }) => ({ context })
+  const first = subscriptionWith(periodWith('period', 30))
+  const second = subscriptionWith(MONTH, { version: '2', previous: [first], migrate })
+  const third = subscriptionWith(14 * DAY, { version: '3', previous: [first, second], migrate })
+  await using runtime = new VirtualTimeRuntime({ actors: [first], logger })
+  await runtime.actor(first, 'ann').start({ period: 'year' })
+  for (const next of [second, third]) {
+    await runtime.deploy({ actors: [next] })
+    const { notes } = await runtime.actor(next, 'ann').upgrade()
+    assert.match(notes?.[0]?.message ?? '', KEPT)
+  }
+  await runtime.advance('364d')
+  assert.equal(runtime.calls('charge').length, 0)
+  await runtime.advance('1d')
+  assert.equal(runtime.calls('charge').length, 1)
+})
 
 test('reschedule starts no timer for an actor that has left the state', async () => {
   const old = subscriptionWith(DATE)
