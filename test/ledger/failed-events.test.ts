@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { ACCOUNT } from './actors/parts.js'
 import { drawPlan } from './plan.js'
 import { play } from './play.js'
 
@@ -7,8 +8,10 @@ test("the six promises hold when an operator fails a consumer's event, through a
   const happened: string[] = []
   for (let seed = 1; seed <= 4; seed++) {
     const plan = drawPlan(seed, 'virtual')
-    const added = { ...plan.moves[0]!, row: 'failedEvent', turns: undefined } as const
-    const { lines, findings } = await play({ ...plan, moves: [...plan.moves, added] })
+    // The plan's own moves may publish nothing, so the account gets an event first.
+    const rows = ['send', 'failedEvent'] as const
+    const added = rows.map(row => ({ row, key: ACCOUNT, step: ACCOUNT, choice: 0 }))
+    const { lines, findings } = await play({ ...plan, moves: [...plan.moves, ...added] })
     assert.deepEqual(findings, [], lines.join('\n'))
     happened.push(...lines)
   }
