@@ -20,6 +20,8 @@ export const loadsBench: Bench = {
   name: 'loads',
   question: 'the rate and latency of typical kinds of work, and the CPU time and disk space of one unit',
   async *run(options) {
+    const unknown = options.cases?.find(name => !Object.hasOwn(CASES, name))
+    if (unknown !== undefined) throw new Error(`--cases: '${unknown}' is a case of the peers bench`)
     const cases = (options.cases ?? Object.keys(CASES)).map(name => ({ name, runs: [] as Figures[] }))
     const turns = [...cases]
     for (let n = 1; n <= (options.rounds ?? ROUNDS); n++) {

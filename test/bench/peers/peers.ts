@@ -63,6 +63,9 @@ export const peersBench: Bench = {
   name: 'peers',
   question: `workflows, machines and jobs a second with 128 in flight, the median of ${ROUNDS} rounds`,
   async *run({ directory, scale = 1, cases, progress }) {
+    const unknown = cases?.find(name => !Object.hasOwn(COMPARISONS, name))
+    if (unknown !== undefined)
+      throw new Error(`--cases: expected some of ${Object.keys(COMPARISONS).join(', ')}, found '${unknown}'`)
     install(progress)
     for (const [work, systems] of Object.entries(COMPARISONS)) {
       if (cases !== undefined && !cases.includes(work)) continue
