@@ -137,17 +137,18 @@ async function assertRejectedOnce(service: OrderService, id: string): Promise<vo
   assert.ok(records.length > 0, `the audit log has no rejection of ${id}`)
 }
 
+const SETTINGS = {
+  ...{ LLM_URL: '', LLM_MODEL: '', FRAUD_URL: '', GATEWAY_RELEASE: 'true', CURRENCY: 'EUR' },
+  ...{ SHOP_TOKEN: 'shop-secret', STAFF_TOKEN: 'staff-secret', REVIEWER_TOKENS: `kim:${KIM},lee:${LEE}` },
+  ORDER_LINK: 'https://shop.example/orders/{orderId}',
+  ...{ SIGNAL_KEY: 'k'.repeat(64), REVIEW_IF: 'ip.customersDay>=8', REVIEW_FROM_AMOUNT: '400' },
+}
+
 test('two reviewers clear and block a bot, find its accepted orders, and change no real case', async t => {
   const { path, remove } = temporaryDirectory()
   t.after(remove)
   await using providers = new Providers()
-  await using service = new OrderService({
-    ...(await providers.listen()),
-    ...{ LLM_URL: '', LLM_MODEL: '', FRAUD_URL: '', GATEWAY_RELEASE: 'true', CURRENCY: 'EUR' },
-    ...{ SHOP_TOKEN: 'shop-secret', STAFF_TOKEN: 'staff-secret', REVIEWER_TOKENS: `kim:${KIM},lee:${LEE}` },
-    ORDER_LINK: 'https://shop.example/orders/{orderId}',
-    ...{ SIGNAL_KEY: 'k'.repeat(64), REVIEW_IF: 'ip.customersDay>=8', REVIEW_FROM_AMOUNT: '400' },
-  })
+  await using service = new OrderService({ ...(await providers.listen()), ...SETTINGS })
   await service.start(undefined, path)
   // The browser sends its form again to the same port.
   service.env.PORT = new URL(service.url).port
