@@ -9,6 +9,7 @@ export {
 export { checkIntegrity, type JournalIntegrity } from './backup/integrity.js'
 export { manifestFile, readManifest } from './backup/jobs.js'
 export { lastBackupAt } from './backup/last-backup.js'
+export { lastCommitTime } from './backup/last-commit.js'
 export { CheckpointFiles } from './checkpoint/checkpoint-files.js'
 export { packWithHistory } from './checkpoint/make-checkpoint.js'
 export { errorOfEntry, failureIn, retriedTasks } from './common/occurrences.js'
