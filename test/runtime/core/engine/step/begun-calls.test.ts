@@ -1,10 +1,13 @@
 /** The history keeps the input of each call, and the timeline shows stored values instead of those of today's code. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import { tool } from 'ai'
 import Database from 'better-sqlite3'
 import { setup } from 'xstate'
+import { z } from 'zod'
 import type { Timeline } from '#actors/contract/timeline.js'
 import { behavior } from '#actors/model/definition.js'
+import { callsTools, says } from '#examples/agents/model-server.js'
 import {
   type AnyDefinition,
   activity,
@@ -18,6 +21,7 @@ import {
   undo,
 } from '#runtime/index.js'
 import { perdure } from '#test/scenarios/cli/in-process.js'
+import { agentFixture } from '#test/support/agent-fixture.js'
 import { all, BackupFixture } from '#test/support/bank.js'
 import { filesWith } from '#test/support/stored-text.js'
 import { until, untilEqual } from '#test/support/until.js'
@@ -103,6 +107,15 @@ test('items, compensations and the calls after a retry or a reset keep their inp
   assert.ok(fixture.verify('data') > 0)
 })
 
+test("the call of an agent's tool keeps the model's arguments", async () => {
+  const refund = tool({ inputSchema: z.object({ cents: z.number() }), execute: async () => 'refunded' })
+  const script = [callsTools(['refund', { cents: 900 }]), says('Done.')]
+  await using agent = await agentFixture(script, () => ({ tools: { refund } }))
+  await agent.say('Refund it')
+  const calls = await callsOf(agent.actor)
+  assert.match(JSON.stringify(calls.filter(({ src }) => src === 'tool:refund')), /"input":{"cents":900}/)
+})
+
 test('a page of the timeline has the input of a call that began before it, whatever the code is', async t => {
   const { fixture, runtime } = await start(t, [sender({ cents: 900 })])
   await run(runtime, sender({ cents: 900 }))
@@ -155,6 +168,26 @@ test('keepInput: false keeps a secret out of the history and the timeline', asyn
   await actor.output()
   assert.deepEqual((await callsOf(actor)).slice(2), [withheld[1]])
   assert.throws(() => activity(() => 1, { keepInput: 'no' as never }), /keepInput.*true or false/)
+})
+
+test('the timeline hides a secret also if no entry lists its call', async t => {
+  const secretive = sender('the-secret', { keepInput: false })
+  const { runtime } = await start(t, [secretive], { limits: { keptInputBytesMax: 0 } })
+  await run(runtime, secretive)
+  const rows = callRows(await timelineOf(runtime, 'sender/a'))
+  assert.deepEqual(
+    rows.map(({ name, input, isInputWithheld }) => [name, input, isInputWithheld]),
+    ['call', 'inline'].map(name => [name, undefined, true]),
+  )
+})
+
+test('the timeline shows an input that was kept before its activity got keepInput: false', async t => {
+  const { fixture, runtime } = await start(t, [sender(900)])
+  await run(runtime, sender(900))
+  await fixture.stopAll()
+  const deployed = await fixture.start('data', { actors: [sender(900, { keepInput: false })] })
+  const [row] = callRows(await timelineOf(deployed, 'sender/a'))
+  assert.deepEqual([row?.input, row?.isInputWithheld], [900, undefined])
 })
 
 test('keepInput changes no structure', () => {
