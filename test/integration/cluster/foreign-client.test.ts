@@ -98,7 +98,7 @@ async function got(raw: RawNats, key: string, after: number): Promise<View> {
 }
 
 /** Follows events through a consumer without acknowledgements, created with the JetStream API. */
-async function following(raw: RawNats, filter: string): Promise<RawMessage[]> {
+async function following(raw: RawNats, filter: string, stream = 'PERDURE_EVENTS'): Promise<RawMessage[]> {
   const heard: RawMessage[] = []
   const deliver = raw.inbox()
   raw.subscribe(deliver, message => {
@@ -110,8 +110,8 @@ async function following(raw: RawNats, filter: string): Promise<RawMessage[]> {
     ack_policy: 'none',
     deliver_policy: 'all',
   }
-  const request = JSON.stringify({ stream_name: 'PERDURE_EVENTS', config })
-  const { body } = await raw.request('$JS.API.CONSUMER.CREATE.PERDURE_EVENTS', request)
+  const request = JSON.stringify({ stream_name: stream, config })
+  const { body } = await raw.request(`$JS.API.CONSUMER.CREATE.${stream}`, request)
   assert.equal((JSON.parse(body) as { error?: object }).error, undefined, body)
   return heard
 }
@@ -165,6 +165,22 @@ test('an order is started, sent events, asked, read and followed in the text pro
     heard.map(({ subject, headers }) => [subject, headers['Perdure-Address']]),
     ['APPROVED', 'PAID'].map(type => [`perdure.event.order.o-1.${type}`, 'order/o-1']),
   )
+})
+
+test('`$changed` is exported under its own subject, after the other events of its entry', async t => {
+  const changing = defineMachine({ machine: order.machine, version: '1', emitChanges: true })
+  await runningMember(t, [changing], { servers: server.url, shards: 2, name: 'changes' })
+  const raw = await RawNats.open(server.url)
+  t.after(() => raw.close())
+  await stored(raw, 'changes.cmd.order.o-1', { type: '$start', input: { customer: 'ann', total: 42 } })
+  await stored(raw, 'changes.cmd.order.o-1', { type: 'APPROVE', by: 'bob' })
+  const heard = await following(raw, 'changes.event.order.o-1.>', 'CHANGES_EVENTS')
+  await until(() => heard.length >= 5 || undefined)
+  assert.deepEqual(
+    heard.map(({ subject, headers }) => `${headers['Perdure-Seq']} ${subject.split('.').at(-1)}`),
+    ['1 %24changed', '2 APPROVED', '2 %24changed', '3 PAID', '3 %24changed'],
+  )
+  assert.equal(heard[0]!.body, '{"type":"$changed"}')
 })
 
 test('an activity is completed elsewhere, by a client that has only its token', async t => {
