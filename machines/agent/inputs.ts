@@ -5,7 +5,7 @@
  * the message contains a tool call, because `useChat` routinely posts those messages back to the server. Approvals and
  * tool outputs inside such a message are ignored too: they must come as the events `TOOL_APPROVAL` and `TOOL_OUTPUT`.
  */
-import { isDeepStrictEqual } from 'node:util'
+import { inspect, isDeepStrictEqual } from 'node:util'
 import { modelMessageSchema, type UIMessage } from 'ai'
 import type { ActorEvent } from '#actors/model/command.js'
 import { isFile, largestFileBytes, packFiles, storedBytes, withoutFiles } from './files.js'
@@ -88,18 +88,21 @@ export function newFieldsProblem(event: ActorEvent, limits: Limits): string | un
   ].find(problem => problem !== undefined)
 }
 
-/** Checks the `mode` of a message. A step must not call this, since entries from before format 12 may have any `mode`. */
+/** Says what is wrong with the `mode` of a message. Returns undefined if the message has no mode, or a valid one. */
 export function modeProblem({ mode, interrupts }: Readonly<Record<string, unknown>>): string | undefined {
   if (mode === undefined) return undefined
-  if (!MODES.includes(mode)) return `mode: expected 'queue', 'steer' or 'append', found '${String(mode)}'`
-  return interrupts === true
-    ? 'interrupts: a message with a mode denies no waiting call, so give only one'
-    : undefined
+  const found = inspect(mode, { depth: 0, maxStringLength: 100, breakLength: Number.POSITIVE_INFINITY })
+  if (!MODES.includes(mode)) return `mode: expected 'queue', 'steer' or 'append', found ${found}`
+  return interrupts === true ? `mode: ${found} cannot be combined with interrupts` : undefined
 }
 
-/** Returns the mode of a message, if it is one of the two that need `FORMAT_OF.messageModes`. */
-export function storedModeOf({ mode }: Readonly<Record<string, unknown>>): 'steer' | 'append' | undefined {
-  return mode === 'steer' || mode === 'append' ? mode : undefined
+/**
+ * Returns the mode of a message, if it is one of the two that need `FORMAT_OF.messageModes`. A mode that has a problem
+ * is ignored and not refused, because programs for 1.5 may use the field for another purpose.
+ */
+export function storedModeOf(event: Readonly<Record<string, unknown>>): 'steer' | 'append' | undefined {
+  const { mode } = event
+  return (mode === 'steer' || mode === 'append') && modeProblem(event) === undefined ? mode : undefined
 }
 
 /** Whether the event approves one of these calls with another input than it has. */

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { tool } from 'ai'
+import { pino } from 'pino'
 import { z } from 'zod'
 import { limits } from '#actors/limits/limits.js'
 import { type Answer, callsTools, hangs, says, status } from '#examples/agents/model-server.js'
@@ -9,7 +10,7 @@ import { chatMessages, chatResponse } from '#machines/agent/index.js'
 import { asJson } from '#machines/agent/messages.js'
 import { applyCommand } from '#runtime/core/engine/step/apply-command.js'
 import { Bindings } from '#runtime/core/engine/step/bindings.js'
-import { haltAfter } from '#test/support/agent-fixture.js'
+import { agentFixture, haltAfter } from '#test/support/agent-fixture.js'
 import { routeFixture, routeOf, staffReply, written } from '#test/support/chat-route.js'
 import { until } from '#test/support/until.js'
 
@@ -248,24 +249,37 @@ test("a browser can choose neither the mode nor the staff's role", async () => {
   assert.equal(await chat.transcript(), 'Hi | Hello.')
 })
 
-test('a wrong mode is refused, and so are steer and append before format 12', async () => {
+test('an unknown mode, or a mode with interrupts, is ignored with one warning', async () => {
+  const { refunded, settings } = shop()
+  const warnings: string[] = []
+  const logger = pino({ level: 'warn' }, { write: line => warnings.push(JSON.parse(line).msg) })
+  const script = [says('a'), callsTools(refundOf('large')), says('b')]
+  await using chat = await agentFixture(script, () => settings, { logger })
+  await chat.actor.ask({ type: 'MESSAGE', message: 'one', mode: 'dark' as never }, IDLE)
+  await chat.actor.ask({ type: 'MESSAGE', message: 'two', mode: 'dark' as never }, { until: '#waiting' })
+  await chat.actor.ask({ type: 'MESSAGE', message: 'three', mode: 'append', interrupts: true }, IDLE)
+  assert.equal(await routeOf(chat.actor, {}).transcript(), 'one | a | two | [output-denied] | three | b')
+  assert.deepEqual(refunded, [])
+  assert.deepEqual(warnings, [
+    "a MESSAGE is handled as if it had no mode (mode: expected 'queue', 'steer' or 'append', found 'dark')",
+    "a MESSAGE is handled as if it had no mode (mode: 'append' cannot be combined with interrupts)",
+  ])
+})
+
+test('the route refuses a wrong mode, and an agent refuses steer and append before format 12', async () => {
   await using chat = await routeFixture([says('Hello.')], {}, {})
   await chat.say('Hi')
-  await assert.rejects(
-    chat.actor.send({ ...steer('x'), mode: 'stear' as never }),
-    /expected 'queue', 'steer'/,
-  )
-  await assert.rejects(chat.actor.send({ ...steer('x'), interrupts: true }), /denies no waiting call/)
   const request = new Request('http://127.0.0.1/')
   await assert.rejects(chatResponse(chat.actor, request, { mode: 'stear' as never }), /found 'stear'/)
   const bindings = new Bindings([chat.definition])
-  const inFormat11 = (mode: string) =>
+  const inFormat11 = (mode: string, interrupts = false) =>
     applyCommand(
       chat.runtime.engine.shard.host.read('clerk/c'),
-      { kind: 'message', commandId: 'c', target: 'clerk/c', event: { ...steer('x'), mode } },
+      { kind: 'message', commandId: 'c', target: 'clerk/c', event: { ...steer('x'), mode, interrupts } },
       { bindings, limits, format: 11, position: 1_000, now: 0, sendsMax: 1, sendsBytesMax: 1 },
     )
-  assert.equal(inFormat11('queue').kind, 'applied')
+  for (const result of [inFormat11('queue'), inFormat11('dark'), inFormat11('steer', true)])
+    assert.equal(result.kind, 'applied')
   for (const mode of ['steer', 'append']) {
     const result = inFormat11(mode)
     assert.match(
