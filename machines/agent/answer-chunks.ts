@@ -11,6 +11,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { getToolName, isDataUIPart, isToolUIPart, type UIMessage, type UIMessageChunk } from 'ai'
 import type { Block, LiveTextEvent, LiveToolEvent } from './live-text.js'
 import { asJson, type Part, piecesOf, recordOf, type StoredToolPart, type ToolPart } from './messages.js'
+import { mayBeMisnamed, type PrivateTools, publicBlock } from './private-view.js'
 import type { OpenCall } from './state.js'
 
 /**
@@ -28,6 +29,7 @@ export class AnswerChunks {
   /** Calls that the page was asked to run for the first time. */
   readonly delivered: string[] = []
   readonly #id: string
+  readonly #privateTools: PrivateTools
   /** What was sent of the next step; undefined before its `start-step`. */
   #sent: Block[] | undefined
   /** The blocks of the newest attempt, with the indexes of those that are known to begin with what was sent. */
@@ -47,8 +49,9 @@ export class AnswerChunks {
   /** The chunks that were received from each tool, by attempt and number. */
   readonly #received = new Map<string, Set<string>>()
 
-  constructor(id: string) {
+  constructor(id: string, privateTools?: PrivateTools) {
     this.#id = id
+    this.#privateTools = privateTools
   }
 
   /**
@@ -92,13 +95,16 @@ export class AnswerChunks {
     if (!step.startsWith(`${this.#id}/`)) return
     if ('blocks' in event || count === 1) {
       // For the sake of older readers, a block that is not text arrives as empty text, with the real block in `other`.
-      const blocks = ('blocks' in event ? event.blocks : [event.delta]).map(block => block.other ?? block)
+      const blocks = ('blocks' in event ? event.blocks : [event.delta]).map(block =>
+        publicBlock(block.other ?? block, this.#privateTools),
+      )
       this.#live = { step, attempt, count, blocks, compared: new Set() }
     } else if (live?.attempt === attempt && live.count + 1 === count) {
       const { index } = event
-      const delta = event.delta.other ?? event.delta
+      const delta = publicBlock(event.delta.other ?? event.delta, this.#privateTools)
       const block = live.blocks[index]
       live.count = count
+      if (mayBeMisnamed(block?.chunk, this.#privateTools)) return
       live.blocks[index] = block === undefined ? delta : { ...block, text: block.text + delta.text }
       this.#unsent[index] = (this.#unsent[index] ?? '') + delta.text
     }

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { tool } from 'ai'
-import { pino } from 'pino'
 import { z } from 'zod'
 import { limits } from '#actors/limits/limits.js'
 import { type Answer, callsTools, hangs, says, status } from '#examples/agents/model-server.js'
@@ -12,6 +11,7 @@ import { applyCommand } from '#runtime/core/engine/step/apply-command.js'
 import { Bindings } from '#runtime/core/engine/step/bindings.js'
 import { agentFixture, haltAfter } from '#test/support/agent-fixture.js'
 import { routeFixture, routeOf, staffReply, written } from '#test/support/chat-route.js'
+import { listeningLogger } from '#test/support/engine-fixture.js'
 import { until } from '#test/support/until.js'
 
 const NOT_RUN = 'this call was not run, because the user has written again'
@@ -251,8 +251,7 @@ test("a browser can choose neither the mode nor the staff's role", async () => {
 
 test('an unknown mode, or a mode with interrupts, is ignored with one warning', async () => {
   const { refunded, settings } = shop()
-  const warnings: string[] = []
-  const logger = pino({ level: 'warn' }, { write: line => warnings.push(JSON.parse(line).msg) })
+  const logger = listeningLogger()
   const script = [says('a'), callsTools(refundOf('large')), says('b')]
   await using chat = await agentFixture(script, () => settings, { logger })
   await chat.actor.ask({ type: 'MESSAGE', message: 'one', mode: 'dark' as never }, IDLE)
@@ -260,7 +259,7 @@ test('an unknown mode, or a mode with interrupts, is ignored with one warning', 
   await chat.actor.ask({ type: 'MESSAGE', message: 'three', mode: 'append', interrupts: true }, IDLE)
   assert.equal(await routeOf(chat.actor, {}).transcript(), 'one | a | two | [output-denied] | three | b')
   assert.deepEqual(refunded, [])
-  assert.deepEqual(warnings, [
+  assert.deepEqual(logger.logged, [
     "a MESSAGE is handled as if it had no mode (mode: expected 'queue', 'steer' or 'append', found 'dark')",
     "a MESSAGE is handled as if it had no mode (mode: 'append' cannot be combined with interrupts)",
   ])

@@ -1,7 +1,7 @@
 /** What a customer's page can see and do on a route with `sendReasoning`, `privateTools` or `mode`. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isToolUIPart, simulateReadableStream, tool, type UIMessage } from 'ai'
+import { dynamicTool, isToolUIPart, simulateReadableStream, tool, type UIMessage } from 'ai'
 import { MockLanguageModelV4 } from 'ai/test'
 import { z } from 'zod'
 import { callsTools, says, status } from '#examples/agents/model-server.js'
@@ -135,6 +135,86 @@ test('a page gets the states of private calls, and none of their content or of t
   )
   const secrets = new Set(JSON.stringify(await chatMessages(chat.actor)).match(/SECRET[\w-]+/g))
   assert.ok(['reasoning', 'score', 'error', 'verdict', 'found'].every(name => secrets.has(`SECRET-${name}`)))
+})
+
+test('a page gets no input of a misnamed private tool, whether or not the name is repaired', async () => {
+  const inputSchema = z.object({ note: z.string() })
+  const tools = {
+    risk: tool({ inputSchema, execute: () => 'high' }),
+    track: dynamicTool({ inputSchema, execute: () => 'in Hamburg' }),
+  }
+  const notes = { Risk: 'SECRET-repaired', rsk: 'SECRET-unrepaired', track: 'my parcel' }
+  const calls = Object.entries(notes).flatMap(([toolName, note]) => {
+    const input = JSON.stringify({ note })
+    return [
+      { type: 'tool-input-start', id: toolName, toolName, providerMetadata: { test: { note } } },
+      { type: 'tool-input-delta', id: toolName, delta: input },
+      { type: 'tool-call', toolCallId: toolName, toolName, input },
+    ]
+  })
+  const usage = { inputTokens: { total: 2 }, outputTokens: { total: 1 } }
+  const text = [
+    { type: 'text-start', id: 'text' },
+    { type: 'text-delta', id: 'text', delta: 'Wait.' },
+  ]
+  // The model call ends only after the page has got the text behind the calls, so the page follows them live.
+  let finish = () => {}
+  const stream = new ReadableStream({
+    start(controller) {
+      for (const chunk of [...calls, ...text]) controller.enqueue(chunk)
+      finish = () => {
+        controller.enqueue({ type: 'finish', usage, finishReason: { unified: 'tool-calls' } })
+        controller.close()
+      }
+    },
+  })
+  await using chat = await agentFixture([], () => ({
+    model: new MockLanguageModelV4({ doStream: async () => ({ stream }) }),
+    tools,
+    stopWhen: () => true,
+    repairToolCall: async ({ toolCall }) =>
+      toolCall.toolName === 'Risk' ? { ...toolCall, toolName: 'risk' } : null,
+  }))
+  const view = { privateTools: ['risk'] }
+  await chat.say('Refund me', 'model')
+  const reader = new StreamReader(chatStream(chat.actor, view))
+  await reader.shows('Wait.')
+  finish()
+  for (const seen of [await reader.message, reader.chunks, await chatMessages(chat.actor, view)]) {
+    assert.doesNotMatch(JSON.stringify(seen), /SECRET/)
+    assert.match(JSON.stringify(seen), /my parcel.*in Hamburg/)
+  }
+  const unfiltered = JSON.stringify(await chatMessages(chat.actor))
+  assert.match(unfiltered, /SECRET-repaired.*SECRET-unrepaired/)
+  assert.doesNotMatch(unfiltered, /isUnknownTool/)
+})
+
+test('a name in privateTools that matches no tool gets one warning', async t => {
+  const emitWarning = t.mock.method(process, 'emitWarning', () => {})
+  const { tools } = shop().settings
+  const office = defineAgent({ type: 'office', version: '1', model: 'unused', tools })
+  // `prepareCall` may add a tool `risk`.
+  const flexible = defineAgent({
+    type: 'flexible',
+    version: '1',
+    model: 'unused',
+    tools,
+    prepareCall: call => call,
+  })
+  const settings = { tools: { office: tool({ inputSchema: z.object({}) }) }, actors: { office } }
+  await using chat = await agentFixture([], () => settings, { others: [flexible] })
+  const view = { privateTools: ['refund', 'askSupervsor', 'risk'] }
+  for (const actor of [chat.actor, chat.actor, chat.runtime.actor(flexible, 'c')])
+    await routeOf(actor, view).stored()
+  const meant = "has no tool 'askSupervsor': did you mean 'askSupervisor'? The calls of that tool are public"
+  assert.deepEqual(
+    emitWarning.mock.calls.map(call => call.arguments[0]),
+    [
+      `privateTools: the agent 'clerk' ${meant}`,
+      "privateTools: the agent 'clerk' has no tool 'risk': correct the name, unless stored messages have calls of such a tool",
+      `privateTools: the agent 'flexible' ${meant}`,
+    ],
+  )
 })
 
 test('a page is not asked to run a private tool, and cannot answer it', async () => {
