@@ -7,6 +7,7 @@ import { callsTools, says, startModelServer } from '#examples/agents/model-serve
 import { defineAgent } from '#machines/agent/index.js'
 import { NonRetryableError } from '#runtime/index.js'
 import { agentFixture, type TestSettings } from '#test/support/agent-fixture.js'
+import { routeFixture } from '#test/support/chat-route.js'
 import { engineFixture, listeningLogger } from '#test/support/engine-fixture.js'
 import { FORMATS } from '#test/support/provider-formats.js'
 
@@ -159,3 +160,24 @@ for (const [output, problem] of [
       'toModelOutput has failed, so the model is told that the result cannot be read',
     ])
   })
+
+test('the model is told that a tool has run, although its result cannot be converted', async () => {
+  const toModelOutput = () => assert.fail('no receipt')
+  const pay = tool({ inputSchema, execute: () => 'paid', toModelOutput })
+  await using chat = await routeFixture([callsTools(['pay', {}]), says('Paid.')], { tools: { pay } }, {})
+  await chat.say('Pay')
+  assert.match(chat.sent().at(-1)!, /the tool has run, but its result cannot be read.*no receipt/)
+})
+
+test('a page gets the digits of a bigint in a result that toModelOutput converts', async () => {
+  const count = tool({
+    inputSchema,
+    execute: () => ({ orders: 12n }),
+    toModelOutput: ({ output }) => ({ type: 'text', value: `${output.orders} orders` }),
+  })
+  await using chat = await routeFixture([callsTools(['count', {}]), says('12.')], { tools: { count } }, {})
+  const page = await chat.page()
+  await page.sendMessage({ text: 'How many?' })
+  for (const messages of [page.messages, await chat.stored()])
+    assert.match(JSON.stringify(messages), /"output":{"orders":"12"}/)
+})
