@@ -119,7 +119,8 @@ async function clusterFor(t: TestContext, exportEvents = true) {
     exportEvents,
   })
   const fixture = await RepairFixture.open(t, [till, tally])
-  const { nc, jsm } = await connectionFor(t, fixture.server.url)
+  const connection = await connectionFor(t, fixture.server.url)
+  const { nc, jsm } = connection
   const filters: (string | undefined)[] = []
   nc.subscribe(`$JS.API.STREAM.PURGE.${names.journalStream}`, {
     callback: (_, request) => void filters.push(request.json<{ filter?: string }>().filter),
@@ -136,6 +137,8 @@ async function clusterFor(t: TestContext, exportEvents = true) {
     )
   return {
     filters,
+    streams: jsm.streams,
+    floors: new LogFloors(connection, { names }),
     logState: async () => (await jsm.streams.info(names.journalStream)).state,
     /** Has a till in one shard send a message to a tally in another, or in the same. */
     async tell(from: number, to: number): Promise<void> {
@@ -176,4 +179,20 @@ test('while an idle shard holds the purge back, the commits and events of the ot
   assert.ok(filters.includes(names.commits(0)) && filters.includes(names.publishedOfAll))
   assert.ok(!filters.includes(undefined))
   await assertEmptyMemberTakesOver()
+})
+
+test('a lack of space purges the commits below a stored floor, even if no further checkpoint fits', async t => {
+  const { tell, streams, floors, logState } = await clusterFor(t)
+  const floor = await until(async () => {
+    await tell(0, 0)
+    return await floors.get(0)
+  })
+  const { state: checkpoints } = await streams.info(names.checkpointsStream)
+  await streams.update(names.checkpointsStream, { max_bytes: checkpoints.bytes })
+  await streams.update(names.journalStream, { max_bytes: 2 * (await logState()).bytes })
+  const firstCommit = { seq: 1, next_by_subj: names.commits(0) }
+  await until(async () => {
+    const first = await streams.getMessage(names.journalStream, firstCommit)
+    return first!.seq >= floor.log.sequence || undefined
+  })
 })
