@@ -64,6 +64,23 @@ test('a handler is aborted when its claim ends, even if its member keeps the sha
   assert.deepEqual([stories.slice(stories.lastIndexOf(0)), readers.faults], [numbers(3), []])
 })
 
+test('a handler that blocks the event loop for longer than its claim lasts is not repeated for ever', async t => {
+  const leaseMs = 1_000
+  const readers = await LocalReaders.open(t)
+  const member = await readers.member('a', { shards: 1 })
+  await readers.claimAll([member], { leaseMs })
+  let calls = 0
+  readers.work = async (_, n) => {
+    // Without this await, the consumer would report the event as slow right after it has called the handler.
+    await Promise.resolve()
+    // Only the first calls block, so that endless repetitions fail this test instead of hanging it.
+    if (n === 0 && ++calls <= 3) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, leaseMs + 1)
+  }
+  await publish(member, DESKS[0]!, 0, 1)
+  await untilTrue('the next story is handled', () => readers.handled.get(DESKS[0]!)!.includes(1))
+  assert.ok(calls <= 2, `${calls} calls`)
+})
+
 test('an event that kills the process becomes a dead letter, and the first crash is not counted', async t => {
   const { fixture, url } = await LocalReaders.open(t)
   const lines: string[] = []

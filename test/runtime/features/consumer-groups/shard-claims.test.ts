@@ -23,8 +23,10 @@ function sync(state: GroupState, consumer: string, now: number, more: Partial<Sy
   return applySync(state, { consumer, ...defaults, ...more }, now)
 }
 
+const session = { member: 'm', life: '1' }
+
 function claim(shards: number[], more: Partial<ClaimRequest> = {}): Pick<Sync, 'claim'> {
-  return { claim: { shards, member: { member: 'm', life: '1' }, gone: [], begun: [], ...more } }
+  return { claim: { shards, member: session, gone: [], begun: [], ...more } }
 }
 
 const holders = ({ claims = [] }: GroupState) => claims.map(({ consumer, shards }) => `${consumer}:${shards}`)
@@ -36,7 +38,12 @@ test('a shard goes to another consumer only once its claim is released, expired,
   assert.deepEqual(holders(sync(claimed, 'b', LEASE_MS - 1, claim([0, 1]))), ['a:0', 'b:1'])
   assert.deepEqual(holders(sync(sync(claimed, 'a', 1, claim([])), 'b', 1, claim([0]))), ['b:0'])
   assert.deepEqual(holders(sync(claimed, 'b', LEASE_MS, claim([0]))), ['b:0'])
-  assert.deepEqual(holders(sync(claimed, 'b', 1, claim([0], { gone: ['a'] }))), ['b:0'])
+  assert.deepEqual(holders(sync(claimed, 'b', 1, claim([0], { gone: [session] }))), ['b:0'])
+})
+
+test('a late report that a member is gone does not end the claim of its next session', () => {
+  const claimedAnew = sync(claimed, 'a', 1, claim([0], { member: { ...session, life: '2' } }))
+  assert.deepEqual(holders(sync(claimedAnew, 'b', 2, claim([0], { gone: [session] }))), ['a:0'])
 })
 
 test('other consumers can neither report nor lease the events of a claimed shard', () => {
