@@ -66,14 +66,17 @@ export function orderIdsShownAs(shownAs: ShownAs, form: Form): string[] {
 /** @throws HTTPException with a message for the reviewer */
 export function readSubmission(reviewer: string, subject: SignalSubject, form: Form): Submission {
   const selected = selectedOrderIds(form)
+  const cleared = orderIdsShownAs('selected', form).filter(id => !selected.includes(id))
+  // A form that rejects nothing still records which orders the reviewer has left out.
+  const isEmpty = selected.length === 0 && cleared.length === 0
   const fitsForm = (ids: string[]) => ids.length <= ordersPerFormMax && ids.every(isKey)
-  if (selected.length === 0 || !fitsForm(selected) || !fitsForm(orderIdsAfter(shownFieldPrefix, form)))
+  if (isEmpty || !fitsForm(selected) || !fitsForm(orderIdsAfter(shownFieldPrefix, form)))
     throw new HTTPException(400, { message: `Select from 1 to ${ordersPerFormMax} orders.` })
   return {
     reviewer,
     subject,
     selected,
-    cleared: orderIdsShownAs('selected', form).filter(id => !selected.includes(id)),
+    cleared,
     knownLeftOut: orderIdsShownAs('leftOut', form),
     note: readNote(form),
     blockDays: form('block') ? readDays(form, 'block') : undefined,

@@ -145,6 +145,17 @@ test("a form with a mistake rejects nothing, and keeps the reviewer's selection"
   assert.equal(await shop.answerOf('bot-2'), undefined)
 })
 
+test('a form whose checkboxes are all cleared leaves its orders out, and blocks nothing', async t => {
+  const shop = await openAttackedShop(t)
+  const { fields, checked } = await shop.show(byAddress)
+  const cleared = Object.fromEntries(Object.entries(fields).filter(([name]) => !name.startsWith('order.')))
+  assert.match(await shop.submit(byAddress, { ...cleared, block: 'on' }), /You have rejected 0 orders/)
+  assert.deepEqual((await shop.show(byAddress)).checked, [])
+  assert.match(await shop.submit(byAddress, fields), /has skipped 3 orders that a reviewer had left out/)
+  for (const id of checked) assert.deepEqual(await shop.cases(id), ['review'])
+  assert.deepEqual(await shop.marks(), [])
+})
+
 test('with GATEWAY=off, the form says how many cases for refunds it opens, and those stay open', async t => {
   const shop = await openAttackedShop(t, { GATEWAY: 'off' })
   const [items, payments] = [[{ sku: 'mug', price: 5 }], [{ type: 'card', value: 5 }]]
