@@ -42,6 +42,7 @@ const SHOWN_AS: Readonly<Record<string, string>> = {
   WebHandle: 'HandleOf',
   Until: 'WebUntil',
   AgentSettings: 'ScopedSettings',
+  '{ model, headers?, providerOptions?, telemetry? }': 'SummarySettings',
   PostgresOutbox: 'Outbox',
 }
 const BY_NAME = new Map(
