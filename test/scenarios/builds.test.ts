@@ -65,7 +65,8 @@ const warned = new Promise(resolve => { onWarning = resolve })
 const note = (fields, message) => {
   if (message === 'an activity failed') return
   result.log.push({ ...fields, message })
-  onWarning()
+  // The check of the waiting runs names them. A failed instanceof has a warning of its own, which comes earlier.
+  if (fields.actors) onWarning()
 }
 const runtime = await createRuntime({ actors: [order, claim], path, logger: { warn: note, error: note } })
 if (task === 'warn') await warned
@@ -130,7 +131,8 @@ suite('a service with error classes', () => {
 
     await build(COMMANDS[0]!)
     const { log } = await serve('service.mjs renamed warn')
-    const logged = (name: string) => log.find(({ message }: Error) => message.includes(`'${name}'`))
+    const ofRuns = log.filter((line: object) => 'actors' in line)
+    const logged = (name: string) => ofRuns.find(({ message }: Error) => message.includes(`'${name}'`))
     assert.ok(logged('Declined2').actors.includes('order/declined'))
     assert.ok(logged('_Expired').actors.includes('order/expired'))
   })
