@@ -17,7 +17,10 @@ export function withoutBundlerMarkers(name: string): string {
   return name.replace(/^_|(?<=[a-z])[2-9]$|\$\d+$/g, '')
 }
 
-/** `instanceof` does not know its runtime. But all runtimes of a process have the same build, so any of their logs will do. */
+/**
+ * `instanceof` does not know its runtime. But all runtimes of a process have the same build, so any of their logs will
+ * do.
+ */
 function warnings(): { logger?: WarningLogger } {
   return sharedByCopies('missedClassWarnings', {})
 }

@@ -1,4 +1,7 @@
-/** Version 1 of the order, on which the orders that it has started still finish. Never edit its machine, and keep it while its orders are stored. */
+/**
+ * Version 1 of the order, on which the orders that it has started still finish. Never edit its machine, and keep it
+ * while its orders are stored.
+ */
 import { type ActivityArguments, activity, defineMachine, starts } from 'perdure'
 import { assign, setup } from 'xstate'
 import { z } from 'zod'

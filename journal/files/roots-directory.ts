@@ -2,7 +2,9 @@
 import { existsSync, statSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 
-/** Returns the remedy if the directory, or its nearest parent that exists, belongs to root and this process is not root. */
+/**
+ * Returns the remedy if the directory, or its nearest parent that exists, belongs to root and this process is not root.
+ */
 export function adviceOnRootsDirectory(directory: string): string | undefined {
   // Windows has no user ids.
   const user = process.getuid?.() ?? 0

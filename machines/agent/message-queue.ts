@@ -6,7 +6,9 @@
  */
 import type { Queued } from './state.js'
 
-/** Returns the queue with a new message. A steering message goes ahead of those that wait for an answer of their own. */
+/**
+ * Returns the queue with a new message. A steering message goes ahead of those that wait for an answer of their own.
+ */
 export function withQueued(queued: readonly Queued[], added: Queued): Queued[] {
   if (added.mode !== 'steer' || added.replaces !== undefined) return [...queued, added]
   // An edit removes all messages that are ahead of it, so no message may overtake an edit.

@@ -1,4 +1,6 @@
-/** With `until: 'done'`, a stream of events ends with its actor, for each kind of reader and wherever the actor runs. */
+/**
+ * With `until: 'done'`, a stream of events ends with its actor, for each kind of reader and wherever the actor runs.
+ */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { z } from 'zod'

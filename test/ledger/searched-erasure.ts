@@ -26,7 +26,9 @@ export async function eraseBySearch(scene: Scene, meanwhile: () => Promise<unkno
   return `an operator erases the ${found.length} dossiers of ${person}`
 }
 
-/** Returns the keys of the person's dossiers. While the index is incomplete, it lets time pass and returns undefined. */
+/**
+ * Returns the keys of the person's dossiers. While the index is incomplete, it lets time pass and returns undefined.
+ */
 async function search({ host }: Scene, person: string): Promise<string[] | undefined> {
   const query = { where: { person }, complete: true } as never
   const keys: string[] = []

@@ -1,6 +1,6 @@
 /**
- * While a refund waits for the staff, the customer writes twice and the staff reply. Then the process crashes. The refund
- * must still wait and be paid once, and each message must be in the conversation once.
+ * While a refund waits for the staff, the customer writes twice and the staff reply. Then the process crashes. The
+ * refund must still wait and be paid once, and each message must be in the conversation once.
  */
 import { chatMessages } from 'perdure/agents'
 import type { Row } from './rows.js'

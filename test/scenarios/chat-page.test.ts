@@ -1,4 +1,7 @@
-/** Both pages of the chat example in Chromium. The steps continue a conversation, and leave screenshots in `dist/screenshots`. */
+/**
+ * Both pages of the chat example in Chromium. The steps continue a conversation, and leave screenshots in
+ * `dist/screenshots`.
+ */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'

@@ -65,7 +65,9 @@ export function renewingOn(day: number): (plan: Plan) => Plan {
   return plan => ({ ...plan, renewsAt: plan.startedAt + day * DAY })
 }
 
-/** Upgrades that format 12 carries out differently, and one that it does not (`unchanged`). Each has a type of its own. */
+/**
+ * Upgrades that format 12 carries out differently, and one that it does not (`unchanged`). Each has a type of its own.
+ */
 export function recordedUpgrades(): { readonly old: Subscription; readonly next: Subscription }[] {
   const upgrade = (type: string, from: Wait, to: Wait, reschedule: readonly string[] = []) => {
     const old = subscriptionWith(from, { type })

@@ -1,4 +1,6 @@
-/** A member that runs the agent of the chat example. Argument: its setting as JSON. The model's id is the member's name. */
+/**
+ * A member that runs the agent of the chat example. Argument: its setting as JSON. The model's id is the member's name.
+ */
 import { appendFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { defineSupport } from '#examples/agents/chat/actors.js'

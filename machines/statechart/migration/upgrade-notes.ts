@@ -172,7 +172,8 @@ function hasInvokeInputChanged({ running, inputs }: ContinuedWork, comparison: C
 
 /**
  * Compares what the actions of both versions give. An action inside a function, such as `enqueueActions` or `assign`,
- * cannot be found. If no action is found, the work therefore counts as changed if `migrate` has changed a field's value.
+ * cannot be found. If no action is found, the work therefore counts as changed if `migrate` has changed a field's
+ * value.
  */
 function actionsDiffer(
   { old, next }: Comparison,

@@ -1,6 +1,7 @@
 /**
  * The members bench: what an order of the order service costs its members, by their number. Each member has the same
- * number of shards, of orders in flight and of earlier orders, so a flat cost means that capacity grows with the members.
+ * number of shards, of orders in flight and of earlier orders, so a flat cost means that capacity grows with the
+ * members.
  */
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'

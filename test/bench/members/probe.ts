@@ -1,6 +1,6 @@
 /**
- * Replaces `createRuntime` in the order service, for the members bench. It counts the events that the member's consumers
- * read and handle, and prints a `Probe` as a line of JSON at each SIGUSR2.
+ * Replaces `createRuntime` in the order service, for the members bench. It counts the events that the member's
+ * consumers read and handle, and prints a `Probe` as a line of JSON at each SIGUSR2.
  */
 import {
   type ConsumerOptions,
@@ -73,8 +73,8 @@ function countHandledEvents(runtime: Runtime): void {
 }
 
 /**
- * A consumer's timers do not slow down with its member, so each of its reports would cover fewer events than on a machine
- * of its own. `gatherMs` and `leaseMs` decide how often it reports.
+ * A consumer's timers do not slow down with its member, so each of its reports would cover fewer events than on a
+ * machine of its own. `gatherMs` and `leaseMs` decide how often it reports.
  */
 function slowedDown(options: ConsumerOptions): ConsumerOptions {
   const { gatherMs, leaseMs = CLUSTER_LEASE_MS } = options

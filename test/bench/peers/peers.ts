@@ -1,7 +1,8 @@
 /**
- * The peers bench: a workflow of four steps on Perdure, Restate and DBOS, the same steps as an XState machine on Perdure
- * and Restate, and empty jobs through one queue on Perdure and on BullMQ. All of them sync every write. Each measurement
- * has new processes and new data, and the systems take turns. `--cases` chooses among `workflow`, `machine` and `queue`.
+ * The peers bench: a workflow of four steps on Perdure, Restate and DBOS, the same steps as an XState machine on
+ * Perdure and Restate, and empty jobs through one queue on Perdure and on BullMQ. All of them sync every write. Each
+ * measurement has new processes and new data, and the systems take turns. `--cases` chooses among `workflow`, `machine`
+ * and `queue`.
  *
  * The peers are installed into a cache directory on first use. Redis comes from the PATH, or else from micromamba.
  * DBOS uses the PostgreSQL of the tests, with the server's default settings.

@@ -152,9 +152,9 @@ test('conversations that were stored in format 5 continue by the present rules, 
   assert.deepEqual(verifyJournal(runtime.shard.journal, bindings, limits).differences, [])
 })
 
-// Release 1.5 has stored this conversation, and has ignored the field `mode` of its messages: `append` for m1 and for an
-// assistant's message, `dark` for the message that m2 has replaced, `queue` for m4, which has interrupted the call of m3,
-// and `steer` for m5, which is queued behind the call of m4.
+// Release 1.5 has stored this conversation, and has ignored the field `mode` of its messages: `append` for m1 and for
+// an assistant's message, `dark` for the message that m2 has replaced, `queue` for m4, which has interrupted the call
+// of m3, and `steer` for m5, which is queued behind the call of m4.
 test('a conversation that was stored in format 11 replays without its modes, and takes new ones', async t => {
   await using server = await startModelServer([says('a4'), says('a5')])
   const clerk = defineAgent({

@@ -12,7 +12,9 @@ export interface FoundStreams {
 
 export const afterSaleSubject = 'orders.after-sale'
 
-/** A busy shop may shorten the duplicate window to save the servers' memory. Only a window below this gets a warning. */
+/**
+ * A busy shop may shorten the duplicate window to save the servers' memory. Only a window below this gets a warning.
+ */
 const shortWindowMs = hourMs
 
 /**

@@ -35,7 +35,8 @@ export class EndedChildrenWarning implements Extension {
     for (const { record, binding } of open.instances.values()) {
       const { child, status, address } = record
       if (child === undefined || status === 'active') continue
-      // Each child has its own epoch, or its own task within an `each`. Low numbers mean that it has few elder siblings.
+      // Each child has its own epoch, or its own task within an `each`. Low numbers mean that it has few elder
+      // siblings.
       if (child.token.epoch + child.token.task < CHILDREN_MIN) continue
       const { type, retainMs, keep } = binding.behavior
       if ((retainMs ?? keep) === undefined || this.#warnedTypes.has(type)) continue

@@ -1,5 +1,6 @@
 /**
- * Random stories of payments that are approved, refused or canceled, and then refunded, returned and disputed at Stripe.
+ * Random stories of payments that are approved, refused or canceled, and then refunded, returned and disputed at
+ * Stripe.
  * The seed fixes what happens to each order, but not the timing.
  */
 import assert from 'node:assert/strict'
