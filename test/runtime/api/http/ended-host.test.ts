@@ -1,0 +1,64 @@
+import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
+import { type TestContext, test } from 'node:test'
+import { connect, createRuntime } from '#runtime/index.js'
+import { replacedServerContract, settings } from '#test/contracts/replaced-server.contract.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+
+/** @param stop ends what still uses the directory when the test is over */
+function directoryFor(t: TestContext, stop: () => Promise<void> = async () => {}): string {
+  const { path, remove } = temporaryDirectory()
+  t.after(() => stop().finally(remove))
+  return path
+}
+
+async function runtimePathFor(t: TestContext): Promise<string> {
+  const path = directoryFor(t, () => runtime.stop())
+  const runtime = await createRuntime({ ...settings, path })
+  return path
+}
+
+for (const ifHeld of [undefined, 'take', 'share'] as const)
+  test(`a page goes on after a restart of its runtime, whose ifHeld is ${ifHeld}`, t => {
+    const path = directoryFor(t)
+    return replacedServerContract(t, () => createRuntime({ ...settings, path, ifHeld }))
+  })
+
+test('a page goes on when the client that serves it is replaced', async t => {
+  const path = await runtimePathFor(t)
+  await replacedServerContract(t, () => connect({ ...settings, path }))
+})
+
+test('a closed client calls only those HTTP requests retryable that are safe to repeat', async t => {
+  const client = await connect({
+    ...settings,
+    path: await runtimePathFor(t),
+    authorize: (_request, { key }) => (key === 'shared' ? { caller: 'bob', events: ['PRICE'] } : 'ann'),
+  })
+  await client.close()
+
+  async function refusalOf(route: string, init?: RequestInit): Promise<string> {
+    const response = await client.fetch(new Request(`http://localhost${route}`, init))
+    const { code, retryable } = Object(await response.json()).error
+    return retryable ? `${code}, retryable` : code
+  }
+  const post = (body: object, headers = {}) => ({
+    method: 'POST',
+    headers: { 'content-type': 'application/json', ...headers },
+    body: JSON.stringify(body),
+  })
+  const send = (key: string, type: string, headers = {}) =>
+    refusalOf(`/actors/quote/${key}/send`, post({ event: { type } }, headers))
+  const withId = { 'idempotency-key': 'click-1' }
+  const blob = `/blobs/${createHash('sha256').update('photo').digest('hex')}`
+  const upload = { method: 'PUT', headers: { 'content-type': 'application/octet-stream' }, body: 'photo' }
+
+  assert.equal(await refusalOf('/actors/quote/q-1'), 'Unavailable, retryable')
+  assert.equal(await refusalOf(blob, upload), 'Unavailable, retryable')
+  assert.equal(await send('q-1', 'ASK', withId), 'Unavailable, retryable')
+  assert.equal(await send('shared', 'PRICE', withId), 'Unavailable, retryable')
+
+  assert.equal(await send('q-1', 'ASK'), 'Unavailable')
+  assert.equal(await refusalOf('/actors/quote/q-1/quarantine', post({ reason: 'a bug' })), 'Unavailable')
+  assert.equal(await send('shared', 'ASK', withId), 'Forbidden')
+})
