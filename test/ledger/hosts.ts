@@ -15,6 +15,7 @@ import { crashFor } from '#test/support/engine-fixture.js'
 import { between, type Link } from '#test/support/faults/link.js'
 import { stopwatch, TIMEOUT_MS, testLimits } from '#test/support/timeouts.js'
 import { until } from '#test/support/until.js'
+import { authorize } from './actors/auction.js'
 import { type Definitions, definitions } from './actors/definitions.js'
 import { type Code, RECORD_BYTES_MAX as recordBytesMax, type Settings } from './actors/parts.js'
 import { type Database, secondOutbox } from './database.js'
@@ -151,6 +152,7 @@ export abstract class Host {
         actors: Object.values(defined),
         logger,
         limits,
+        authorize,
         redact: ['card'],
         queues: { cards: { elsewhere: true } },
         outbox: this.database?.outbox,

@@ -9,6 +9,7 @@ import { copyFileSync } from 'node:fs'
 import { ACCOUNT, type Code } from './actors/parts.js'
 import { isPartOf, type Kind, type Node, nodesOf } from './actors/programs.js'
 import { answerRow } from './answers.js'
+import { auctionRow } from './auctions.js'
 import { catchUp, cutSourceOff } from './catching-up.js'
 import { flood, make, newRequest, publish, transact } from './clients.js'
 import { correctionRows } from './corrections.js'
@@ -709,6 +710,7 @@ const table = {
   keptRecord: keptRecordRow(machine.crash.run),
   failedEvent: failedEventRow(machine.crash.run),
   localConsumers: localConsumersRow(sends, [machine.crash.run, machine.isolate.run, pause.run]),
+  auction: auctionRow(machine.crash.run),
 }
 
 export type RowName = keyof typeof table

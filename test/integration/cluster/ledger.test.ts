@@ -59,3 +59,12 @@ test('and for queued messages and calls', async () => {
     /sends, and is opened.*sends, and is canceled.*calls, and is opened.*calls, and is canceled/,
   )
 })
+
+test("and for a grant's values and the end of a stream of events", async () => {
+  const { lines, findings } = await play({
+    ...drawPlan(1, 'cluster'),
+    moves: [{ row: 'auction', key: 'a', step: 'a', choice: 0 }],
+  })
+  assert.deepEqual(findings, [], lines.join('\n'))
+  assert.match(lines.join(), /a page follows the auction to its end, while a member fails/)
+})

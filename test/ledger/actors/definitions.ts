@@ -12,6 +12,7 @@ import {
 } from 'perdure'
 import type { Outside } from '../outside.js'
 import { echoAgent, echoMachine, helpdeskAgent, payingAgent, refundingAgent } from './agent.js'
+import { auctionWorkflow } from './auction.js'
 import { errandWorkflow } from './errand.js'
 import { billMachine, invoiceParts } from './invoice.js'
 import {
@@ -59,6 +60,7 @@ export type Definitions = Record<
   | 'bill'
   | 'parcel'
   | 'renewal'
+  | 'auction'
   | 'payroll',
   AnyDefinition
 >
@@ -114,6 +116,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
       thinker: old?.thinker ?? echoMachine(),
       helpdesk: old?.helpdesk ?? helpdeskAgent(outside),
       refunder: old?.refunder ?? refundingAgent(outside),
+      auction: old?.auction ?? auctionWorkflow(),
       errand: old?.errand ?? errandWorkflow(outside),
       teller: asWorkflow({
         ...shared,
