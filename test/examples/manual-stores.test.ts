@@ -4,8 +4,9 @@ import { test } from 'node:test'
 import { createTestRuntime } from 'perdure/testing'
 import { importPage, type PageMachine } from '#test/support/import-page.js'
 
-const { account } = await importPage<{ account: PageMachine }>('docs/guides/stores.md', code =>
-  code.replace(/from ['"]vitest['"]/, "from 'node:test'"),
+const { account, purchase } = await importPage<Record<'account' | 'purchase', PageMachine>>(
+  'docs/guides/stores.md',
+  code => code.replace(/from ['"]vitest['"]/, "from 'node:test'"),
 )
 
 test('a declined withdrawal is answered, published and logged once', async ({ mock }) => {
@@ -27,4 +28,16 @@ test('a declined withdrawal is answered, published and logged once', async ({ mo
   const group = await runtime.consumerGroup('warnings', account, { from: 'start' })
   const { event } = await new Promise<{ event: unknown }>(resolve => group.consume(resolve))
   assert.deepEqual(event, { type: 'declined', cents: 101 })
+})
+
+test('of two purchases that the balance covers only once, one is paid and one is declined', async ({
+  mock,
+}) => {
+  mock.method(console, 'log', () => {})
+  await using runtime = await createTestRuntime({ actors: [account, purchase] })
+  await runtime.actor(account, 'ann').send({ type: 'deposit', cents: 100 })
+  const purchases = ['p-1', 'p-2'].map(key => runtime.actor(purchase, key))
+  await Promise.all(purchases.map(handle => handle.start({ customer: 'ann', cents: 70 })))
+  const ends = await Promise.all(purchases.map(handle => handle.waitFor('done')))
+  assert.deepEqual(ends.map(({ value }) => value).sort(), ['declined', 'paid'])
 })
