@@ -1,6 +1,7 @@
 /**
- * When a runtime has stopped or a client was closed, its own program gets errors that are not retryable. A caller over
- * HTTP is better off, since its next request can reach the process that has taken over.
+ * A closed client gives its own program errors that are not retryable. So does the client within a stopped member of a
+ * cluster, or within a runtime that shares its directory. But a caller over HTTP may retry, since its next request can
+ * reach the process that has taken over.
  */
 
 import type { Verb } from '#actors/contract/schema.js'
@@ -12,7 +13,7 @@ export interface EndingHost {
   hasEnded?(): boolean
 }
 
-/** Returns the error for a request that is safe to repeat. If the host has ended, an `Unavailable` becomes retryable. */
+/** Returns the error for a request that is safe to repeat. If the host has ended, `Unavailable` becomes retryable. */
 export function retryableIfEnded(thrown: unknown, host: EndingHost): unknown {
   if (host.hasEnded?.() !== true) return thrown
   // A refusal by `authorize` has the code `Unavailable` too, and the next process would refuse the caller again.
@@ -20,6 +21,13 @@ export function retryableIfEnded(thrown: unknown, host: EndingHost): unknown {
   if (!(thrown instanceof PerdureError) || thrown.code !== 'Unavailable') return thrown
   const { code, message, actorId, details } = thrown
   return new PerdureError(code, message, { retryable: true, actorId, details })
+}
+
+/** Awaits work that is safe to repeat, and passes its error through `retryableIfEnded`. */
+export function repeatable<Result>(work: Promise<Result>, host: EndingHost): Promise<Result> {
+  return work.catch(error => {
+    throw retryableIfEnded(error, host)
+  })
 }
 
 /** A request that was in progress when its host ended may have taken effect, so a command needs its caller's id. */

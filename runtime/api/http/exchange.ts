@@ -21,6 +21,8 @@ export interface HttpResponse extends Writable {
   writeHead(status: number, headers: OutgoingHttpHeaders): this
   /** A header that middleware has set before the handler. */
   getHeader(name: string): unknown
+  /** Sets a header of the connection before `writeHead`. A web response has no connection. */
+  setHeader?(name: 'connection', value: string): unknown
   /** Calls the listener once the connection has been idle for that long. A web response has no connection. */
   setTimeout?(ms: number, listener: () => void): unknown
 }

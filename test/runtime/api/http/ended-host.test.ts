@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
 import { type TestContext, test } from 'node:test'
 import { connect, createRuntime } from '#runtime/index.js'
 import { replacedServerContract, settings } from '#test/contracts/replaced-server.contract.js'
@@ -53,7 +55,9 @@ test('a closed client calls only those HTTP requests retryable that are safe to 
   const blob = `/blobs/${createHash('sha256').update('photo').digest('hex')}`
   const upload = { method: 'PUT', headers: { 'content-type': 'application/octet-stream' }, body: 'photo' }
 
-  assert.equal(await refusalOf('/actors/quote/q-1'), 'Unavailable, retryable')
+  for (const read of ['/actors/quote/q-1', '/actors', '/openapi.json'])
+    assert.equal(await refusalOf(read), 'Unavailable, retryable', read)
+  assert.equal(await refusalOf('/resume', post({})), 'Unavailable, retryable')
   assert.equal(await refusalOf(blob, upload), 'Unavailable, retryable')
   assert.equal(await send('q-1', 'ASK', withId), 'Unavailable, retryable')
   assert.equal(await send('shared', 'PRICE', withId), 'Unavailable, retryable')
@@ -61,4 +65,20 @@ test('a closed client calls only those HTTP requests retryable that are safe to 
   assert.equal(await send('q-1', 'ASK'), 'Unavailable')
   assert.equal(await refusalOf('/actors/quote/q-1/quarantine', post({ reason: 'a bug' })), 'Unavailable')
   assert.equal(await send('shared', 'ASK', withId), 'Forbidden')
+})
+
+test('a stopped runtime closes each connection after its response, so that a retry can reach another', async t => {
+  const runtime = await createRuntime({ ...settings, path: directoryFor(t) })
+  const server = createServer(runtime.handler).listen(0, '127.0.0.1')
+  t.after(() => server.close().closeAllConnections())
+  await once(server, 'listening')
+
+  async function connectionHeader(): Promise<string | null> {
+    const response = await fetch(`http://127.0.0.1:${Object(server.address()).port}/actors/quote/q-1`)
+    await response.text()
+    return response.headers.get('connection')
+  }
+
+  const whileRunning = await connectionHeader().finally(() => runtime.stop())
+  assert.deepEqual([whileRunning, await connectionHeader()], ['keep-alive', 'close'])
 })
