@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { createClient } from 'perdure/client'
 import { TIMEOUT_MS } from '#test/support/timeouts.js'
 import { type Announcement, BIDDER_HEADER } from './actors/auction.js'
-import type { Row } from './rows.js'
+import type { Draw, Row } from './rows.js'
 import type { Scene } from './scene.js'
 
 const ANNS_CENTS = 100
@@ -18,7 +18,7 @@ const ANNOUNCEMENTS: readonly Announcement[] = [
 ]
 
 export function auctionRow(crash: Row['run']): Row {
-  const run: Row['run'] = async (scene, draw) => {
+  async function playAuction(scene: Scene, draw: Draw, signal: AbortSignal): Promise<string> {
     const { host, findings } = scene
     const key = scene.newId('auction')
     const auction = () => host.client.actor(host.definitions.auction, key)
@@ -26,7 +26,7 @@ export function auctionRow(crash: Row['run']): Row {
     const bidAsAnn = () => bob.send({ type: 'BID', by: 'ann', cents: BOBS_CENTS }, { id: 'forged' })
 
     await host.awaited(auction().start(undefined))
-    const announced = readToEnd(pageOf(scene, key))
+    const announced = readToEnd(pageOf(scene, key), signal)
     await host.awaited(ann.send({ type: 'BID', by: 'ann', cents: ANNS_CENTS }))
     await host.awaited(bidAsAnn())
     const crashed = await crash(scene, draw)
@@ -40,6 +40,12 @@ export function auctionRow(crash: Row['run']): Row {
     if (!isDeepStrictEqual(events, ANNOUNCEMENTS))
       findings.push(`promise 5: the page of auction/${key} got ${JSON.stringify(events)}`)
     return `Bob bids as Ann in auction/${key}, and a page follows the auction to its end, while ${crashed}`
+  }
+
+  const run: Row['run'] = (scene, draw) => {
+    // If the row fails before the auction's end, the page would reconnect forever.
+    const reading = new AbortController()
+    return playAuction(scene, draw, reading.signal).finally(() => reading.abort())
   }
   // The web client waits in real time before it reconnects.
   return { weight: 1, hosts: ['directory', 'cluster'], run }
@@ -57,10 +63,10 @@ function pageOf({ host }: Scene, key: string, bidder?: string) {
 }
 
 /** Resolves with the events, followed by the error's message if the stream has failed. */
-async function readToEnd(page: ReturnType<typeof pageOf>): Promise<unknown[]> {
+async function readToEnd(page: ReturnType<typeof pageOf>, signal: AbortSignal): Promise<unknown[]> {
   const events: unknown[] = []
   try {
-    for await (const { event } of page.events({ after: '0', until: 'done' })) events.push(event)
+    for await (const { event } of page.events({ after: '0', until: 'done', signal })) events.push(event)
   } catch (error) {
     events.push(String(error))
   }
