@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { createClient } from 'perdure/client'
 import { TIMEOUT_MS } from '#test/support/timeouts.js'
-import { type Announcement, BIDDER_HEADER } from './actors/auction.js'
+import { type Announcement, type auctionWorkflow, BIDDER_HEADER } from './actors/auction.js'
 import type { Draw, Row } from './rows.js'
 import type { Scene } from './scene.js'
 
@@ -53,7 +53,7 @@ export function auctionRow(crash: Row['run']): Row {
 
 /** A browser's handle of the auction. Its requests go to whichever runtime or client the host has at that moment. */
 function pageOf({ host }: Scene, key: string, bidder?: string) {
-  const client = createClient({
+  const client = createClient<[ReturnType<typeof auctionWorkflow>]>({
     url: 'http://ledger.test',
     timeoutMs: TIMEOUT_MS,
     headers: bidder === undefined ? {} : { [BIDDER_HEADER]: bidder },

@@ -1,5 +1,5 @@
 /** An auction that several bidders share, and the `authorize` hook that tells the auction who is bidding. */
-import { type AnyDefinition, defineWorkflow, type RuntimeOptions } from 'perdure'
+import { defineWorkflow, type RuntimeOptions } from 'perdure'
 import { z } from 'zod'
 
 /** The request header that stands for a bidder's login. */
@@ -7,7 +7,7 @@ export const BIDDER_HEADER = 'x-bidder'
 
 export type Announcement = { type: 'bid'; by: string; cents: number } | { type: 'sold' }
 
-export function auctionWorkflow(): AnyDefinition {
+export function auctionWorkflow() {
   return defineWorkflow({
     type: 'auction',
     version: '1',
