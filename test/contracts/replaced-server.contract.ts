@@ -24,7 +24,7 @@ export const quote = defineWorkflow({
 
 export const settings = {
   actors: [quote],
-  limits: { ...testLimits, leaveMsMax: 100 },
+  limits: testLimits,
   logger: { warn() {}, error() {} },
 }
 

@@ -24,13 +24,16 @@ export function retryableIfEnded(thrown: unknown, host: EndingHost): unknown {
 }
 
 /** Awaits work that is safe to repeat, and passes its error through `retryableIfEnded`. */
-export function repeatable<Result>(work: Promise<Result>, host: EndingHost): Promise<Result> {
+export function retryableIfHostEnds<Result>(work: Promise<Result>, host: EndingHost): Promise<Result> {
   return work.catch(error => {
     throw retryableIfEnded(error, host)
   })
 }
 
-/** A request that was in progress when its host ended may have taken effect, so a command needs its caller's id. */
+/**
+ * A request that was in progress when its host ended may have taken effect. So a command is safe to repeat only if its
+ * caller has given it an id.
+ */
 export function isSafeToRepeat(verb: Verb, input: { readonly id?: unknown }): boolean {
   if (verb.isCommand) return input.id !== undefined
   return verb.isRead === true || verb.isIdempotent === true || verb.stream !== undefined

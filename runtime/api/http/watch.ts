@@ -184,7 +184,9 @@ class WatchStream {
         // This process may be closing for good, but the client's next request can reach another.
         const retryable = error.retryable || error.code === 'Unavailable'
         await this.#send(watched, { error: { ...error, retryable }, live: false })
-        if (!error.retryable || this.#deps.hasEnded?.()) return
+        if (!error.retryable) return
+        // A host that has ended never recovers. The stream must end, so that the client reconnects.
+        if (this.#deps.hasEnded?.()) return
         let cancel = () => {}
         await this.#until(done => {
           cancel = this.#deps.clock.after(RETRY_MS, done)
