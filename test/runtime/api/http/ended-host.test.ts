@@ -57,7 +57,6 @@ test('a closed client calls only those HTTP requests retryable that are safe to 
 
   for (const read of ['/actors/quote/q-1', '/actors', '/openapi.json'])
     assert.equal(await refusalOf(read), 'Unavailable, retryable', read)
-  assert.equal(await refusalOf('/resume', post({})), 'Unavailable, retryable')
   assert.equal(await refusalOf(blob, upload), 'Unavailable, retryable')
   assert.equal(await send('q-1', 'ASK', withId), 'Unavailable, retryable')
   assert.equal(await send('shared', 'PRICE', withId), 'Unavailable, retryable')
@@ -65,6 +64,17 @@ test('a closed client calls only those HTTP requests retryable that are safe to 
   assert.equal(await send('q-1', 'ASK'), 'Unavailable')
   assert.equal(await refusalOf('/actors/quote/q-1/quarantine', post({ reason: 'a bug' })), 'Unavailable')
   assert.equal(await send('shared', 'ASK', withId), 'Forbidden')
+  assert.equal(await refusalOf('/actors/quote/q-1?atSeq=last'), 'InvalidEvent')
+})
+
+// With `authorize`, the guard of this route would fail before the operation has begun.
+test('an idempotent operation on a closed client is retryable without an id', async t => {
+  const client = await connect({ ...settings, path: await runtimePathFor(t) })
+  await client.close()
+  const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{}' }
+  const response = await client.fetch(new Request('http://localhost/resume', init))
+  const { code, retryable } = Object(await response.json()).error
+  assert.deepEqual({ code, retryable }, { code: 'Unavailable', retryable: true })
 })
 
 test('a stopped runtime closes each connection after its response, so that a retry can reach another', async t => {
