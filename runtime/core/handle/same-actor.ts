@@ -46,12 +46,23 @@ export async function assertSameActor(
     }
     throw error
   }
+  if (await isReplaced(seen, atSeq => read(atSeq).catch(warnIfStartedSince)))
+    throw replacedError(actorId, seq)
+}
+
+/**
+ * Whether another actor has the address of the actor whose state `seen` a reader has got.
+ * @throws an error of `read` that may pass
+ */
+export async function isReplaced(
+  { seq, at }: SeenState,
+  read: (atSeq?: number) => Promise<SeenState | undefined>,
+): Promise<boolean> {
   // `then` is the state after entry `seq`. If that cannot be read, for example because a new actor has not reached
-  // `seq` yet, it is the present state, and if that cannot be read either, it is undefined and the check passes.
-  // `warnIfStartedSince` passes every error on to `ifReadable`, which lets only retryable errors reach the caller.
-  const then = (await ifReadable(read(seq).catch(warnIfStartedSince))) ?? (await ifReadable(read()))
+  // `seq` yet, it is the present state. If that cannot be read either, the actor counts as the same.
+  const then = (await ifReadable(read(seq))) ?? (await ifReadable(read()))
   // The same actor cannot have written this entry, or an earlier one, later than the reader's state.
-  if (then !== undefined && then.seq <= seq && then.at > at) throw replacedError(actorId, seq)
+  return then !== undefined && then.seq <= seq && then.at > at
 }
 
 export function replacedError(actorId: string, atSeq: number): PerdureError {
