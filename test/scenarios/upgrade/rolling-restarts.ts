@@ -31,7 +31,7 @@ const { values } = parseArgs({
 const [requests, rate, rounds] = [Number(values.requests), Number(values.rate), Number(values.rounds)]
 assert.ok(requests > 0 && rate > 0 && rounds >= 0, 'expected numbers for --requests, --rate and --rounds')
 const caddy = onPath('caddy').find(existsSync)
-assert.ok(caddy, 'caddy is missing: install it from Debian or conda-forge, and put it on the PATH')
+assert.ok(caddy, 'caddy is missing: install it from conda-forge, and put it on the PATH')
 
 const directory = mkdtempSync(join(tmpdir(), 'perdure-restarts-'))
 process.on('exit', () => rmSync(directory, { recursive: true, force: true }))
