@@ -42,6 +42,7 @@ import { jsonLine, table } from './report.js'
 import { retentionBench } from './retention.js'
 import { searchBench } from './search.js'
 import { SETUPS, serviceBench, signalsBench } from './service.js'
+import { shopAgeBench } from './shop-age.js'
 import { sourceBench } from './source.js'
 import { workflowBench } from './workflow.js'
 
@@ -51,6 +52,7 @@ const benches: readonly Bench[] = [
   decisionBench,
   serviceBench,
   signalsBench,
+  shopAgeBench,
   membersBench,
   fraudBench,
   idleBench,
@@ -100,7 +102,7 @@ const program = new Command('bench')
   )
   .option(
     '--actors <n>',
-    'actors that are there (idle, search: 1000000; mentions: 200000, busy: 1000), children of one parent (children), orders of which a tenth is live (cold: 1000000, order, cluster: 0), orders that are measured (sizing: 10000, cells: 256 for each cell)',
+    'actors that are there (idle, search: 1000000; mentions: 200000, busy: 1000, shop-age: 20000), children of one parent (children), orders of which a tenth is live (cold: 1000000, order, cluster: 0), orders that are measured (sizing: 10000, cells: 256 for each cell)',
     positive,
   )
   .option('--entries <n>', 'entries of one actor (history, ids), events (source)', positive, 1_000_000)

@@ -1,0 +1,52 @@
+/** How the benches of the order service send it orders, and read its CPU time. */
+import { type Agent, request } from 'node:http'
+import type { Purchase } from '#apps/demo/purchases.js'
+import type { OrderService } from '#test/support/order-service.js'
+import { until } from '#test/support/until.js'
+
+export const MAIN = new URL('../../apps/orders/service/main.js', import.meta.url)
+export const SIGNAL_KEY = 'a secret of the bench'
+
+export type SignalsOf = (round: number, n: number) => object | undefined
+
+/** The signals of the order `n` of a round. A busy value has a tenth of all orders, as a company's IP address may. */
+export const SIGNALS: Record<string, SignalsOf> = {
+  none: () => undefined,
+  new: (round, n) => ({ card: `${round}-${n}`, email: `${round}-${n}@example.com`, ip: `10.${round}.${n}` }),
+  // Under these names no rule asks a person, so the orders take the same way as the others.
+  busy: (_, n) => ({ terminal: `${n % 10}`, address: `${n % 10}`, ip: `10.0.0.${n % 10}` }),
+}
+
+export async function cpuMsWhenIdle(...services: OrderService[]): Promise<number> {
+  await idleOf(services[0]!)
+  let seconds = 0
+  for (const { url } of services) {
+    const metrics = await (await fetch(`${url}/metrics`)).text()
+    seconds += Number(/^process_cpu_seconds_total\S* (\S+)/m.exec(metrics)?.[1])
+  }
+  return 1_000 * seconds
+}
+
+export function idleOf(service: OrderService): Promise<true> {
+  const working = () => service.get<{ actors: unknown[] }>('/actors?type=order&tag=working&limit=1')
+  return until(async () => (await working()).actors.length === 0 || undefined)
+}
+
+/** Not by `fetch`, which would take much of the CPU that the service needs. */
+export function post(
+  url: string,
+  agent: Agent,
+  { orderId, event: { customer, items, payments } }: Purchase,
+  signals?: object,
+): Promise<void> {
+  const amount = payments.reduce((sum, { value }) => sum + value, 0)
+  const options = { method: 'POST', agent, headers: { 'content-type': 'application/json' } }
+  return new Promise((resolve, reject) => {
+    request(`${url}/orders?wait=verdict`, options, response => {
+      if (response.statusCode !== 200) reject(new Error(`${orderId} got ${response.statusCode}`))
+      response.resume().on('end', resolve)
+    })
+      .on('error', reject)
+      .end(JSON.stringify({ orderId, customer, amount, items, signals }))
+  })
+}
