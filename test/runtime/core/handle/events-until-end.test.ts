@@ -169,29 +169,43 @@ test('a slow reader gets no event of a new actor that has the key of its erased 
   assert.deepEqual(await reader, [1, 2, 3])
 })
 
-test("a reader of an erased run's history gets an error instead of the pages of a new actor", async () => {
-  const job = defineWorkflow({
-    type: 'job',
-    version: '1',
-    types: { emitted: {} as { type: 'progress'; page: number } },
-    *run({ emit, sleep }, pages: number[]) {
-      for (const page of pages) {
-        emit({ type: 'progress', page })
-        yield* sleep('1s')
-      }
-    },
-  })
-  await using rt = await engineFixture([job], { pageRowsMax: 1 })
-  const run = rt.actor(job, 'j-1')
-  await run.start([1, 2, 3, 4])
-  await rt.advance('1m')
-  const reading = pagesIn(run.events(ALL), async () => {
-    await run.erase()
-    await run.start([101, 102, 103, 104])
-    await rt.advance('1m')
-  })
-  await assert.rejects(reading, { code: 'NotFound' })
+const job = defineWorkflow({
+  type: 'job',
+  version: '1',
+  types: { emitted: {} as { type: 'progress'; page: number } },
+  *run({ emit, sleep }, pages: number[]) {
+    for (const page of pages) {
+      emit({ type: 'progress', page })
+      yield* sleep('1s')
+    }
+  },
 })
+
+for (const [length, newPages] of [
+  ['as long', [101, 102, 103, 104]],
+  ['shorter', [101]],
+] as const)
+  test(`a reader of an erased run's history gets an error if a new run that is ${length} has the key`, async () => {
+    await using rt = await engineFixture([job], { pageRowsMax: 1 })
+    const run = rt.actor(job, 'j-1')
+    await run.start([1, 2, 3, 4])
+    await rt.advance('1m')
+    const pages: number[] = []
+    const read = async () => {
+      for await (const { event } of run.events(ALL)) {
+        pages.push(event.page)
+        if (pages.length > 1) continue
+        await run.erase()
+        await run.start([...newPages])
+        await rt.advance('1m')
+      }
+    }
+    await assert.rejects(read, { code: 'NotFound', message: /another actor has its key/ })
+    assert.deepEqual(
+      pages.filter(page => page > 100),
+      [],
+    )
+  })
 
 test('an HTTP reader that falls too far behind a run that goes on gets an error', async () => {
   const endless = defineWorkflow({
