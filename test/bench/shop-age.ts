@@ -43,10 +43,12 @@ export const shopAgeBench: Bench = {
     progress(`shop-age: storing ${orders} orders`)
     await using service = await new OrderService({ PERDURE_PATH: path, SIGNAL_KEY }).start([program])
     await storeOrders(service, orders)
-    yield lineOf('erase a customer', await measureErasure(service))
-    await service.stop('SIGTERM')
+    await idleOf(service)
+    // The size is read before the erasure, which rewrites the journal.
     const journalKb = statSync(join(path, 'journal.db')).size / 1e3
     yield { ...setup, work: 'store', diskKbEach: round(journalKb / orders) }
+    yield lineOf('erase a customer', await measureErasure(service))
+    await service.stop('SIGTERM')
 
     progress('shop-age: the commands')
     yield lineOf('verify', await cpuMsOfNode(CLI, 'verify', path, '--actors', DEFINITIONS, '--waiting'))
