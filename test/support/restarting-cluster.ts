@@ -46,6 +46,17 @@ export function keyIn(shard: number, prefix: string, type = 'strict'): string {
     if (shardOf(`${type}/${prefix}-${n}`, SHARDS.length) === shard) return `${prefix}-${n}`
 }
 
+/** Waits until the shard is neither open nor being opened on the member. Only then does `whileClosed` run its work. */
+async function untilClosed(member: ClusterMember, shard: number): Promise<void> {
+  await until(async () => {
+    let isClosed: true | undefined
+    await member.whileClosed(shard, async () => {
+      isClosed = true
+    })
+    return isClosed
+  })
+}
+
 const saved = temporaryDirectory()
 after(() => saved.remove())
 let saving: Promise<void> | undefined
@@ -195,6 +206,9 @@ export class RestartingCluster {
     const assignedTo = (id: string) =>
       SHARDS.filter(shard => assignments[shard]!.owner === id || assignments[shard]!.standby === id)
     await this.untilWhole()
+    // A journal that is still being loaded from a checkpoint is not in the member's directory yet.
+    for (const [id, member] of this.#members)
+      for (const shard of SHARDS) if (!assignedTo(id).includes(shard)) await untilClosed(member, shard)
     await untilEqual(() => IDS.map(id => shardsIn(this.fixture.path(id)).toSorted()), IDS.map(assignedTo))
   }
 
