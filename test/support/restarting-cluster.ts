@@ -48,13 +48,14 @@ export function keyIn(shard: number, prefix: string, type = 'strict'): string {
 
 /** Waits until the shard is neither open nor being opened on the member. Only then does `whileClosed` run its work. */
 async function untilClosed(member: ClusterMember, shard: number): Promise<void> {
-  await until(async () => {
+  const look = async () => {
     let isClosed: true | undefined
     await member.whileClosed(shard, async () => {
       isClosed = true
     })
     return isClosed
-  })
+  }
+  await until(look, () => `shard ${shard} is open, busy or broken on member ${member.membership.id}`)
 }
 
 const saved = temporaryDirectory()

@@ -183,7 +183,7 @@ const job = defineWorkflow({
 
 for (const [length, newPages] of [
   ['as long', [101, 102, 103, 104]],
-  ['shorter', [101]],
+  ['shorter', [101, 102, 103]],
 ] as const)
   test(`a reader of an erased run's history gets an error if a new run that is ${length} has the key`, async () => {
     await using rt = await engineFixture([job], { pageRowsMax: 1 })
