@@ -51,8 +51,8 @@ export async function assertSameActor(
 }
 
 /**
- * Whether another actor has the address of the actor whose state `seen` a reader has got.
- * @throws an error of `read` that may pass
+ * A reader has got the state `seen` of an actor. Returns whether a new actor has replaced that actor at its address.
+ * @throws a retryable error of `read`
  */
 export async function isReplaced(
   { seq, at }: SeenState,
