@@ -1,0 +1,6 @@
+/** The definitions with the bugs that they had when their entries were stored, as a module for `perdure verify`. */
+import { actors, world } from './actors.js'
+
+world.isBeforeUpgrade = true
+
+export default actors
