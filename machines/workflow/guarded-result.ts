@@ -65,7 +65,7 @@ function mistakeOf(
 ): WorkflowMistake {
   const task = source?.kind === 'each' ? source.of : source
   // A plain promise is XState's `fromPromise`. It is recognized by its policy, under which no error is retried.
-  const isPlainPromise = task?.kind === 'activity' && task.policy.edition2?.isErrorFinal === true
+  const isPlainPromise = task?.kind === 'activity' && task.policy.isErrorFinal === true
   // The warning precedes the reason, since a problem's title has only the beginning of a message.
   const details = isPlainPromise
     ? `. A plain promise has no idempotency key, so a retry does its work a second time. It was not stored because ${reason}`

@@ -8,7 +8,7 @@ import type { Duration } from '#actors/options/duration.js'
 import { OptionNames } from '#actors/options/option-names.js'
 import { isReservedType } from '../common/schemas.js'
 import type { ActivityArguments } from '../invoke/activity.js'
-import { type ActivityOptions, editionPolicy } from '../invoke/activity-policy.js'
+import { type ActivityOptions, userPolicy } from '../invoke/activity-policy.js'
 import { nameOf } from './pending-waits.js'
 import { runningMaker, WorkflowMistake } from './steps.js'
 import type { Step } from './types.js'
@@ -55,7 +55,7 @@ const STEP_OPTIONS = new OptionNames<StepOptions>(
     },
   },
 )
-const DEFAULT_POLICY = editionPolicy()
+const POLICY_WITHOUT_OPTIONS = userPolicy()
 
 /**
  * Runs a function as an activity of the calling workflow. The function is retried if it fails, and its result is
@@ -82,7 +82,7 @@ export function step<Output, Input = undefined>(
       `step '${name}': expected a plain or async function, as in step('${name}', () => work()), found ${inspect(run, { depth: -1 })}`,
     )
   }
-  const policy = options === undefined ? DEFAULT_POLICY : policyOf(name, options)
+  const policy = options === undefined ? POLICY_WITHOUT_OPTIONS : policyOf(name, options)
   return maker.make(name, {
     kind: 'call',
     name,
@@ -120,7 +120,7 @@ function policyOf(name: string, options: StepOptions<unknown>): ActivityPolicy {
   try {
     STEP_OPTIONS.assertForSetup(options)
     const { input: _, ...others } = options
-    return Object.keys(others).length === 0 ? DEFAULT_POLICY : editionPolicy(others)
+    return Object.keys(others).length === 0 ? POLICY_WITHOUT_OPTIONS : userPolicy(others)
   } catch (cause) {
     throw new WorkflowMistake(`step '${name}': ${(cause as Error).message}`, { cause })
   }

@@ -5,12 +5,12 @@
  * The journal keeps the **original** policies, with which the version first ran. An entry holds the values that its
  * step read and that differ from those. So entries of an unchanged definition, and of earlier releases, hold none.
  *
- * The original policies have the defaults of edition 1. For activities, an entry of edition 2 holds the values that
- * differ from `EDITION_2_POLICY` instead.
+ * For an activity, that holds only in entries of edition 1, so its original policy has the defaults of that edition.
+ * Any other entry holds the values that differ from `DEFAULT_POLICY`.
  */
 
 import { digest } from '#actors/codec/digest.js'
-import { EDITION_2_POLICY } from '#actors/model/edition-policy.js'
+import { DEFAULT_POLICY } from '#actors/model/default-policy.js'
 import {
   type ActivityPolicy,
   type ActivitySource,
@@ -37,7 +37,7 @@ export type Invoked = Pick<Invocation, 'src' | 'inline'>
 
 const INLINE: TaskSource = {
   kind: 'activity',
-  policy: { ...EDITION_2_POLICY, once: false, queue: undefined },
+  policy: { ...DEFAULT_POLICY, once: false, queue: undefined },
   run: () => Promise.reject(new Error('the function of an inline step must be taken from its run')),
 }
 
@@ -61,18 +61,18 @@ export function policiesOf(logic: ActorLogic, path = '', ancestors: readonly Act
       const source = logic.source(name)
       if (source?.kind === 'child')
         return Object.entries(policiesOf(source.logic, `${path}${name}/`, [...ancestors, logic]))
-      const values = valuesOf(taskSource(source))
+      const values = originalValuesOf(taskSource(source))
       return values === undefined ? [] : [[path + name, values] as const]
     }),
   )
 }
 
-function valuesOf(source: TaskSource | undefined): PolicyValues | undefined {
+/** The values that the journal keeps as the original policy of a source. */
+export function originalValuesOf(source: TaskSource | undefined): PolicyValues | undefined {
   if (source?.kind === 'ask') return { timeoutMs: source.timeoutMs }
   if (source?.kind !== 'activity') return undefined
-  return Object.fromEntries(
-    Object.entries(source.policy).filter(([name]) => Object.hasOwn(POLICY_FIELDS, name)),
-  )
+  const policy = { ...source.policy, ...source.policy.edition1 }
+  return Object.fromEntries(Object.entries(policy).filter(([name]) => Object.hasOwn(POLICY_FIELDS, name)))
 }
 
 /** By source name, the fields whose values have changed, with the original values. A source that was added has none. */
@@ -94,7 +94,7 @@ export function changedPolicies(
   const changed = (logic.sourceNames ?? []).flatMap(name => {
     const path = [...srcs, name].join('/')
     const original = Object.hasOwn(originals, path) ? originals[path]! : {}
-    const fields = Object.entries(valuesOf(taskSource(logic.source(name))) ?? {})
+    const fields = Object.entries(originalValuesOf(taskSource(logic.source(name))) ?? {})
       .filter(([field, value]) => digest(value) !== digest(original[field as PolicyField]))
       .map(([field]) => field)
     return fields.length === 0 ? [] : [[name, { fields, original }] as const]
@@ -104,7 +104,9 @@ export function changedPolicies(
 
 /** Picks the given fields from the source's policy. */
 export function pickValues(source: TaskSource, fields: readonly string[]): PolicyValues {
-  return Object.fromEntries(Object.entries(valuesOf(source) ?? {}).filter(([name]) => fields.includes(name)))
+  return Object.fromEntries(
+    Object.entries(originalValuesOf(source) ?? {}).filter(([name]) => fields.includes(name)),
+  )
 }
 
 export function withValues(source: TaskSource, values: PolicyValues): TaskSource {
@@ -112,7 +114,7 @@ export function withValues(source: TaskSource, values: PolicyValues): TaskSource
   return source.kind === 'ask' ? { ...source, ...values } : source
 }
 
-/** The values of those of `fields` that differ from the defaults of edition 2. Undefined if none does. */
+/** The values of those of `fields` that differ from `DEFAULT_POLICY`. Undefined if none does. */
 export function nonDefaultValues(
   policy: ActivityPolicy,
   fields: readonly PolicyField[],
@@ -122,7 +124,7 @@ export function nonDefaultValues(
     // Only asks have `timeoutMs`.
     if (field === 'timeoutMs') continue
     const differs =
-      field === 'nonRetryable' ? policy[field].length > 0 : policy[field] !== EDITION_2_POLICY[field]
+      field === 'nonRetryable' ? policy[field].length > 0 : policy[field] !== DEFAULT_POLICY[field]
     if (differs) values = { ...values, [field]: policy[field] }
   }
   return values
