@@ -11,12 +11,11 @@ import {
   type Receipt,
 } from '#runtime/index.js'
 import { fragileBooking } from '#test/support/fragile-booking.js'
-import { BOTH_NAMES } from '#test/support/names.js'
 import { pausedPayout, payout } from '#test/support/paused-payouts.js'
 import { callsOf, payments } from '#test/support/payments.js'
 import { TIMEOUT_MS } from '#test/support/timeouts.js'
 import { ended, until } from '#test/support/until.js'
-import { add, counter, counterUnder } from './client.contract.js'
+import { add, counter } from './client.contract.js'
 import type { FixtureMaker } from './client-fixtures.js'
 
 async function lettersOf(client: Client): Promise<DeadLetter[]> {
@@ -32,35 +31,30 @@ function newsIn({ id: _, position: __, durability: ___, duplicate: ____, ...news
 
 export function clientOperationsContract(name: string, fixture: FixtureMaker): void {
   suite(`${name}: an operator`, () => {
-    for (const names of BOTH_NAMES)
-      test(`counts, reads, retries and drops dead letters, and quarantines an actor (${names.label})`, async () => {
-        const counter = counterUnder(names)
-        await using w = await fixture([counter], { pageRowsMax: 2 })
-        const { deadLetters } = w.client
-        for (const key of ['a', 'b', 'c'])
-          if (names.isDeprecated)
-            await assert.rejects(w.client.actor(counter, key).send({ type: 'BREAK', why: key }))
-          // No sender waits for the step of a delayed event.
-          else await w.client.actor(counter, key).send({ type: 'BREAK', why: key }, { delayMs: 1 })
-        await until(async () => (await w.client.stats()).deadLetters === 3 || undefined)
-        const letters = await lettersOf(w.client)
-        assert.deepEqual(letters.map(({ error }) => error.message).sort(), ['a', 'b', 'c'])
-        const [first, second] = letters as [DeadLetter, DeadLetter]
-        assert.deepEqual(await deadLetters.get(first.id), first)
-        await deadLetters.drop(first.id, 'obsolete')
-        await assert.rejects(deadLetters.drop(first.id), { code: 'NotFound' })
-        await assert.rejects(deadLetters.retry(second.id), { code: 'StepFailed' })
-        assert.equal(await deadLetters.get(second.id), undefined)
-        await assert.rejects(deadLetters.retry(second as never), /expected an id as a string, found object/)
-        assert.equal((await w.client.stats()).deadLetters, 2)
+    test('counts, reads, retries and drops dead letters, and quarantines an actor', async () => {
+      await using w = await fixture([counter], { pageRowsMax: 2 })
+      const { deadLetters } = w.client
+      for (const key of ['a', 'b', 'c'])
+        await w.client.actor(counter, key).send({ type: 'BREAK', why: key }, { delayMs: 1 })
+      await until(async () => (await w.client.stats()).deadLetters === 3 || undefined)
+      const letters = await lettersOf(w.client)
+      assert.deepEqual(letters.map(({ error }) => error.message).sort(), ['a', 'b', 'c'])
+      const [first, second] = letters as [DeadLetter, DeadLetter]
+      assert.deepEqual(await deadLetters.get(first.id), first)
+      await deadLetters.drop(first.id, 'obsolete')
+      await assert.rejects(deadLetters.drop(first.id), { code: 'NotFound' })
+      await assert.rejects(deadLetters.retry(second.id), { code: 'StepFailed' })
+      assert.equal(await deadLetters.get(second.id), undefined)
+      await assert.rejects(deadLetters.retry(second as never), /expected an id as a string, found object/)
+      assert.equal((await w.client.stats()).deadLetters, 2)
 
-        const actor = w.client.actor(counter, 'q')
-        await actor.send(add(1))
-        await actor.quarantine('under review')
-        await assert.rejects(actor.ask(add(1)), /under review/)
-        await actor.release()
-        assert.equal((await actor.ask(add(1))).snapshot.context.n, 2)
-      })
+      const actor = w.client.actor(counter, 'q')
+      await actor.send(add(1))
+      await actor.quarantine('under review')
+      await assert.rejects(actor.ask(add(1)), /under review/)
+      await actor.release()
+      assert.equal((await actor.ask(add(1))).snapshot.context.n, 2)
+    })
 
     test('learns from a receipt that a command has had no effect', async () => {
       const { booking } = fragileBooking()

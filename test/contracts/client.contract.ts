@@ -8,26 +8,22 @@ import { activity, type Client, defineMachine, defineWorkflow } from '#runtime/i
 import { alarmMachine } from '#test/support/engine-alarm.js'
 import { type CounterEvent, counterMachine } from '#test/support/engine-counter.js'
 import { historyOf } from '#test/support/engine-fixture.js'
-import { assertTooLate, BOTH_NAMES, DEPRECATED_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 import { until } from '#test/support/until.js'
 import type { FixtureMaker } from './client-fixtures.js'
 
-export const counterUnder = perNames(names =>
-  names.defineMachine({
-    machine: counterMachine,
-    version: 'v7',
-    create: () => ({ from: 0 }),
-    snapshotEvery: 5,
-    selectors: {
-      n: s => s.context.n,
-      at: (_, nowMs) => nowMs,
-      bad: (): number => {
-        throw new TypeError('no selection')
-      },
+export const counter = defineMachine({
+  machine: counterMachine,
+  version: 'v7',
+  create: () => ({ from: 0 }),
+  snapshotEvery: 5,
+  selectors: {
+    n: s => s.context.n,
+    at: (_, nowMs) => nowMs,
+    bad: (): number => {
+      throw new TypeError('no selection')
     },
-  }),
-)
-export const counter = counterUnder(NEW_NAMES)
+  },
+})
 export const add = (n: number): CounterEvent => ({ type: 'ADD', n })
 
 const strict = defineMachine({
@@ -51,31 +47,28 @@ const keeper = defineMachine({
   create: () => undefined,
   selectors: { kept: s => s.context.kept },
 })
-const errandUnder = perNames(names =>
-  names.defineMachine({
-    machine: setup({
-      types: { events: {} as { type: 'PAY' } | { type: 'DROP' }, tags: {} as 'settled' },
-    }).createMachine({
-      id: 'errand',
-      initial: 'open',
-      states: {
-        open: { on: { PAY: 'paid', DROP: 'leaving' } },
-        paid: { tags: 'settled' },
-        leaving: { after: { 5: 'dropped' } },
-        dropped: { type: 'final' },
-      },
-    }),
-    version: '1',
+const errand = defineMachine({
+  machine: setup({
+    types: { events: {} as { type: 'PAY' } | { type: 'DROP' }, tags: {} as 'settled' },
+  }).createMachine({
+    id: 'errand',
+    initial: 'open',
+    states: {
+      open: { on: { PAY: 'paid', DROP: 'leaving' } },
+      paid: { tags: 'settled' },
+      leaving: { after: { 5: 'dropped' } },
+      dropped: { type: 'final' },
+    },
   }),
-)
-const errand = errandUnder(NEW_NAMES)
+  version: '1',
+})
 const decline = activity(
   async (): Promise<string> => {
     throw Object.assign(new Error('no funds'), { code: 'E_FUNDS' })
   },
   { retry: { attempts: 1 } },
 )
-const alarmUnder = perNames(names => names.defineMachine({ machine: alarmMachine, version: '1' }))
+const alarm = defineMachine({ machine: alarmMachine, version: '1' })
 const payment = defineMachine({
   machine: setup({ actors: { decline } }).createMachine({
     id: 'payment',
@@ -98,24 +91,23 @@ export function clientContract(name: string, fixture: FixtureMaker): void {
 }
 
 function startsContract(fixture: FixtureMaker): void {
-  for (const names of BOTH_NAMES)
-    test(`start creates once; a second finds the actor; a repeated id gets the first answer (${names.label})`, async () => {
-      await using w = await fixture([counterUnder(names)])
-      const c = w.client.actor(counterUnder(names), 'c')
-      const first = await c.start({ from: 5 }, { id: 'birth' })
-      assert.deepEqual(
-        [first.created, first.duplicate, first.snapshot.context.n, first.id],
-        [true, false, 5, 'birth'],
-      )
-      await c.send(add(1))
-      if (!names.isDeprecated) await assert.rejects(c.start({ from: 9 }), { code: 'AlreadyExists' })
-      const second = await c.start({ from: names.isDeprecated ? 9 : 5 })
-      assert.deepEqual([second.created, second.snapshot.context.n], [false, 6])
-      await w.crash()
-      const again = await c.start({ from: 5 }, { id: 'birth' })
-      assert.deepEqual([again.created, again.duplicate, again.snapshot.context.n], [true, true, 5])
-      assert.equal((await historyOf(c)).length, 2)
-    })
+  test('start creates once; a second finds the actor; a repeated id gets the first answer', async () => {
+    await using w = await fixture([counter])
+    const c = w.client.actor(counter, 'c')
+    const first = await c.start({ from: 5 }, { id: 'birth' })
+    assert.deepEqual(
+      [first.created, first.duplicate, first.snapshot.context.n, first.id],
+      [true, false, 5, 'birth'],
+    )
+    await c.send(add(1))
+    await assert.rejects(c.start({ from: 9 }), { code: 'AlreadyExists' })
+    const second = await c.start({ from: 5 })
+    assert.deepEqual([second.created, second.snapshot.context.n], [false, 6])
+    await w.crash()
+    const again = await c.start({ from: 5 }, { id: 'birth' })
+    assert.deepEqual([again.created, again.duplicate, again.snapshot.context.n], [true, true, 5])
+    assert.equal((await historyOf(c)).length, 2)
+  })
 
   test("a first event creates the actor, from its start input or the definition's create", async () => {
     await using w = await fixture([counter])
@@ -449,26 +441,22 @@ function vainWaitsContract(fixture: FixtureMaker): void {
     assert.equal(await one.getSnapshot(), undefined)
   })
 
-  for (const names of BOTH_NAMES)
-    test(`a wait fails when its actor ends in another state, and names that state (${names.label})`, async () => {
-      await using w = await fixture([errandUnder(names)])
-      const one = w.client.actor(errandUnder(names), 'one')
-      await one.start(undefined)
-      const ended = { code: 'NotFound', retryable: false, message: /ended.*'dropped'/ }
-      const waiting = assert.rejects(one.waitFor('paid', patience), ended)
-      const drop = () => one.ask({ type: 'DROP' }, { id: 'drop', until: 'paid', ...patience })
-      await assert.rejects(drop(), { ...ended, message: /'paid' .* 'dropped'; command 'drop' is applied/ })
-      await waiting
-      await assert.rejects(drop(), ended)
-      for (const until of ['paid', '#settled', () => false] as const)
-        await assert.rejects(one.waitFor(until, patience), ended)
-      const after = await one.ask({ type: 'DROP' }, { id: 'drop', until: 'done', ...patience })
-      assert.deepEqual([after.duplicate, after.snapshot.value], [true, 'dropped'])
-      await assert.rejects(
-        one.ask({ type: 'PAY' }, { until: 'paid', ...patience }),
-        names.isDeprecated ? ended : { code: 'NotHandled' },
-      )
-    })
+  test('a wait fails when its actor ends in another state, and names that state', async () => {
+    await using w = await fixture([errand])
+    const one = w.client.actor(errand, 'one')
+    await one.start(undefined)
+    const ended = { code: 'NotFound', retryable: false, message: /ended.*'dropped'/ }
+    const waiting = assert.rejects(one.waitFor('paid', patience), ended)
+    const drop = () => one.ask({ type: 'DROP' }, { id: 'drop', until: 'paid', ...patience })
+    await assert.rejects(drop(), { ...ended, message: /'paid' .* 'dropped'; command 'drop' is applied/ })
+    await waiting
+    await assert.rejects(drop(), ended)
+    for (const until of ['paid', '#settled', () => false] as const)
+      await assert.rejects(one.waitFor(until, patience), ended)
+    const after = await one.ask({ type: 'DROP' }, { id: 'drop', until: 'done', ...patience })
+    assert.deepEqual([after.duplicate, after.snapshot.value], [true, 'dropped'])
+    await assert.rejects(one.ask({ type: 'PAY' }, { until: 'paid', ...patience }), { code: 'NotHandled' })
+  })
 
   test('a wait for an actor that ended in an error fails with that error as cause', async () => {
     await using w = await fixture([payment])
@@ -485,26 +473,7 @@ function vainWaitsContract(fixture: FixtureMaker): void {
       )
   })
 
-  test('a wait fails with the error of a timer step that throws (deprecated names)', async () => {
-    await using w = await fixture([alarmUnder(DEPRECATED_NAMES)])
-    const one = w.client.actor(alarmUnder(DEPRECATED_NAMES), 'one')
-    await one.start(undefined)
-    for (const how of ['AFTER', 'DELAYED'] as const) {
-      await assert.rejects(
-        one.ask({ type: how }, { until: 'rung', ...patience }),
-        ({ code, cause }: PerdureError) => {
-          assert.equal(code, 'StepFailed')
-          assert.match((cause as Error).message, /no bell/)
-          return true
-        },
-      )
-      const { snapshot } = await one.ask({ type: 'RESET' })
-      assert.equal(snapshot.value, 'off', 'it goes on otherwise')
-    }
-  })
-
   test('a timer step that throws suspends its actor, which then refuses asks with that error', async () => {
-    const alarm = alarmUnder(NEW_NAMES)
     await using w = await fixture([alarm])
     const one = w.client.actor(alarm, 'one')
     await one.start(undefined)
@@ -515,29 +484,22 @@ function vainWaitsContract(fixture: FixtureMaker): void {
 }
 
 function endsContract(fixture: FixtureMaker): void {
-  for (const names of BOTH_NAMES)
-    test(`terminate stops an actor in its state, is idempotent, and ends event handling (${names.label})`, async () => {
-      await using w = await fixture([counterUnder(names)])
-      const c = w.client.actor(counterUnder(names), 'c')
-      await c.send(add(1))
-      await c.terminate('enough')
-      await c.terminate('enough, I said')
-      const { status, context, value } = (await c.getSnapshot())!
-      assert.deepEqual([status, context.n, value], ['stopped', 1, 'counting'])
-      if (names.isDeprecated) {
-        const after = await c.ask(add(1))
-        assert.deepEqual(
-          [after.handled, after.snapshot.context.n, after.snapshot.status],
-          [false, 1, 'stopped'],
-        )
-      } else await assertTooLate(c.ask(add(1)), names)
-      await w.crash()
-      assert.equal((await c.getSnapshot({ atSeq: 2 }))?.status, 'active')
-      assert.equal(JSON.parse(JSON.stringify(await c.getSnapshot())).status, 'stopped')
-      assert.equal((await c.start({ from: names.isDeprecated ? 1 : 0 })).created, false, 'its key is taken')
-      assert.equal((await historyOf(c)).filter(one => one.command.kind === 'operator').length, 1)
-      await assert.rejects(c.output(), { code: 'StepFailed', message: /stopped/ })
-    })
+  test('terminate stops an actor in its state, is idempotent, and ends event handling', async () => {
+    await using w = await fixture([counter])
+    const c = w.client.actor(counter, 'c')
+    await c.send(add(1))
+    await c.terminate('enough')
+    await c.terminate('enough, I said')
+    const { status, context, value } = (await c.getSnapshot())!
+    assert.deepEqual([status, context.n, value], ['stopped', 1, 'counting'])
+    await assert.rejects(c.ask(add(1)), { code: 'NotHandled', message: /has ended/ })
+    await w.crash()
+    assert.equal((await c.getSnapshot({ atSeq: 2 }))?.status, 'active')
+    assert.equal(JSON.parse(JSON.stringify(await c.getSnapshot())).status, 'stopped')
+    assert.equal((await c.start({ from: 0 })).created, false, 'its key is taken')
+    assert.equal((await historyOf(c)).filter(one => one.command.kind === 'operator').length, 1)
+    await assert.rejects(c.output(), { code: 'StepFailed', message: /stopped/ })
+  })
 
   test('after the runtime stops, pending waits and new calls fail with retryable errors', async t => {
     await using w = await fixture([counter], { askTimeoutMs: 20_000 }, true)

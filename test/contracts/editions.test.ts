@@ -20,14 +20,12 @@ import {
   activity,
   createRuntime,
   createWorker,
-  defineActor,
   defineMachine,
   defineStore,
   defineWorkflow,
   each,
   NonRetryableError,
   step,
-  workflow,
 } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { assertReplays, deadLetters, gate, listeningLogger } from '#test/support/engine-fixture.js'
@@ -86,7 +84,7 @@ test('each new name refuses what belongs to another, and messages name the funct
 test('a child keeps its edition, and a bare machine or activity takes that of its caller', async t => {
   const down = failing()
   const machine = invoking(down)
-  const [older, newer] = [defineActor({ machine }), defineMachine({ machine })]
+  const [older, newer] = [defineMachine({ machine }), defineMachine({ machine })]
   const cases = [
     [defineWorkflow, 'waits', [down, machine, each(machine), each(down)]],
     [workflow, 'ends', [down, machine]],

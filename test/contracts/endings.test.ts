@@ -9,7 +9,6 @@ import { type Client, createRuntime, type PerdureError } from '#runtime/index.js
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { assertReplays, historyOf } from '#test/support/engine-fixture.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
-import { DEPRECATED_NAMES, type Names } from '#test/support/names.js'
 import { faultTestLimits, NEVER_MS, testLimits } from '#test/support/timeouts.js'
 import { ended, until } from '#test/support/until.js'
 import { type Shape, Subject } from './endings/subject.js'
@@ -279,7 +278,7 @@ const unsupported = () => Promise.reject(new Error('this row needs the other kin
 const limits = { ...testLimits, ...faultTestLimits, activitiesRunningMax: 1, recordBytesMax: 32_768 }
 
 async function inVirtualTime(t: TestContext, subject: Subject, { shape, upgrade, names }: Ending) {
-  const first = subject.definition({}, names)
+  const first = subject.definition({})
   const definition = upgrade ? subject.definition({ ...upgrade, version: '2', previous: [first] }) : first
   const client = new VirtualTimeRuntime({
     ...subject.hooks,

@@ -15,7 +15,6 @@ import type { EventPage } from '#actors/ports/event-log.js'
 import { type Client, type ConsumerGroup, connect, type Runtime } from '#runtime/index.js'
 import { ChildProgram } from '#test/support/child-program.js'
 import { startRuntime } from '#test/support/members.js'
-import { DEPRECATED_NAMES } from '#test/support/names.js'
 import { type News, newsroom, publish } from '#test/support/newsroom.js'
 import { memberLimits, TIMEOUT_MS } from '#test/support/timeouts.js'
 import { until } from '#test/support/until.js'
@@ -167,10 +166,6 @@ function delivery(w: Fixture): void {
   test('a group name is bound to one event filter until the group is removed', async () => {
     const conflict = { code: 'IdConflict' }
     await assert.rejects(w.client.consumerGroup('readers', newsroom, { events: ['rumour'] }), conflict)
-    // Only the deprecated names also refuse a wider filter.
-    const older = DEPRECATED_NAMES.defineMachine({ machine: newsroom.machine, version: '1' })
-    await using client = await connect({ ...common, ...w.place, actors: [older] })
-    await assert.rejects(client.consumerGroup('readers', older), conflict)
     const consumer = (await w.readers(w.runtime)).consume(() => {})
     await w.group.remove()
     const next = await w.client.consumerGroup('readers', newsroom)

@@ -1,6 +1,6 @@
 // Type errors that a user might make. This file compiles only if every line marked as an expected error has one. It is never
 // run.
-import { type ActorHandle, createRuntime, defineMachine, asks, activity, starts, workflow } from 'perdure'
+import { type ActorHandle, createRuntime, defineMachine, asks, activity, starts, defineWorkflow } from 'perdure'
 import { order, profile } from './order.js'
 import { type AnyActorLogic, createMachine, type InputFrom, setup } from 'xstate'
 const rt = await createRuntime({ actors: [order, profile] }); const o = rt.actor(order, 'x')
@@ -28,7 +28,7 @@ invoke: { src: 'wrong', input: { a: 'no' } } }, y: { invoke: { src: 'a', input: 
 // the engine's own events cannot be sent
 // @ts-expect-error
 o.send({ type: 'xstate.after.1000.order.shipping' })
-const work = workflow({ type: 'work', version: '1', actors: { wrong }, types: { events: {} as { type: 'GO' } },
+const work = defineWorkflow({ type: 'work', version: '1', actors: { wrong }, types: { events: {} as { type: 'GO' } },
   *run({ wrong, receive }, { a }: { a: number }) {
     // @ts-expect-error
     yield* wrong({ a: 'no' })
@@ -37,14 +37,14 @@ const work = workflow({ type: 'work', version: '1', actors: { wrong }, types: { 
     return yield* wrong({ a })
   } })
 // @ts-expect-error
-workflow({ type: 'work', actors: { sleep: wrong }, *run() {} })
+defineWorkflow({ type: 'work', actors: { sleep: wrong }, *run() {} })
 const w = rt.actor(work, 'w')
 // @ts-expect-error
 w.start({ b: 1 })
 // @ts-expect-error
 w.send({ type: 'GONE' })
 w.output().then(a => a.toFixed())
-workflow({ type: 'starter', actors: { work: starts(work) }, *run({ work }) {
+defineWorkflow({ type: 'starter', actors: { work: starts(work) }, *run({ work }) {
   // @ts-expect-error
   yield* work({ input: { a: 1 } })
   // @ts-expect-error

@@ -7,7 +7,6 @@ import { join } from 'node:path'
 import { suite, test } from 'node:test'
 import { bundled } from '#test/support/bundled.js'
 import { isSoak } from '#test/support/effort.js'
-import { BOTH_NAMES } from '#test/support/names.js'
 
 const program = bundled(new URL('../support/deadly-program.js', import.meta.url))
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { createMachine } from 'xstate'
-import { type AnyDefinition, defineMachine, defineWorkflow, starts, step, workflow } from '#runtime/index.js'
+import { type AnyDefinition, defineMachine, defineWorkflow, starts, step } from '#runtime/index.js'
 import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { startRuntime } from '#test/support/members.js'
@@ -97,7 +97,7 @@ for (const isCluster of [false, true])
 
 test('under the released names a handle resumes a failed actor only on request', async t => {
   const outside = new Outside()
-  const order = workflow({
+  const order = defineWorkflow({
     type: 'order',
     version: '1',
     actors: { act: outside.activity() },

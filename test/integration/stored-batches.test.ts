@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
 import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
-import { createRuntime, defineActor } from '#runtime/index.js'
+import { createRuntime, defineStore } from '#runtime/index.js'
 import { clockFrom, unpack } from '#test/released/archives.js'
 import { gate } from '#test/support/engine-fixture.js'
 import { testLimits } from '#test/support/timeouts.js'
@@ -13,7 +13,7 @@ test('batches that were stored in format 4 end, and their histories replay', asy
   const changed = gate()
   // The second page waits until one of its actors has left the query.
   const validate = (value: unknown) => changed.opened.then(() => ({ value }))
-  const counter = defineActor({
+  const counter = defineStore({
     type: 'counter',
     version: '1',
     schemas: { events: { ADD: { '~standard': { version: 1, vendor: 'test', validate } } } } as never,

@@ -15,22 +15,13 @@ import {
 } from '#runtime/index.js'
 import { counterMachine } from '#test/support/engine-counter.js'
 import { historyOf } from '#test/support/engine-fixture.js'
-import { BOTH_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 import { createRuntime } from '#test/support/runtime-here.js'
 import { NEVER_MS } from '#test/support/timeouts.js'
 import { ended } from '#test/support/until.js'
 
-const counterUnder = perNames(names =>
-  names.defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) }),
-)
-const counter = counterUnder(NEW_NAMES)
-const lamp = (
-  states: 'two' | 'three',
-  version: string,
-  previous: readonly AnyDefinition[] = [],
-  names = NEW_NAMES,
-) =>
-  names.defineMachine({
+const counter = defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
+const lamp = (states: 'two' | 'three', version: string, previous: readonly AnyDefinition[] = []) =>
+  defineMachine({
     machine: setup({ types: { events: {} as { type: 'NEXT' } } }).createMachine({
       id: 'lamp',
       initial: 'off',
@@ -44,10 +35,8 @@ const lamp = (
     previous,
     create: () => undefined,
   })
-const lamp1Under = perNames(names => lamp('two', '1', [], names))
-const lamp1 = lamp1Under(NEW_NAMES)
-const lamp2Under = perNames(names => lamp('three', '2', [lamp1Under(names)], names))
-const lamp2 = lamp2Under(NEW_NAMES)
+const lamp1 = lamp('two', '1', [])
+const lamp2 = lamp('three', '2', [lamp1])
 
 /** A restartable runtime in a temporary directory, with a factory for its clients. */
 async function place(actors: readonly AnyDefinition[], limits: Partial<Limits> = {}, verify = true) {
@@ -116,35 +105,27 @@ suite('connect', () => {
     rmSync(path, { recursive: true })
   })
 
-  for (const names of BOTH_NAMES)
-    test(`refuses unknown types, mismatched versions or structures, and invalid options (${names.label})`, async () => {
-      await using w = await place([counterUnder(names), lamp2Under(names)])
-      const stranger = names.defineMachine({ machine: setup({}).createMachine({ id: 'ship' }), version: '1' })
-      await assert.rejects(w.client([stranger]), { code: 'NotFound', message: /'ship'.*'lamp', 'counter'/ })
-      await assert.rejects(w.client([lamp('three', '3', [], names)]), {
-        code: 'Unavailable',
-        retryable: false,
-        message: /runs lamp@2, lamp@1, this client was given lamp@3/,
-      })
-      const changed = {
-        code: 'InvalidDefinition',
-        message:
-          /lamp@1 has a different structure here \(fingerprint \w{32}\) than in the runtime on .* \(\w{32}\)/,
-      }
-      for (const edited of [
-        lamp('three', '1', [], names),
-        lamp('three', '2', [lamp('three', '1', [], names)], names),
-      ])
-        if (names.isDeprecated) await assert.rejects(w.client([edited]), changed)
-        else await (await w.client([edited]))[Symbol.asyncDispose]()
-      await assert.rejects(w.client([]), { code: 'InvalidDefinition' })
-      await assert.rejects(
-        connect({ actors: [counterUnder(names)], path: w.path, limits: { nothing: 1 } as object }),
-        {
-          code: 'InvalidDefinition',
-        },
-      )
+  test('refuses unknown types, mismatched versions or structures, and invalid options', async () => {
+    await using w = await place([counter, lamp2])
+    const stranger = defineMachine({ machine: setup({}).createMachine({ id: 'ship' }), version: '1' })
+    await assert.rejects(w.client([stranger]), { code: 'NotFound', message: /'ship'.*'lamp', 'counter'/ })
+    await assert.rejects(w.client([lamp('three', '3', [])]), {
+      code: 'Unavailable',
+      retryable: false,
+      message: /runs lamp@2, lamp@1, this client was given lamp@3/,
     })
+    const changed = {
+      code: 'InvalidDefinition',
+      message:
+        /lamp@1 has a different structure here \(fingerprint \w{32}\) than in the runtime on .* \(\w{32}\)/,
+    }
+    for (const edited of [lamp('three', '1', []), lamp('three', '2', [lamp('three', '1', [])])])
+      await (await w.client([edited]))[Symbol.asyncDispose]()
+    await assert.rejects(w.client([]), { code: 'InvalidDefinition' })
+    await assert.rejects(connect({ actors: [counter], path: w.path, limits: { nothing: 1 } as object }), {
+      code: 'InvalidDefinition',
+    })
+  })
 
   test('several clients share a runtime, and closing one does not affect the others', async () => {
     await using w = await place([counter])

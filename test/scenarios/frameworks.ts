@@ -319,7 +319,7 @@ suite('next', () => {
   })
 })
 
-const CANCELLATION = `import { type ActivityArguments, activity, createRuntime, type Steps, workflow } from 'perdure'
+const CANCELLATION = `import { type ActivityArguments, activity, createRuntime, type Steps } from 'perdure'
 
 const note = activity(async ({ input }: ActivityArguments<string>) => console.log(input))
 const fail = activity(async () => Promise.reject(new Error('down')), { retry: { attempts: 1 } })

@@ -8,11 +8,9 @@ import { commitForm, restoreJournal } from '#journal/index.js'
 import { HASH_CHARS } from '#runtime/core/engine/step/key-hashes.js'
 import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
 import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
-import { activity, createRuntime, each } from '#runtime/index.js'
-import { isSoak } from '#test/support/effort.js'
+import { activity, createRuntime, defineWorkflow, each } from '#runtime/index.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { MemoryJournal } from '#test/support/memory-journal.js'
-import { BOTH_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 import { filesWith } from '#test/support/stored-text.js'
 import { until } from '#test/support/until.js'
 
@@ -34,32 +32,24 @@ const queued = activity(run, { queue: 'q' })
 const KINDS = ['each', 'queued', 'all'] as const
 type Kind = (typeof KINDS)[number]
 
-const jobUnder = perNames(names =>
-  names.defineWorkflow({
-    type: 'job',
-    version: '1',
-    actors: {
-      work,
-      eachWork: each(work, { concurrency: 4 }),
-      eachQueued: each(queued, { concurrency: COUNT }),
-    },
-    *run({ work, eachWork, eachQueued, all }, kind: Kind) {
-      if (kind === 'all') return yield* all(items.map(work))
-      const settled = yield* (kind === 'each' ? eachWork : eachQueued)(items)
-      return settled.map(one => (one.status === 'fulfilled' ? one.value : one.reason))
-    },
-  }),
-)
-const job = jobUnder(NEW_NAMES)
+const job = defineWorkflow({
+  type: 'job',
+  version: '1',
+  actors: {
+    work,
+    eachWork: each(work, { concurrency: 4 }),
+    eachQueued: each(queued, { concurrency: COUNT }),
+  },
+  *run({ work, eachWork, eachQueued, all }, kind: Kind) {
+    if (kind === 'all') return yield* all(items.map(work))
+    const settled = yield* (kind === 'each' ? eachWork : eachQueued)(items)
+    return settled.map(one => (one.status === 'fulfilled' ? one.value : one.reason))
+  },
+})
 
-async function runtimeIn(
-  t: TestContext,
-  path: string,
-  commitCommandsMax = 8,
-  names = NEW_NAMES,
-): Promise<EmbeddedRuntime> {
+async function runtimeIn(t: TestContext, path: string, commitCommandsMax = 8): Promise<EmbeddedRuntime> {
   const runtime = await createRuntime({
-    actors: [jobUnder(names)],
+    actors: [job],
     path,
     limits: { commitCommandsMax },
     logger: SILENT,
@@ -79,23 +69,22 @@ async function logBytes(commits: readonly Commit[]): Promise<number[]> {
   return bytes
 }
 
-for (const names of BOTH_NAMES)
-  for (const kind of isSoak || !names.isDeprecated ? KINDS : (['all'] as const))
-    test(`${kind}: a commit of one result writes and dispatches only what has changed: ${names.label}`, async t => {
-      const job = jobUnder(names)
-      const runtime = await runtimeIn(t, join(directory.path, `commits-${kind}-${names.label}`), 1, names)
-      const append = t.mock.method(runtime.shard.journal, 'append')
-      const source = t.mock.method(runtime.bindings.current('job').logic, 'source')
-      stuckFrom = COUNT
-      await runtime.actor(job, 'j').start(kind)
-      assert.deepEqual(await runtime.actor(job, 'j').output(), results)
-      const bytes = await logBytes(append.mock.calls.map(call => call.arguments[0]))
-      const median = bytes.sort((one, other) => one - other)[bytes.length >> 1]!
-      // For its idempotency keys, a record under the new names has a hash of each of the last calls, up to 256 of them.
-      const hashBytes = kind === 'all' && !names.isDeprecated ? COUNT * HASH_CHARS : 0
-      assert.ok(median < 1_000 + hashBytes, `${median} bytes for a commit`)
-      assert.ok(source.mock.callCount() < 25 * COUNT, `${source.mock.callCount()} invocations were looked at`)
-    })
+for (const kind of KINDS)
+  test(`${kind}: a commit of one result writes and dispatches only what has changed`, async t => {
+    const job = job
+    const runtime = await runtimeIn(t, join(directory.path, `commits-${kind}-${names.label}`), 1)
+    const append = t.mock.method(runtime.shard.journal, 'append')
+    const source = t.mock.method(runtime.bindings.current('job').logic, 'source')
+    stuckFrom = COUNT
+    await runtime.actor(job, 'j').start(kind)
+    assert.deepEqual(await runtime.actor(job, 'j').output(), results)
+    const bytes = await logBytes(append.mock.calls.map(call => call.arguments[0]))
+    const median = bytes.sort((one, other) => one - other)[bytes.length >> 1]!
+    // For its idempotency keys, a record under the new names has a hash of each of the last calls, up to 256 of them.
+    const hashBytes = kind === 'all' ? COUNT * HASH_CHARS : 0
+    assert.ok(median < 1_000 + hashBytes, `${median} bytes for a commit`)
+    assert.ok(source.mock.callCount() < 25 * COUNT, `${source.mock.callCount()} invocations were looked at`)
+  })
 
 /** Starts a job, and waits until it has the results of the first half of its items. */
 async function halfDone(runtime: EmbeddedRuntime, kind: Kind): Promise<void> {

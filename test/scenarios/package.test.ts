@@ -149,8 +149,7 @@ test('a runtime is refused under flags that SQLite cannot work with', async () =
 
 test('with frozen prototypes a workflow runs, and a stop that cannot be done is refused', async () => {
   const program = `
-    import { workflow } from 'perdure'
-    import { createTestRuntime } from 'perdure/testing'
+        import { createTestRuntime } from 'perdure/testing'
     Object.freeze(Map.prototype)
     Object.freeze(Object.getPrototypeOf(function* () {}).prototype)
     const seat = workflow({ type: 'seat', version: '1', *run({ receive }) { yield* receive('GO'); return new Date().constructor === Real } })
@@ -169,8 +168,7 @@ test('with frozen prototypes a workflow runs, and a stop that cannot be done is 
 
 test('objects that are frozen after the start neither turn a cancellation into an error nor stop the clock', async () => {
   const program = `
-    import { workflow } from 'perdure'
-    import { createTestRuntime } from 'perdure/testing'
+        import { createTestRuntime } from 'perdure/testing'
     const seat = workflow({ type: 'seat', version: '1', *run({ sleep }) { try { yield* sleep('1d') } catch {} } })
     const runtime = await createTestRuntime({ actors: [seat], logger: { warn() {}, error() {} } })
     const [first, second] = ['a', 'b'].map(key => runtime.actor(seat, key))

@@ -18,7 +18,6 @@ import {
 } from '#runtime/index.js'
 import { createTestRuntime } from '#runtime/tools/testing/index.js'
 import { engineFixture, sendUnawaited } from '#test/support/engine-fixture.js'
-import { BOTH_NAMES } from '#test/support/names.js'
 
 /** Compiles only if the two types are the same. */
 function same<One, Other>(
@@ -326,26 +325,25 @@ test('each version parses with its own schemas, and migrate gets the parsed inpu
   rmSync(path, { recursive: true })
 })
 
-for (const names of BOTH_NAMES)
-  test(`a dead letter holds the event as it was sent, and its retry parses it once: ${names.label}`, async () => {
-    let isBroken = true
-    const box = names.defineStore({
-      type: 'box',
-      create: () => undefined,
-      events: { PUT: z.object({ price: cents.refine(async () => true) }) },
-      store: {
-        context: { price: 0 },
-        on: { PUT: (_, { price }) => (isBroken ? assert.fail('broken') : { price }) },
-      },
-    })
-    await using runtime = await engineFixture([box])
-    await assert.rejects(runtime.actor(box, 'a').send({ type: 'PUT', price: '1' }), { code: 'StepFailed' })
-    assert.equal((await runtime.stats()).deadLetters, names.isDeprecated ? 1 : 0)
-    if (!names.isDeprecated) await sendUnawaited(runtime.engine, 'box/a', { type: 'PUT', price: '1' }, 'put')
-    isBroken = false
-    for await (const { id } of runtime.deadLetters.list()) await runtime.deadLetters.retry(id)
-    assert.equal((await runtime.actor(box, 'a').getSnapshot())!.context.price, 100)
+test('a dead letter holds the event as it was sent, and its retry parses it once', async () => {
+  let isBroken = true
+  const box = defineStore({
+    type: 'box',
+    create: () => undefined,
+    events: { PUT: z.object({ price: cents.refine(async () => true) }) },
+    store: {
+      context: { price: 0 },
+      on: { PUT: (_, { price }) => (isBroken ? assert.fail('broken') : { price }) },
+    },
   })
+  await using runtime = await engineFixture([box])
+  await assert.rejects(runtime.actor(box, 'a').send({ type: 'PUT', price: '1' }), { code: 'StepFailed' })
+  assert.equal((await runtime.stats()).deadLetters, 0)
+  await sendUnawaited(runtime.engine, 'box/a', { type: 'PUT', price: '1' }, 'put')
+  isBroken = false
+  for await (const { id } of runtime.deadLetters.list()) await runtime.deadLetters.retry(id)
+  assert.equal((await runtime.actor(box, 'a').getSnapshot())!.context.price, 100)
+})
 
 test('schemas get the blobs that are sent, and may read them', async () => {
   const upload = defineWorkflow({
@@ -363,42 +361,41 @@ test('schemas get the blobs that are sent, and may read them', async () => {
   assert.deepEqual(await handle.output(), [3, 'read me'])
 })
 
-for (const names of BOTH_NAMES)
-  test(`replies types and parses the result of call, which skips time: ${names.label}`, async () => {
-    const quotes = names.defineWorkflow({
-      type: 'quotes',
-      events: {
-        QUOTE: z.object({ euros: z.unknown(), id: z.number().default(() => ++items) }),
-        PING: z.object({}),
-      },
-      replies: { QUOTE: cents },
-      *run({ receive, reply, sleep }) {
-        for (;;) {
-          const event = yield* receive(['QUOTE', 'PING'])
-          if (event.type === 'PING') reply(event)
-          else if (typeof event.euros === 'string') {
-            yield* sleep('2d')
-            reply(event, event.euros)
-            // @ts-expect-error the code passes the schema's input type
-          } else reply(event, 1)
-        }
-      },
-    })
-    await using runtime = await createTestRuntime({ actors: [quotes], skipTime: true, logger: quiet })
-    const handle = runtime.actor(quotes, 'a')
-    await handle.start()
-    const quote = await handle.call({ type: 'QUOTE', euros: '2' }, { id: 'q' })
-    const pong = await handle.call({ type: 'PING' })
-    same<[typeof quote, typeof pong], [number, unknown]>(true)
-    assert.deepEqual([quote, pong], [200, undefined])
-    await runtime.crash()
-    assert.equal(await handle.call({ type: 'QUOTE', euros: '2' }, { id: 'q' }), 200)
-    await assert.rejects(handle.call({ type: 'QUOTE', euros: 2 }), {
-      code: names.isDeprecated ? 'StepFailed' : 'Unavailable',
-      message: /reply to 'QUOTE' to match its schema/,
-    })
-    assert.throws(
-      () => defineWorkflow({ type: 'w', events: { QUOTE: cents }, replies: { QOUTE: cents }, *run() {} }),
-      /did you mean 'QUOTE'/,
-    )
+test('replies types and parses the result of call, which skips time', async () => {
+  const quotes = defineWorkflow({
+    type: 'quotes',
+    events: {
+      QUOTE: z.object({ euros: z.unknown(), id: z.number().default(() => ++items) }),
+      PING: z.object({}),
+    },
+    replies: { QUOTE: cents },
+    *run({ receive, reply, sleep }) {
+      for (;;) {
+        const event = yield* receive(['QUOTE', 'PING'])
+        if (event.type === 'PING') reply(event)
+        else if (typeof event.euros === 'string') {
+          yield* sleep('2d')
+          reply(event, event.euros)
+          // @ts-expect-error the code passes the schema's input type
+        } else reply(event, 1)
+      }
+    },
   })
+  await using runtime = await createTestRuntime({ actors: [quotes], skipTime: true, logger: quiet })
+  const handle = runtime.actor(quotes, 'a')
+  await handle.start()
+  const quote = await handle.call({ type: 'QUOTE', euros: '2' }, { id: 'q' })
+  const pong = await handle.call({ type: 'PING' })
+  same<[typeof quote, typeof pong], [number, unknown]>(true)
+  assert.deepEqual([quote, pong], [200, undefined])
+  await runtime.crash()
+  assert.equal(await handle.call({ type: 'QUOTE', euros: '2' }, { id: 'q' }), 200)
+  await assert.rejects(handle.call({ type: 'QUOTE', euros: 2 }), {
+    code: 'Unavailable',
+    message: /reply to 'QUOTE' to match its schema/,
+  })
+  assert.throws(
+    () => defineWorkflow({ type: 'w', events: { QUOTE: cents }, replies: { QOUTE: cents }, *run() {} }),
+    /did you mean 'QUOTE'/,
+  )
+})

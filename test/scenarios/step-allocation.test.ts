@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { GCProfiler, getHeapStatistics } from 'node:v8'
-import { activity, createRuntime, each, workflow } from '#runtime/index.js'
+import { activity, createRuntime, defineWorkflow, each } from '#runtime/index.js'
 import { isSoak } from '#test/support/effort.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { parent } from '#test/support/parent-machine.js'
@@ -10,7 +10,7 @@ import { parent } from '#test/support/parent-machine.js'
 const range = (length: number) => Array.from({ length }, (_, index) => index)
 const work = activity(async ({ input }: { input: number }) => `${input}`.padEnd(200, '.'))
 
-const job = workflow({
+const job = defineWorkflow({
   type: 'job',
   version: '1',
   types: { events: {} as { type: 'ITEM'; index: number } | { type: 'GO' } },

@@ -3,7 +3,6 @@
  * crashes.
  */
 import { limits as defaults, type Limits } from '#actors/limits/limits.js'
-import { type Names, namesOfSeed } from '#test/support/names.js'
 import type { Random } from './random.js'
 import type { MaterializeFault, WriteFault } from './simulated-journal.js'
 

@@ -1,8 +1,7 @@
 /** Actors that pass blobs on, and helpers to make and compare blobs. */
 import { createHash } from 'node:crypto'
 import { assign, setup } from 'xstate'
-import { activity, defineWorkflow, starts } from '#runtime/index.js'
-import { NEW_NAMES } from './names.js'
+import { activity, defineMachine, defineWorkflow, starts } from '#runtime/index.js'
 import { until } from './until.js'
 
 /** Bytes that repeat a text, by which they can be found in files. */
@@ -31,10 +30,7 @@ export function gone(blob: Blob): Promise<true> {
 export type ShelfEvent =
   { type: 'PUT'; item: Blob } | { type: 'NOTE'; text: string } | { type: 'CLEAR' | 'MAKE' | 'END' }
 
-export function shelfWith(
-  options: { type: string; retainMs?: number; keep?: { entries: number } },
-  names = NEW_NAMES,
-) {
+export function shelfWith(options: { type: string; retainMs?: number; keep?: { entries: number } }) {
   const machine = setup({
     types: {
       input: {} as { item?: Blob; isBroken?: boolean },
@@ -66,7 +62,7 @@ export function shelfWith(
       ended: { type: 'final' },
     },
   })
-  return names.defineMachine({ ...options, version: '1', machine, create: () => ({}) })
+  return defineMachine({ ...options, version: '1', machine, create: () => ({}) })
 }
 
 export const shelf = shelfWith({ type: 'shelf' })

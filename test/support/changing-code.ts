@@ -1,17 +1,12 @@
 /** Definitions that change within their version, for the tests of deploys. */
 import { setup } from 'xstate'
-import { type ActivityOptions, activity } from '#runtime/index.js'
-import { NEW_NAMES } from './names.js'
+import { type ActivityOptions, activity, defineMachine, defineWorkflow } from '#runtime/index.js'
 
 /** Each `PAY` calls a gateway that always fails, and records the number of the last attempt. `AUDIT` calls `audit`, if there is one. */
-export function paymentWith(
-  options: ActivityOptions,
-  { hasAudit = false, isVersioned = true } = {},
-  names = NEW_NAMES,
-) {
+export function paymentWith(options: ActivityOptions, { hasAudit = false, isVersioned = true } = {}) {
   const charge = activity(({ attempt }) => Promise.reject(new Error(String(attempt))), options)
   const audit = activity(async () => 'audited')
-  return names.defineWorkflow({
+  return defineWorkflow({
     type: 'payment',
     ...(isVersioned && { version: '1' }),
     types: { events: {} as { type: 'PAY' } | { type: 'AUDIT' } | { type: 'END' } },
@@ -38,7 +33,7 @@ export const attempts = (count: number, more: ActivityOptions = {}): ActivityOpt
 })
 
 /** `GO` ends it in the state `last`. */
-export function doorEndingIn(last: string, version = '1', names = NEW_NAMES) {
+export function doorEndingIn(last: string, version = '1') {
   const machine = setup({}).createMachine({
     id: 'door',
     context: { opened: 3 },
@@ -46,5 +41,5 @@ export function doorEndingIn(last: string, version = '1', names = NEW_NAMES) {
     states: { open: { on: { GO: last } }, [last]: { type: 'final', tags: 'over' } },
     output: { last },
   })
-  return names.defineMachine({ machine, version })
+  return defineMachine({ machine, version })
 }

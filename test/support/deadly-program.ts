@@ -6,10 +6,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
 import { createRuntime } from '#runtime/index.js'
 import { workerOf } from './engine-worker.js'
-import { BOTH_NAMES } from './names.js'
 import { until } from './until.js'
 
-const [path = '', how = '', label] = process.argv.slice(2)
+const [path = '', how = ''] = process.argv.slice(2)
 
 const ends: Record<string, () => void> = {
   exit: () => process.exit(7),
@@ -19,15 +18,11 @@ const ends: Record<string, () => void> = {
   },
 }
 
-const worker = workerOf(
-  async ({ input }) => {
-    await sleep(input === how ? 20 : 300)
-    ends[String(input)]?.()
-    return input
-  },
-  {},
-  BOTH_NAMES.find(names => names.label === label),
-)
+const worker = workerOf(async ({ input }) => {
+  await sleep(input === how ? 20 : 300)
+  ends[String(input)]?.()
+  return input
+})
 const runtime = await createRuntime({
   actors: [worker],
   path,

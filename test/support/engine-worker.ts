@@ -1,8 +1,6 @@
 /** An actor that runs one activity and stores its result or error. For tests of activities. */
 import { assign, setup } from 'xstate'
-import { type ActivityArguments, type ActivityOptions, activity } from '#machines/index.js'
-
-import { NEW_NAMES } from './names.js'
+import { type ActivityArguments, type ActivityOptions, activity, defineMachine } from '#machines/index.js'
 
 type Run = (call: ActivityArguments<unknown, { type: string }>) => Promise<unknown>
 
@@ -15,7 +13,7 @@ export interface RecordedError {
 }
 
 /** `working` until the activity has ended, then `done` or `failed`. LEAVE cancels the invocation; AGAIN restarts it. */
-export function workerOf(run: Run, options?: ActivityOptions, names = NEW_NAMES) {
+export function workerOf(run: Run, options?: ActivityOptions) {
   const machine = setup({
     types: {
       input: {} as { arg?: unknown },
@@ -46,5 +44,5 @@ export function workerOf(run: Run, options?: ActivityOptions, names = NEW_NAMES)
       left: { on: { AGAIN: 'working' } },
     },
   })
-  return names.defineMachine({ machine, version: '1' })
+  return defineMachine({ machine, version: '1' })
 }

@@ -2,47 +2,40 @@
  * Deliberately faulty actors, for members in child processes. `counter` has a command that kills the process, unless
  * `FAULT_FIXED` is set. `dice` reads `FAULT_SALT`, which differs between processes. `ticker` runs activities until
  * STOP. `archive` has a large state. The activity of `worker` kills the process on the input `deadly`, unless
- * `FAULT_FIXED` is set; `FAULT_NAMES` has the label of the names that define them all.
+ * `FAULT_FIXED` is set.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { assign, setup } from 'xstate'
-import { activity } from '#runtime/index.js'
+import { activity, defineMachine } from '#runtime/index.js'
 import { workerOf } from './engine-worker.js'
 import { doomed, fickleDice, mortalCounter } from './faulty-machines.js'
-import { DEPRECATED_NAMES, NEW_NAMES } from './names.js'
 
-const names = process.env.FAULT_NAMES === DEPRECATED_NAMES.label ? DEPRECATED_NAMES : NEW_NAMES
-
-export const counter = names.defineMachine({
+export const counter = defineMachine({
   machine: mortalCounter(() => process.env.FAULT_FIXED === 'yes'),
   version: '1',
   create: () => undefined,
 })
 
 /** Creating this actor kills the process. */
-export const unborn = names.defineMachine({
+export const unborn = defineMachine({
   machine: doomed(() => process.env.FAULT_FIXED === 'yes'),
   version: '1',
   create: () => undefined,
 })
 
-export const worker = workerOf(
-  async ({ input }) => {
-    await sleep(input === 'deadly' ? 20 : 300)
-    if (input === 'deadly' && process.env.FAULT_FIXED !== 'yes') process.kill(process.pid, 'SIGKILL')
-    return input
-  },
-  {},
-  names,
-)
+export const worker = workerOf(async ({ input }) => {
+  await sleep(input === 'deadly' ? 20 : 300)
+  if (input === 'deadly' && process.env.FAULT_FIXED !== 'yes') process.kill(process.pid, 'SIGKILL')
+  return input
+}, {})
 
-export const dice = names.defineMachine({
+export const dice = defineMachine({
   machine: fickleDice(() => Number(process.env.FAULT_SALT)),
   version: '1',
   create: () => undefined,
 })
 
-export const ticker = names.defineMachine({
+export const ticker = defineMachine({
   machine: setup({
     types: { context: {} as { ticks: number }, events: {} as { type: 'STOP' } },
     actors: { tick: activity<string, undefined>(async () => 'x'.repeat(1_000)) },
@@ -76,7 +69,7 @@ const PAGES: readonly string[] = Array.from({ length: 100 }, (_, page) =>
   ),
 )
 
-export const archive = names.defineMachine({
+export const archive = defineMachine({
   machine: setup({
     types: {
       context: {} as { pages: readonly string[]; written: number },

@@ -1,7 +1,7 @@
 /** An actor that stores the text it receives in every part of a journal. */
-import { assign, emit, forwardTo, setup } from 'xstate'
 
-import { NEW_NAMES } from './names.js'
+import { assign, emit, forwardTo, setup } from 'xstate'
+import { defineMachine } from '#runtime/index.js'
 
 type Note = { type: 'NOTE'; text: string }
 
@@ -44,11 +44,8 @@ const machine = setup({
   },
 })
 
-export function noteTakerWith(
-  options: { retainMs?: number; keep?: { entries?: number; ms?: number } } = {},
-  names = NEW_NAMES,
-) {
-  return names.defineMachine({
+export function noteTakerWith(options: { retainMs?: number; keep?: { entries?: number; ms?: number } } = {}) {
+  return defineMachine({
     machine,
     version: '1',
     create: () => ({}),

@@ -62,7 +62,7 @@ export class SteppedWorkflow {
     const seq = ++this.#seq
     const formats: StepContext['formats'] = {
       mayUse: format => format <= this.format,
-      edition: () => (this.format >= FORMAT_OF.editions && this.definition[behavior].edition) || 1,
+      edition: () => (this.format >= FORMAT_OF.editions ? 2 : 1),
       adoptsChange: () => true,
       capacity: () => [this.#invocationsMax, 1_000, 1_000, 1_000],
     }

@@ -1,34 +1,30 @@
 /** Workflows that show the idempotency keys and tokens of their activities. */
 import { type ActivityArguments, activity, type Client, defineWorkflow, each } from '#runtime/index.js'
-import { NEW_NAMES, perNames } from './names.js'
 
 export const pay = activity(async ({ idempotencyKey }: ActivityArguments<unknown>) => idempotencyKey)
 
 type How = 'pay' | 'refund' | 'payAll'
 
-export const walletUnder = perNames(names =>
-  names.defineWorkflow({
-    type: 'wallet',
-    version: '1',
-    create: () => undefined,
-    types: { events: {} as { type: 'DO'; how: How; input: unknown } },
-    actors: { pay, refund: pay, payAll: each(pay, { concurrency: 4 }) },
-    *run({ pay, refund, payAll, receive, reply }) {
-      for (;;) {
-        const event = yield* receive('DO')
-        if (event.how !== 'payAll') reply(event, [yield* { pay, refund }[event.how](event.input)])
-        else {
-          const items = yield* payAll(event.input as unknown[])
-          reply(
-            event,
-            items.map(item => item.status === 'fulfilled' && item.value),
-          )
-        }
+export const wallet = defineWorkflow({
+  type: 'wallet',
+  version: '1',
+  create: () => undefined,
+  types: { events: {} as { type: 'DO'; how: How; input: unknown } },
+  actors: { pay, refund: pay, payAll: each(pay, { concurrency: 4 }) },
+  *run({ pay, refund, payAll, receive, reply }) {
+    for (;;) {
+      const event = yield* receive('DO')
+      if (event.how !== 'payAll') reply(event, [yield* { pay, refund }[event.how](event.input)])
+      else {
+        const items = yield* payAll(event.input as unknown[])
+        reply(
+          event,
+          items.map(item => item.status === 'fulfilled' && item.value),
+        )
       }
-    },
-  }),
-)
-export const wallet = walletUnder(NEW_NAMES)
+    }
+  },
+})
 
 /** Makes a wallet call an activity, and returns the keys that it got. */
 export async function keysOf(
@@ -36,9 +32,8 @@ export async function keysOf(
   how: How,
   input: unknown,
   key = 'w',
-  names = NEW_NAMES,
 ): Promise<string[]> {
-  return (await client.actor(walletUnder(names), key).call({ type: 'DO', how, input })) as string[]
+  return (await client.actor(wallet, key).call({ type: 'DO', how, input })) as string[]
 }
 
 /** Hands off one activity, whose token is added to `tokens`, and ends with its result. */

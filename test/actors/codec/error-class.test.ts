@@ -6,9 +6,8 @@ import { decode, encode, toErrorValue, toJson } from '#actors/codec/codec.js'
 import type { ErrorValue } from '#actors/errors/errors.js'
 import { errorOf } from '#actors/errors/wire-error.js'
 import { redacted } from '#runtime/core/util/redacted-value.js'
-import { activity, defineClass, defineWorkflow, each } from '#runtime/index.js'
+import { activity, defineClass, defineMachine, defineWorkflow, each } from '#runtime/index.js'
 import { assertReplays, engineFixture } from '#test/support/engine-fixture.js'
-import { BOTH_NAMES } from '#test/support/names.js'
 
 class Declined extends Error {
   readonly code = 402
@@ -61,42 +60,41 @@ test('a workflow catches the instance, also in a replay, and passes it on as it 
   assertReplays(rt)
 })
 
-for (const names of BOTH_NAMES)
-  test(`a machine gets the instance in onError and keeps it in its context; one that fails has data as its error (${names.label})`, async () => {
-    const machine = setup({
-      types: { context: {} as { error?: unknown } },
-      actors: { charge },
-    }).createMachine({
-      context: {},
-      initial: 'first',
-      states: {
-        first: {
-          invoke: {
-            src: 'charge',
-            input: 'visa',
-            onError: { actions: assign({ error: ({ event }) => event.error }) },
-          },
-          on: { AGAIN: 'second' },
+test('a machine gets the instance in onError and keeps it in its context; one that fails has data as its error', async () => {
+  const machine = setup({
+    types: { context: {} as { error?: unknown } },
+    actors: { charge },
+  }).createMachine({
+    context: {},
+    initial: 'first',
+    states: {
+      first: {
+        invoke: {
+          src: 'charge',
+          input: 'visa',
+          onError: { actions: assign({ error: ({ event }) => event.error }) },
         },
-        second: { invoke: { src: 'charge', input: 'amex' } },
+        on: { AGAIN: 'second' },
       },
-    })
-    const order = names.defineMachine({ type: 'order', version: '1', machine })
-    await using rt = await engineFixture([order])
-    await rt.actor(order, 'o').start({})
-    await rt.advance(0)
-    await rt.crash()
-    const handle = rt.actor(order, 'o')
-    await handle.send({ type: 'AGAIN' })
-    const failure = await handle.output().catch(error => error)
-    const { context, error } = (await handle.getSnapshot())!
-    assert.deepEqual(
-      [seen(context.error), seen(failure.cause)],
-      [['Declined', names.isDeprecated ? '402' : 402, 'visa', undefined, 'bank'], expected('amex')],
-    )
-    assert.match(toJson(error), /^\{"name":"Declined","message":"amex was declined","code":"402"/)
-    assertReplays(rt)
+      second: { invoke: { src: 'charge', input: 'amex' } },
+    },
   })
+  const order = defineMachine({ type: 'order', version: '1', machine })
+  await using rt = await engineFixture([order])
+  await rt.actor(order, 'o').start({})
+  await rt.advance(0)
+  await rt.crash()
+  const handle = rt.actor(order, 'o')
+  await handle.send({ type: 'AGAIN' })
+  const failure = await handle.output().catch(error => error)
+  const { context, error } = (await handle.getSnapshot())!
+  assert.deepEqual(
+    [seen(context.error), seen(failure.cause)],
+    [['Declined', 402, 'visa', undefined, 'bank'], expected('amex')],
+  )
+  assert.match(toJson(error), /^\{"name":"Declined","message":"amex was declined","code":"402"/)
+  assertReplays(rt)
+})
 
 test('a process without the class sees name, message and code, and passes the instance on', () => {
   const renamed = (value: unknown, from: string, to: string) =>

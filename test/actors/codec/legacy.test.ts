@@ -6,7 +6,7 @@ import type { Command } from '#actors/model/command.js'
 import { type ActorInstance, revive } from '#runtime/core/engine/step/actor-instance.js'
 import { applyCommand } from '#runtime/core/engine/step/apply-command.js'
 import { Bindings } from '#runtime/core/engine/step/bindings.js'
-import { activity, defineClass, workflow } from '#runtime/index.js'
+import { activity, defineClass, defineWorkflow } from '#runtime/index.js'
 
 class Price {}
 class TaxedPrice extends Price {}
@@ -17,7 +17,7 @@ class Refused extends Error {
   readonly status = 409
 }
 
-const order = workflow({
+const order = defineWorkflow({
   type: 'order',
   version: '1',
   types: { events: {} as { type: 'END' } },

@@ -5,11 +5,10 @@ import fc from 'fast-check'
 import { assign, createMachine, setup } from 'xstate'
 import { decode, decodeReceived, encode, toErrorValue } from '#actors/codec/codec.js'
 import { errorOf, fromWireError, stepFailed, storedError, toWireError } from '#actors/errors/wire-error.js'
-import { activity, calls, each, starts } from '#runtime/index.js'
+import { activity, calls, defineMachine, defineWorkflow, each, starts } from '#runtime/index.js'
 import { fewRuns } from '#test/support/effort.js'
 import { assertReplays, engineFixture } from '#test/support/engine-fixture.js'
 import { fieldsIn, type Generated, generatedError } from '#test/support/generated-errors.js'
-import { BOTH_NAMES, type Names } from '#test/support/names.js'
 import { until } from '#test/support/until.js'
 
 test('an error is the same after it was stored, sent, kept as a value, and thrown again', () => {
@@ -25,7 +24,7 @@ test('an error is the same after it was stored, sent, kept as a value, and throw
 })
 
 /** Each actor's input is the index of its error. */
-function actorsOf(errors: readonly Generated[], tokens: Map<number, string>, names: Names) {
+function actorsOf(errors: readonly Generated[], tokens: Map<number, string>) {
   const fail = (index: number): never => {
     throw errors[index]!.thrown
   }
@@ -35,7 +34,7 @@ function actorsOf(errors: readonly Generated[], tokens: Map<number, string>, nam
     tokens.set(input, token)
     return elsewhere()
   }, once)
-  const child = names.defineWorkflow({
+  const child = defineWorkflow({
     type: 'child',
     version: '1',
     actors: { work },
@@ -47,7 +46,7 @@ function actorsOf(errors: readonly Generated[], tokens: Map<number, string>, nam
     context: ({ input }) => ({ index: input }),
     invoke: { src: 'work', input: ({ context }) => context.index },
   })
-  const server = names.defineWorkflow({
+  const server = defineWorkflow({
     type: 'server',
     version: '1',
     types: { events: {} as { type: 'ASK'; index: number } },
@@ -58,7 +57,7 @@ function actorsOf(errors: readonly Generated[], tokens: Map<number, string>, nam
       }
     },
   })
-  const parent = names.defineWorkflow({
+  const parent = defineWorkflow({
     type: 'parent',
     version: '1',
     types: { events: {} as { type: 'GO' } },
@@ -101,9 +100,9 @@ function actorsOf(errors: readonly Generated[], tokens: Map<number, string>, nam
     child,
     server,
     parent,
-    catching: names.defineMachine({ type: 'catching', version: '1', machine: catching }),
-    unhandling: names.defineMachine({ type: 'unhandling', version: '1', machine: unhandling }),
-    throwing: names.defineMachine({
+    catching: defineMachine({ type: 'catching', version: '1', machine: catching }),
+    unhandling: defineMachine({ type: 'unhandling', version: '1', machine: unhandling }),
+    throwing: defineMachine({
       type: 'throwing',
       version: '1',
       machine: throwing,
@@ -112,40 +111,38 @@ function actorsOf(errors: readonly Generated[], tokens: Map<number, string>, nam
   }
 }
 
-for (const names of BOTH_NAMES)
-  test(`an error arrives at a workflow, a machine, a parent, a caller and a client, also after a crash (${names.label})`, async () => {
-    const errors = fc.sample(generatedError, { seed: 2, numRuns: fewRuns(100) })
-    const tokens = new Map<number, string>()
-    const actors = actorsOf(errors, tokens, names)
-    const { child, server, parent, catching, unhandling, throwing } = actors
-    await using rt = await engineFixture(Object.values(actors))
-    await rt.actor(server, 's').start()
-    for (const [index, { thrown }] of errors.entries()) {
-      await rt.actor(parent, `${index}`).start(index)
-      await rt.actor(catching, `${index}`).start(index)
-      await rt.actor(unhandling, `${index}`).start(index)
-      await rt.attempt(await until(() => tokens.get(index))).fail(thrown as Error)
-    }
-    await rt.advance(0)
-    await rt.crash()
+test('an error arrives at a workflow, a machine, a parent, a caller and a client, also after a crash', async () => {
+  const errors = fc.sample(generatedError, { seed: 2, numRuns: fewRuns(100) })
+  const tokens = new Map<number, string>()
+  const actors = actorsOf(errors, tokens)
+  const { child, server, parent, catching, unhandling, throwing } = actors
+  await using rt = await engineFixture(Object.values(actors))
+  await rt.actor(server, 's').start()
+  for (const [index, { thrown }] of errors.entries()) {
+    await rt.actor(parent, `${index}`).start(index)
+    await rt.actor(catching, `${index}`).start(index)
+    await rt.actor(unhandling, `${index}`).start(index)
+    await rt.attempt(await until(() => tokens.get(index))).fail(thrown as Error)
+  }
+  await rt.advance(0)
+  await rt.crash()
 
-    const causeOf = (request: Promise<unknown>) => request.catch((error: Error) => error.cause)
-    for (const [index, { kept }] of errors.entries()) {
-      const key = `${index}`
-      await rt.actor(parent, key).send({ type: 'GO' })
-      const arrived = [
-        ...(await rt.actor(parent, key).output()),
-        (await rt.actor(catching, key).waitFor(({ context }) => context.error !== undefined)).context.error,
-        await causeOf(rt.actor(child, key).output()),
-        await causeOf(rt.actor(unhandling, key).output()),
-        await causeOf(rt.actor(server, 's').call({ type: 'ASK', index })),
-        await causeOf(rt.actor(throwing, key).send({ type: 'FAIL', index })),
-      ]
-      assert.equal(arrived.length, 12)
-      // Under the new names a machine gets values as they were thrown, which the tests of the executors compare with XState.
-      for (const [path, error] of arrived.entries())
-        if (names.isDeprecated || path !== 7)
-          assert.deepEqual({ index, path, error: fieldsIn(error) }, { index, path, error: kept })
-    }
-    assertReplays(rt)
-  })
+  const causeOf = (request: Promise<unknown>) => request.catch((error: Error) => error.cause)
+  for (const [index, { kept }] of errors.entries()) {
+    const key = `${index}`
+    await rt.actor(parent, key).send({ type: 'GO' })
+    const arrived = [
+      ...(await rt.actor(parent, key).output()),
+      (await rt.actor(catching, key).waitFor(({ context }) => context.error !== undefined)).context.error,
+      await causeOf(rt.actor(child, key).output()),
+      await causeOf(rt.actor(unhandling, key).output()),
+      await causeOf(rt.actor(server, 's').call({ type: 'ASK', index })),
+      await causeOf(rt.actor(throwing, key).send({ type: 'FAIL', index })),
+    ]
+    assert.equal(arrived.length, 12)
+    // Under the new names a machine gets values as they were thrown, which the tests of the executors compare with XState.
+    for (const [path, error] of arrived.entries())
+      if (path !== 7) assert.deepEqual({ index, path, error: fieldsIn(error) }, { index, path, error: kept })
+  }
+  assertReplays(rt)
+})

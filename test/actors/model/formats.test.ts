@@ -12,7 +12,7 @@ import { applyCommand } from '#runtime/core/engine/step/apply-command.js'
 import { Bindings } from '#runtime/core/engine/step/bindings.js'
 import { replay } from '#runtime/core/engine/step/history.js'
 import type { Applied, StepResult } from '#runtime/core/engine/step/step-result.js'
-import { defineActor } from '#runtime/index.js'
+import { defineMachine } from '#runtime/index.js'
 import { counterMachine } from '#test/support/engine-counter.js'
 
 const target = 'counter/a'
@@ -22,7 +22,7 @@ const target = 'counter/a'
  * `tryRecordFormat`.
  */
 function announcing(): Bindings {
-  const counter = defineActor({ machine: counterMachine, version: '1' })
+  const counter = defineMachine({ machine: counterMachine, version: '1' })
   const { logic, ...rest } = counter[behavior]
   const step: typeof logic.step = (state, stimulus, context) => {
     const type = stimulus.type === 'event' ? stimulus.event.type : undefined

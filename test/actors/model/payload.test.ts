@@ -6,14 +6,7 @@ import { type TestContext, test } from 'node:test'
 import { createMachine } from 'xstate'
 import { encodedLength } from '#actors/codec/codec.js'
 import { commandAsEvent } from '#actors/contract/command-as-event.js'
-import {
-  activity,
-  defineActor,
-  defineMachine,
-  defineWorkflow,
-  queryJournal,
-  workflow,
-} from '#runtime/index.js'
+import { activity, defineMachine, defineWorkflow, queryJournal } from '#runtime/index.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { createRuntime } from '#test/support/runtime-here.js'
 
@@ -67,7 +60,7 @@ test('the view omits large inputs and events of a machine, and the API has them'
   const machine = createMachine({ on: { ADD: {} } })
   const actors = [
     defineMachine({ machine, type: 'new', version: '1' }),
-    defineActor({ machine, type: 'old', version: '1' }),
+    defineMachine({ machine, type: 'old', version: '1' }),
   ]
   const input = rowsOf(200)
   const [large, small] = [

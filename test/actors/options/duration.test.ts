@@ -5,7 +5,6 @@ import { behavior } from '#actors/model/definition.js'
 import { parseDuration } from '#actors/options/duration.js'
 import { activity, asks, type Duration, defineStore, defineWorkflow } from '#runtime/index.js'
 import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { BOTH_NAMES } from '#test/support/names.js'
 
 const START = Date.parse('2026-01-01T00:00:00Z')
 
@@ -94,22 +93,21 @@ test('a string that is no duration is refused with an example', async () => {
   await assert.rejects(runtime.list(waiter, { idleMs: soon })[Symbol.asyncIterator]().next(), /idleMs.*'30s'/)
 })
 
-for (const names of BOTH_NAMES)
-  test(`attempts: Infinity retries beyond the default deadline, and after a crash (${names.label})`, async () => {
-    const work = activity(
-      async ({ attempt }) => {
-        if (attempt < 15) throw new Error('down')
-        return attempt
-      },
-      { retry: { attempts: Infinity, initialMs: '2d' } },
-    )
-    const job = names.defineWorkflow({ type: 'job', actors: { work }, run: ({ work }) => work() })
-    await using runtime = await createTestRuntime({ actors: [job], logger: { warn() {}, error() {} } })
-    const handle = runtime.actor(job, 'a')
-    await handle.start()
-    await runtime.advance('8d')
-    await runtime.crash()
-    // Under the new names, the waits grow beyond a long first wait.
-    await runtime.advance(names.isDeprecated ? '3w' : '300w')
-    assert.equal(await handle.output(), 15)
-  })
+test('attempts: Infinity retries beyond the default deadline, and after a crash', async () => {
+  const work = activity(
+    async ({ attempt }) => {
+      if (attempt < 15) throw new Error('down')
+      return attempt
+    },
+    { retry: { attempts: Infinity, initialMs: '2d' } },
+  )
+  const job = defineWorkflow({ type: 'job', actors: { work }, run: ({ work }) => work() })
+  await using runtime = await createTestRuntime({ actors: [job], logger: { warn() {}, error() {} } })
+  const handle = runtime.actor(job, 'a')
+  await handle.start()
+  await runtime.advance('8d')
+  await runtime.crash()
+  // Under the new names, the waits grow beyond a long first wait.
+  await runtime.advance('300w')
+  assert.equal(await handle.output(), 15)
+})

@@ -9,7 +9,6 @@ import {
   type RuntimeOptions,
   type Step,
 } from '#runtime/index.js'
-import { NEW_NAMES } from '#test/support/names.js'
 
 /** Where the attempt runs, and what the code does when it gets `GO`. */
 export type Shape =
@@ -79,8 +78,8 @@ export class Subject {
     },
   })
 
-  definition(options: object = {}, names = NEW_NAMES) {
-    return names.defineWorkflow({
+  definition(options: object = {}) {
+    return defineWorkflow({
       type: 'subject',
       version: '1',
       types: { events: {} as Incoming },

@@ -2,14 +2,15 @@
  * Walks of random machines with children, under Perdure's engine and under XState itself. After each event and the timers
  * that become due, the observable state must be the same.
  */
+
 import { isDeepStrictEqual } from 'node:util'
 import { type AnyActor, type AnyMachineSnapshot, type AnyStateMachine, createActor } from 'xstate'
 import { childAddress } from '#actors/model/address.js'
 import { snapshotOf } from '#runtime/core/engine/step/actor-instance.js'
+import { defineMachine } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { Random } from '#test/simulation/random.js'
 import { listeningLogger } from '#test/support/engine-fixture.js'
-import { namesOfSeed } from '#test/support/names.js'
 import { familyOf, outside } from './machines.js'
 
 const STEPS = 14
@@ -135,7 +136,7 @@ async function walkTogether(
       return {
         walk,
         executor,
-        definition: namesOfSeed(walk.seed).defineMachine({
+        definition: defineMachine({
           machine: walk.machine,
           type,
           version: '1',

@@ -26,7 +26,6 @@ import {
   starts,
   step,
   undo,
-  workflow,
 } from '#runtime/index.js'
 import type { Random } from '#test/simulation/random.js'
 import { type ActorView, type Event, isCall, MISTAKES, type System } from './interpreter.js'

@@ -5,7 +5,7 @@ import { hasToolCall, isStepCount, tool } from 'ai'
 import { z } from 'zod'
 import { limits } from '#actors/limits/limits.js'
 import { callsTools, modelAt, says, startModelServer } from '#examples/agents/model-server.js'
-import { agent, chatMessages, defineAgent } from '#machines/agent/index.js'
+import { chatMessages, defineAgent } from '#machines/agent/index.js'
 import { applyCommand } from '#runtime/core/engine/step/apply-command.js'
 import { Bindings } from '#runtime/core/engine/step/bindings.js'
 import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
@@ -21,7 +21,7 @@ import { temporaryDirectory } from '#test/support/journal-files.js'
 test('agents that were stored in format 3 finish, and their histories replay', async t => {
   const path = unpack(t, 'formats/agents-format-3.tar.gz')
   await using server = await startModelServer([callsTools(['add', { a: 1, b: 4 }], ['add', {}]), says('5')])
-  const clerk = agent({
+  const clerk = defineAgent({
     type: 'clerk',
     version: '1',
     model: modelAt(server.url),
@@ -56,7 +56,7 @@ test('conversations that were stored in format 4 continue, can be edited, and th
     prompts.set(texts.at(-1), texts)
     return says(`re: ${texts.at(-1)}`)
   })
-  const clerk = agent({
+  const clerk = defineAgent({
     type: 'clerk',
     version: '1',
     model: modelAt(server.url),
@@ -114,12 +114,14 @@ test('conversations that were stored in format 5 continue by the present rules, 
   await using server = await startModelServer(() => says('Done'))
   const model = modelAt(server.url)
   const pay = tool({ inputSchema: z.object({ amount: z.number() }), execute: ({ amount }) => amount })
-  const clerk = agent({
+  const clerk = defineAgent({
     type: 'clerk',
     version: '1',
     model,
     tools: { pay, ask: tool({ inputSchema: z.object({}) }) },
-    actors: { ask: agent({ type: 'sub', version: '1', model, tools: { pay }, stopWhen: isStepCount(1) }) },
+    actors: {
+      ask: defineAgent({ type: 'sub', version: '1', model, tools: { pay }, stopWhen: isStepCount(1) }),
+    },
   })
   await using runtime = (await createRuntime({
     actors: [clerk],
@@ -179,7 +181,7 @@ test('a conversation that was stored in format 11 replays without its modes, and
 
 test('the call of an answer tool that began to wait in format 5 gets its output', async t => {
   await using server = await startModelServer([])
-  const solver = agent({
+  const solver = defineAgent({
     type: 'solver',
     version: '1',
     model: modelAt(server.url),

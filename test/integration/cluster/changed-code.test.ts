@@ -10,7 +10,6 @@ import { connectionFor } from '#test/support/cluster-log.js'
 import { deployments, keyOn, owningAll } from '#test/support/deployments.js'
 import { LARGE, orderWith } from '#test/support/edited-code.js'
 import { JOBS, jobsWith } from '#test/support/limited-jobs.js'
-import { DEPRECATED_NAMES } from '#test/support/names.js'
 import { until } from '#test/support/until.js'
 
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f']

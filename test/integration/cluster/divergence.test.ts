@@ -4,10 +4,8 @@ import { execFile } from 'node:child_process'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import type { VerifyReport } from '#runtime/core/engine/verify/verify.js'
-import { isSoak } from '#test/support/effort.js'
 import { counter, dice } from '#test/support/faulty-actors.js'
 import { FaultyMembers } from '#test/support/faulty-members.js'
-import { BOTH_NAMES, NEW_NAMES } from '#test/support/names.js'
 import { until } from '#test/support/until.js'
 
 const CLI = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
@@ -31,53 +29,52 @@ function verify(
   )
 }
 
-for (const names of isSoak ? BOTH_NAMES : [NEW_NAMES])
-  test(`a value that a step read from outside survives failover; verify names actor and entry: ${names.label}`, async t => {
-    // The members and verify inherit it.
-    process.env.FAULT_NAMES = names.label
-    t.after(() => delete process.env.FAULT_NAMES)
-    // So that verify names the exact entry. With fewer digests it names the next entry that has a digest.
-    const limits = { digestEvery: 1 }
-    const members = await FaultyMembers.on(t, { name: 'dice', ...FLEET, limits })
-    await members.start('m0', { FAULT_SALT: '10' })
-    const client = await members.client()
-    const fickle = client.actor(dice, 'fickle')
-    for (let n = 0; n < 3; n++) await fickle.ask({ type: 'ROLL' })
-    const honest = client.actor(dice, 'honest')
-    for (let n = 0; n < 3; n++) await honest.ask({ type: 'PASS' })
-    await client.actor(counter, 'c').ask({ type: 'ADD' })
+test('a value that a step read from outside survives failover; verify names actor and entry', async t => {
+  // The members and verify inherit it.
+  process.env.FAULT_NAMES = names.label
+  t.after(() => delete process.env.FAULT_NAMES)
+  // So that verify names the exact entry. With fewer digests it names the next entry that has a digest.
+  const limits = { digestEvery: 1 }
+  const members = await FaultyMembers.on(t, { name: 'dice', ...FLEET, limits })
+  await members.start('m0', { FAULT_SALT: '10' })
+  const client = await members.client()
+  const fickle = client.actor(dice, 'fickle')
+  for (let n = 0; n < 3; n++) await fickle.ask({ type: 'ROLL' })
+  const honest = client.actor(dice, 'honest')
+  for (let n = 0; n < 3; n++) await honest.ask({ type: 'PASS' })
+  await client.actor(counter, 'c').ask({ type: 'ADD' })
 
-    // A member writes its journal to disk after it has answered.
-    await until(async () => (await verify(members.journal('m0', 0), '10')).report.actors === 3 || undefined)
-    await members.start('m1', { FAULT_SALT: '1000' })
-    const { api } = await members.reach()
-    await members.end('m0', 'SIGKILL')
-    const before = await until(() => fickle.getSnapshot())
-    assert.equal(before?.context.sum, 30, 'as it was committed, whatever the next owner reads from outside')
-    const after = await fickle.ask({ type: 'ROLL' })
-    assert.equal(after.snapshot.context.sum, 1030)
-    const entries = await until(() => api.history({ address: 'dice/fickle' }))
-    assert.equal(entries.length, 5)
-    await members.stop()
+  // A member writes its journal to disk after it has answered.
+  await until(async () => (await verify(members.journal('m0', 0), '10')).report.actors === 3 || undefined)
+  await members.start('m1', { FAULT_SALT: '1000' })
+  const { api } = await members.reach()
+  await members.end('m0', 'SIGKILL')
+  const before = await until(() => fickle.getSnapshot())
+  assert.equal(before?.context.sum, 30, 'as it was committed, whatever the next owner reads from outside')
+  const after = await fickle.ask({ type: 'ROLL' })
+  assert.equal(after.snapshot.context.sum, 1030)
+  const entries = await until(() => api.history({ address: 'dice/fickle' }))
+  assert.equal(entries.length, 5)
+  await members.stop()
 
-    const journal = members.journal('m1', 0)
-    const asFirst = await verify(journal, '10')
-    assert.equal(asFirst.report.actors, 3)
-    assert.deepEqual(
-      asFirst.report.differences.map(({ actor, seq }) => [actor, seq]),
-      [['dice/fickle', 5]],
-      'the entry that another process made',
-    )
-    // The new names allow edits, and a member cannot know which code wrote the entries before it took the shard.
-    if (!names.isDeprecated) assert.deepEqual((await verify(journal, '1000')).report.differences, [])
-    const asSecond = await verify(names.isDeprecated ? journal : members.journal('m0', 0), '1000')
-    assert.equal(asSecond.code, 1)
-    assert.deepEqual(
-      asSecond.report.differences.map(({ actor, seq }) => [actor, seq]),
-      [['dice/fickle', 2]],
-      'the first roll',
-    )
-  })
+  const journal = members.journal('m1', 0)
+  const asFirst = await verify(journal, '10')
+  assert.equal(asFirst.report.actors, 3)
+  assert.deepEqual(
+    asFirst.report.differences.map(({ actor, seq }) => [actor, seq]),
+    [['dice/fickle', 5]],
+    'the entry that another process made',
+  )
+  // The new names allow edits, and a member cannot know which code wrote the entries before it took the shard.
+  assert.deepEqual((await verify(journal, '1000')).report.differences, [])
+  const asSecond = await verify(members.journal('m0', 0), '1000')
+  assert.equal(asSecond.code, 1)
+  assert.deepEqual(
+    asSecond.report.differences.map(({ actor, seq }) => [actor, seq]),
+    [['dice/fickle', 2]],
+    'the first roll',
+  )
+})
 
 test('verify quarantines only the differing actor, which stays so over failover until released', async t => {
   const limits = { digestEvery: 1 }

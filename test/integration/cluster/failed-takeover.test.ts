@@ -10,7 +10,7 @@ import type { ErrorValue } from '#actors/errors/errors.js'
 import { StreamSession } from '#cluster/streams/stream-session.js'
 import type { HostLogger } from '#runtime/core/util/default-logger.js'
 import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
-import { type AnyDefinition, connect, defineActor, defineMachine } from '#runtime/index.js'
+import { type AnyDefinition, connect, defineMachine } from '#runtime/index.js'
 import { joinMember, owningAll } from '#test/support/members.js'
 import { serverFor } from '#test/support/nats/nats-fixture.js'
 import { runningMember } from '#test/support/running-member.js'
@@ -19,12 +19,12 @@ import { until } from '#test/support/until.js'
 
 const SHARDS = 2
 
-const good = defineActor({
+const good = defineMachine({
   machine: setup({}).createMachine({ id: 'lamp', initial: 'off', states: { off: {} } }),
   version: '1',
 })
 /** A different structure under the same version, which only the deprecated name refuses. That makes the takeover fail. */
-const bad = defineActor({
+const bad = defineMachine({
   machine: setup({}).createMachine({ id: 'lamp', initial: 'on', states: { on: {} } }),
   version: '1',
 })

@@ -12,7 +12,6 @@ import { SUSPENDING_CRASHES } from '#runtime/core/engine/step/crash-counts.js'
 import { isSoak } from '#test/support/effort.js'
 import { counter, unborn, worker } from '#test/support/faulty-actors.js'
 import { FaultyMembers } from '#test/support/faulty-members.js'
-import { DEPRECATED_NAMES } from '#test/support/names.js'
 import { until } from '#test/support/until.js'
 
 const MEMBERS = ['m0', 'm1', 'm2']

@@ -1,51 +1,51 @@
 /** A retry reaches started actors in other shards, and a failed actor keeps what a client of the cluster has sent. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { connect, each, starts } from '#runtime/index.js'
+import { connect, defineWorkflow, each, starts } from '#runtime/index.js'
 import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { assertTooLate, BOTH_NAMES } from '#test/support/names.js'
 import { Outside, retryAll } from '#test/support/retry-fixture.js'
 import { runningMember } from '#test/support/running-member.js'
 import { testLimits } from '#test/support/timeouts.js'
 
-for (const names of BOTH_NAMES)
-  test(`a failed actor is resumed with the actors that it has started, and gets the events that were sent to it: ${names.label}`, async t => {
-    const outside = new Outside()
-    const parcel = names.defineWorkflow({
-      type: 'parcel',
-      version: '1',
-      actors: { act: outside.activity() },
-      *run({ act, key }) {
-        yield* act(`charge ${key}`)
-        yield* act(`ship ${key}`)
-      },
-    })
-    const keys = ['a', 'b', 'c', 'd', 'e', 'f']
-    const order = names.defineWorkflow({
-      type: 'order',
-      version: '1',
-      types: { events: {} as { type: 'NOTE'; text: string } },
-      actors: { parcels: each(starts(parcel)) },
-      *run({ parcels, receive }) {
-        const results = yield* parcels(keys.map(key => ({ key, input: undefined })))
-        if (results.some(({ status }) => status === 'rejected'))
-          throw new Error('not all parcels were shipped')
-        return (yield* receive('NOTE')).text
-      },
-    })
-    const server = await startNatsServer()
-    const cluster = { servers: server.url, shards: 4 }
-    await runningMember(t, [order, parcel], { ...cluster, member: 'a' })
-    const client = await connect({ ...cluster, actors: [order, parcel], limits: testLimits })
-    t.after(() => client.close().finally(() => server.stop()))
-    for (const key of keys.slice(1)) outside.down.add(`ship ${key}`)
-    const handle = client.actor(order, 'o')
-    await handle.start(undefined, { until: 'done' })
-    await assertTooLate(handle.ask({ type: 'NOTE', text: 'asked' }), names)
-    await handle.send({ type: 'NOTE', text: 'sent' })
-    outside.repair()
-    assert.deepEqual(await retryAll(client, order), { applied: 1, left: 0, reason: undefined })
-    assert.equal(await handle.output(), 'sent')
-    assert.deepEqual(outside.done, [...keys.map(key => `charge ${key}`), ...keys.map(key => `ship ${key}`)])
-    assert.ok(keys.every(key => outside.keysOf(`charge ${key}`).length === 1))
+test('a failed actor is resumed with the actors that it has started, and gets the events that were sent to it', async t => {
+  const outside = new Outside()
+  const parcel = defineWorkflow({
+    type: 'parcel',
+    version: '1',
+    actors: { act: outside.activity() },
+    *run({ act, key }) {
+      yield* act(`charge ${key}`)
+      yield* act(`ship ${key}`)
+    },
   })
+  const keys = ['a', 'b', 'c', 'd', 'e', 'f']
+  const order = defineWorkflow({
+    type: 'order',
+    version: '1',
+    types: { events: {} as { type: 'NOTE'; text: string } },
+    actors: { parcels: each(starts(parcel)) },
+    *run({ parcels, receive }) {
+      const results = yield* parcels(keys.map(key => ({ key, input: undefined })))
+      if (results.some(({ status }) => status === 'rejected')) throw new Error('not all parcels were shipped')
+      return (yield* receive('NOTE')).text
+    },
+  })
+  const server = await startNatsServer()
+  const cluster = { servers: server.url, shards: 4 }
+  await runningMember(t, [order, parcel], { ...cluster, member: 'a' })
+  const client = await connect({ ...cluster, actors: [order, parcel], limits: testLimits })
+  t.after(() => client.close().finally(() => server.stop()))
+  for (const key of keys.slice(1)) outside.down.add(`ship ${key}`)
+  const handle = client.actor(order, 'o')
+  await handle.start(undefined, { until: 'done' })
+  await assert.rejects(handle.ask({ type: 'NOTE', text: 'asked' }), {
+    code: 'NotHandled',
+    message: /has ended/,
+  })
+  await handle.send({ type: 'NOTE', text: 'sent' })
+  outside.repair()
+  assert.deepEqual(await retryAll(client, order), { applied: 1, left: 0, reason: undefined })
+  assert.equal(await handle.output(), 'sent')
+  assert.deepEqual(outside.done, [...keys.map(key => `charge ${key}`), ...keys.map(key => `ship ${key}`)])
+  assert.ok(keys.every(key => outside.keysOf(`charge ${key}`).length === 1))
+})

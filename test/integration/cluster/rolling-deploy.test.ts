@@ -13,7 +13,6 @@ import { connectionFor } from '#test/support/cluster-log.js'
 import { deployments, keyOn, owningAll } from '#test/support/deployments.js'
 import { isSoak } from '#test/support/effort.js'
 import { UNTIL_DRAINED } from '#test/support/members.js'
-import { BOTH_NAMES } from '#test/support/names.js'
 import { testLimits } from '#test/support/timeouts.js'
 import { until, untilCostly } from '#test/support/until.js'
 
@@ -225,32 +224,28 @@ test('commands wait only within the limits, and only for code that a member has'
   assert.equal((await late.waitFor('receive')).version, '1')
 })
 
-for (const names of BOTH_NAMES)
-  test(`an actor that has called a new activity waits while an older member owns its shard: ${names.label}`, async t => {
-    const deploy = await deployments(t)
-    const [before, after] = [
-      paymentWith(attempts(1), {}, names),
-      paymentWith(attempts(1), { hasAudit: true }, names),
-    ]
-    const old = await deploy('a', [before])
-    let updated = await deploy('c', [after])
-    await owningAll(old, updated)
-    const [audited, plain] = [keyOn(updated, 'payment', 'audited'), keyOn(updated, 'payment', 'plain')]
-    const hasResult = ({ context }: { context: { results: string[] } }) => context.results.length > 0
-    await updated.actor(after, audited).ask({ type: 'AUDIT' }, { start: undefined, until: hasResult })
-    await updated.actor(after, plain).start()
-    await updated.stop()
-    const ends = await Promise.all([audited, plain].map(key => old.actor(before, key).send({ type: 'END' })))
-    assert.deepEqual(
-      ends.map(({ held }) => held),
-      [true, undefined],
-    )
-    // Under the new names the actor is suspended, and holds the event itself.
-    assert.equal((await old.api.list({ quarantined: true })).length, names.isDeprecated ? 0 : 1)
-    const output = old.actor(before, audited).output()
-    updated = await deploy('c', [after])
-    assert.deepEqual(await output, ['audited'])
-  })
+test('an actor that has called a new activity waits while an older member owns its shard', async t => {
+  const deploy = await deployments(t)
+  const [before, after] = [paymentWith(attempts(1), {}), paymentWith(attempts(1), { hasAudit: true })]
+  const old = await deploy('a', [before])
+  let updated = await deploy('c', [after])
+  await owningAll(old, updated)
+  const [audited, plain] = [keyOn(updated, 'payment', 'audited'), keyOn(updated, 'payment', 'plain')]
+  const hasResult = ({ context }: { context: { results: string[] } }) => context.results.length > 0
+  await updated.actor(after, audited).ask({ type: 'AUDIT' }, { start: undefined, until: hasResult })
+  await updated.actor(after, plain).start()
+  await updated.stop()
+  const ends = await Promise.all([audited, plain].map(key => old.actor(before, key).send({ type: 'END' })))
+  assert.deepEqual(
+    ends.map(({ held }) => held),
+    [true, undefined],
+  )
+  // Under the new names the actor is suspended, and holds the event itself.
+  assert.equal((await old.api.list({ quarantined: true })).length, 1)
+  const output = old.actor(before, audited).output()
+  updated = await deploy('c', [after])
+  assert.deepEqual(await output, ['audited'])
+})
 
 test('a member without a name keeps its id across restarts', async t => {
   const deploy = await deployments(t)

@@ -2,7 +2,7 @@
 import { tool } from 'ai'
 import { MockLanguageModelV4 } from 'ai/test'
 import { type AnyDefinition, defineMachine } from 'perdure'
-import { agent, defineAgent, modelActivity, toolScope } from 'perdure/agents'
+import { defineAgent, modelActivity, toolScope } from 'perdure/agents'
 import { emit, setup } from 'xstate'
 import { z } from 'zod'
 import type { Outside } from '../outside.js'

@@ -1,15 +1,6 @@
 /** The definitions of all actor types, in the version that a deploy brings. */
 
-import {
-  type AnyDefinition,
-  activity,
-  defineActor,
-  defineMachine,
-  defineWorkflow,
-  each,
-  starts,
-  workflow,
-} from 'perdure'
+import { type AnyDefinition, activity, defineMachine, defineWorkflow, each, starts } from 'perdure'
 import type { Outside } from '../outside.js'
 import { echoAgent, echoMachine, helpdeskAgent, payingAgent, refundingAgent } from './agent.js'
 import { auctionWorkflow } from './auction.js'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { modelAt, says, startModelServer } from '#examples/agents/model-server.js'
-import { agent, defineAgent } from '#machines/agent/index.js'
+import { defineAgent } from '#machines/agent/index.js'
 import { createTestRuntime } from '#runtime/tools/testing/index.js'
 
 const HOUR = 3_600_000

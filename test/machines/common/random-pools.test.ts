@@ -7,9 +7,8 @@ import { test } from 'node:test'
 import { runInThisContext } from 'node:vm'
 import { assign, createMachine } from 'xstate'
 import { runDeterministically } from '#machines/index.js'
-import { defineMachine, defineWorkflow, workflow } from '#runtime/index.js'
+import { defineMachine, defineWorkflow } from '#runtime/index.js'
 import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { DEPRECATED_NAMES, NEW_NAMES } from '#test/support/names.js'
 
 const FILLS: Record<string, (size: number) => Buffer> = {
   getRandomValues: size => crypto.getRandomValues(Buffer.alloc(size)),
@@ -102,7 +101,7 @@ test('a pool that is kept as a string is recognized in a file that a loader has 
 
 test('a service gets other ids from the pool after a workflow was replayed, with one warning (deprecated names)', async () => {
   let newId = library(FILLS.getRandomValues!)
-  const order = workflow({
+  const order = defineWorkflow({
     type: 'order',
     version: '1',
     types: { events: {} as { type: 'GO' } },
@@ -188,8 +187,8 @@ test("a large buffer in a machine's context keeps the bytes of its step, without
 })
 
 /** The warnings of a workflow that keeps a value in its context, and is replayed. */
-async function warningsOf(draw: () => unknown, names = NEW_NAMES): Promise<string[]> {
-  const keeping = names.defineWorkflow({
+async function warningsOf(draw: () => unknown): Promise<string[]> {
+  const keeping = defineWorkflow({
     type: 'keeping',
     version: '1',
     types: { events: {} as { type: 'GO' } },

@@ -3,11 +3,11 @@ import { test } from 'node:test'
 import { createMachine, fromPromise, setup } from 'xstate'
 import { behavior } from '#actors/model/definition.js'
 import { fingerprint } from '#machines/define/define-actor.js'
-import { type AnyDefinition, activity, asks, defineActor, each } from '#machines/index.js'
+import { type AnyDefinition, activity, asks, defineMachine, defineStore, each } from '#machines/index.js'
 import { activityStructure } from '#machines/invoke/source-structure.js'
 
 const nothing = () => Promise.resolve()
-const counter = defineActor({ type: 'counter', version: '1', store: { context: { n: 0 }, on: {} } })
+const counter = defineStore({ type: 'counter', version: '1', store: { context: { n: 0 }, on: {} } })
 const allOptions = {
   retry: { attempts: 3, initialMs: 5, factor: 3, maxMs: 50, nonRetryable: ['Declined'] },
   attemptMs: 1_000,
@@ -38,7 +38,7 @@ const released = {
 
 function invoking(child: (typeof released)[keyof typeof released]): AnyDefinition {
   const machine = setup({ actors: { child } }).createMachine({ id: 'm', invoke: { src: 'child' } })
-  return defineActor({ machine })
+  return defineMachine({ machine })
 }
 
 test('a machine has the fingerprint that the first release gave it, whatever the defaults are now', () => {

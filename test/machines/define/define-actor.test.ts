@@ -6,7 +6,7 @@ import { assign, createActor, createMachine, setup } from 'xstate'
 import { SetupError } from '#actors/errors/errors.js'
 import { limits } from '#actors/limits/limits.js'
 import { type Behavior, behavior } from '#actors/model/definition.js'
-import { type AnyDefinition, defineActor } from '#machines/index.js'
+import { type AnyDefinition, defineMachine, defineStore } from '#machines/index.js'
 import { contextAt } from '#test/contracts/logic.contract.js'
 
 const machine = setup({
@@ -22,7 +22,11 @@ function behaviorOf(definition: AnyDefinition): Behavior {
 }
 
 test('a definition takes its type from the machine, and has a complete default behavior', () => {
-  const definition = defineActor({ machine, version: '2', selectors: { n: snapshot => snapshot.context.n } })
+  const definition = defineMachine({
+    machine,
+    version: '2',
+    selectors: { n: snapshot => snapshot.context.n },
+  })
   assert.deepEqual([definition.type, definition.version, definition.machine], ['counter', '2', machine])
   const carried = behaviorOf(definition)
   assert.deepEqual(
@@ -45,9 +49,9 @@ test('a definition takes its type from the machine, and has a complete default b
 })
 
 test('a definition keeps its options', () => {
-  const older = defineActor({ machine, version: '1' })
+  const older = defineMachine({ machine, version: '1' })
   const carried = behaviorOf(
-    defineActor({
+    defineMachine({
       machine,
       type: 'other-name',
       unhandled: 'refuse',
@@ -60,14 +64,14 @@ test('a definition keeps its options', () => {
     [carried.type, carried.unhandled, carried.snapshotEvery, carried.retainMs, typeof carried.create],
     ['other-name', 'refuse', 5, 1000, 'function'],
   )
-  assert.deepEqual(behaviorOf(defineActor({ machine, version: '2', previous: [older] })).previous, [
+  assert.deepEqual(behaviorOf(defineMachine({ machine, version: '2', previous: [older] })).previous, [
     behaviorOf(older),
   ])
 })
 
 test('the version defaults to the fingerprint, which depends on structure only', () => {
   const build = (extra: object = {}, by = 1) =>
-    defineActor({
+    defineMachine({
       machine: createMachine({
         id: 'm',
         context: { n: 0 },
@@ -92,7 +96,7 @@ test('the version defaults to the fingerprint, which depends on structure only',
 
 test('a child machine is part of the structure', () => {
   const versionWith = (child: object) =>
-    defineActor({
+    defineMachine({
       machine: setup({ actors: { child: createMachine({ id: 'child', ...child }) } }).createMachine({
         id: 'm',
       }),
@@ -121,7 +125,7 @@ test('schemas report what is wrong with an input or an event', async () => {
     },
   }
   const carried = behaviorOf(
-    defineActor({
+    defineMachine({
       machine: setup({
         types: { input: {} as number, events: {} as { type: 'GO'; by: number } },
       }).createMachine({ id: 'm' }),
@@ -136,7 +140,7 @@ test('schemas report what is wrong with an input or an event', async () => {
 })
 
 test('a store is an actor as well, and its machine runs under plain createActor', () => {
-  const definition = defineActor({
+  const definition = defineStore({
     type: 'ledger',
     store: {
       context: (input: { owner: string }) => ({ owner: input.owner, total: 0 }),
@@ -156,7 +160,7 @@ test('a store is an actor as well, and its machine runs under plain createActor'
 
 test("a store's version is its structure: event types and static context", () => {
   const versionOf = (store: object) =>
-    defineActor({ type: 's', store: store as { context: object; on: Record<never, never> } }).version
+    defineStore({ type: 's', store: store as { context: object; on: Record<never, never> } }).version
   const inc = (context: object) => context
   assert.equal(versionOf({ context: { n: 0 }, on: { inc } }), versionOf({ context: { n: 0 }, on: { inc } }))
   assert.notEqual(
@@ -173,7 +177,7 @@ test("a store's version is its structure: event types and static context", () =>
   )
 })
 
-const older = defineActor({ machine, version: '1' })
+const older = defineMachine({ machine, version: '1' })
 const refused: readonly [what: string, definition: object, message: RegExp][] = [
   ['neither machine nor store', { type: 't' }, /definition 't': expected either a machine or a store/],
   [
@@ -280,7 +284,7 @@ const refused: readonly [what: string, definition: object, message: RegExp][] = 
 for (const [what, definition, message] of refused)
   test(`${what} is refused`, () => {
     assert.throws(
-      () => defineActor(definition as { machine: typeof machine }),
+      () => defineMachine(definition as { machine: typeof machine }),
       (error: SetupError) =>
         error instanceof SetupError && error.code === 'InvalidDefinition' && message.test(error.message),
     )

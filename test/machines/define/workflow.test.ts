@@ -10,7 +10,6 @@ import { Bindings } from '#runtime/core/engine/step/bindings.js'
 import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
 import { activity, type Client, connect, defineWorkflow, ref } from '#runtime/index.js'
 import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { BOTH_NAMES } from '#test/support/names.js'
 import { createRuntime } from '#test/support/runtime-here.js'
 
 const DAY = 86_400_000
@@ -58,35 +57,33 @@ suite('a workflow', () => {
     )
   })
 
-  for (const names of BOTH_NAMES)
-    test(`receives timely events, buffers early ones, and times out on missing ones (${names.label})`, async () => {
-      const asked = names.defineWorkflow({
-        type: 'asked',
-        version: '1',
-        types: { events: {} as { type: 'YES'; by: string } | { type: 'NO' } | { type: 'LATER' } },
-        *run({ receive }) {
-          const first = yield* receive(['YES', 'NO'])
-          const second = yield* receive('LATER', { timeoutMs: 0 })
-          const third = yield* receive('NO', { timeoutMs: DAY })
-          return [first, second, third]
-        },
-      })
-      await using runtime = await createTestRuntime({ actors: [asked] })
-      const actor = runtime.actor(asked, 'a')
-      await actor.start()
-      assert.ok((await actor.getSnapshot())?.hasTag('YES'))
-      assert.equal((await actor.waitFor('#YES')).value, 'receive')
-      assert.equal((await actor.waitFor('receive')).value, 'receive')
-      // Under the new names, any name may be that of an inline step.
-      if (names.isDeprecated)
-        await assert.rejects(actor.waitFor('recieve'), { code: 'InvalidEvent', message: /'receive'/ })
-      await actor.send({ type: 'LATER' })
-      await runtime.crash()
-      await actor.send({ type: 'YES', by: 'ann' })
-      await runtime.crash()
-      await runtime.advance(DAY)
-      assert.deepEqual(await actor.output(), [{ type: 'YES', by: 'ann' }, { type: 'LATER' }, undefined])
+  test('receives timely events, buffers early ones, and times out on missing ones', async () => {
+    const asked = defineWorkflow({
+      type: 'asked',
+      version: '1',
+      types: { events: {} as { type: 'YES'; by: string } | { type: 'NO' } | { type: 'LATER' } },
+      *run({ receive }) {
+        const first = yield* receive(['YES', 'NO'])
+        const second = yield* receive('LATER', { timeoutMs: 0 })
+        const third = yield* receive('NO', { timeoutMs: DAY })
+        return [first, second, third]
+      },
     })
+    await using runtime = await createTestRuntime({ actors: [asked] })
+    const actor = runtime.actor(asked, 'a')
+    await actor.start()
+    assert.ok((await actor.getSnapshot())?.hasTag('YES'))
+    assert.equal((await actor.waitFor('#YES')).value, 'receive')
+    assert.equal((await actor.waitFor('receive')).value, 'receive')
+    // Under the new names, any name may be that of an inline step.
+
+    await actor.send({ type: 'LATER' })
+    await runtime.crash()
+    await actor.send({ type: 'YES', by: 'ann' })
+    await runtime.crash()
+    await runtime.advance(DAY)
+    assert.deepEqual(await actor.output(), [{ type: 'YES', by: 'ann' }, { type: 'LATER' }, undefined])
+  })
 
   test('can catch the error of a failed step and compensate', async () => {
     const saga = defineWorkflow({

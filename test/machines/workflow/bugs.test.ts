@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, defineWorkflow, type Step, step, workflow } from '#runtime/index.js'
+import { activity, defineWorkflow, type Step, step } from '#runtime/index.js'
 import { runtimeFor } from '#test/support/retry-fixture.js'
 import { SteppedWorkflow } from '#test/support/stepped-workflow.js'
 

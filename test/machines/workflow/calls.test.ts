@@ -5,15 +5,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { createMachine } from 'xstate'
-import {
-  type AnyDefinition,
-  activity,
-  asks,
-  defineMachine,
-  defineWorkflow,
-  ref,
-  workflow,
-} from '#runtime/index.js'
+import { type AnyDefinition, activity, asks, defineMachine, defineWorkflow, ref } from '#runtime/index.js'
 import { assertReplays, deadLetters, engineFixture, entriesAt } from '#test/support/engine-fixture.js'
 import { ask } from '#test/support/http-fixture.js'
 
@@ -312,7 +304,7 @@ test('a repeated call gets its reply from the history if its result has only the
 })
 
 test('a step that failed between a call and its reply does not hide that reply in the history', async t => {
-  const older = workflow({
+  const older = defineWorkflow({
     ...options,
     *run({ receive, reply, race, sleep }) {
       const held = yield* receive('HOLD')

@@ -1,9 +1,8 @@
 /** `receive` with `where` and `until`. The workflow model has them in joins, tasks and stops. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, type Step, type WorkflowSteps } from '#runtime/index.js'
+import { activity, defineWorkflow, type Step, type WorkflowSteps } from '#runtime/index.js'
 import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { BOTH_NAMES, DEPRECATED_NAMES, NEW_NAMES } from '#test/support/names.js'
 import { retryAll } from '#test/support/retry-fixture.js'
 
 type Scan = { type: 'SCAN'; place: string }
@@ -12,8 +11,8 @@ type Steps = WorkflowSteps<{ work: typeof work }, undefined, Scan, undefined, Sc
 const work = activity(async () => {}, { retry: { attempts: 1 } })
 const HOUR = 3_600_000
 
-async function started(body: (steps: Steps) => Step<unknown>, doWork = async () => {}, names = NEW_NAMES) {
-  const parcel = names.defineWorkflow({
+async function started(body: (steps: Steps) => Step<unknown>, doWork = async () => {}) {
+  const parcel = defineWorkflow({
     type: 'parcel',
     version: '1',
     actors: { work },
@@ -92,34 +91,27 @@ test('a mailbox that is full of other events refuses more of those, and takes th
   assert.deepEqual(await run.at('p').output(), { type: 'SCAN', place: 'door' })
 })
 
-for (const names of BOTH_NAMES)
-  test(`changed code must accept the recorded event; a fork is compared under the key of its original (${names.label})`, async () => {
-    let places = ['door']
-    await using run = await started(
-      function* ({ receive, key }) {
-        const where = ({ place }: Scan) => places.some(one => place === `${one} of ${key}`)
-        return [yield* receive('SCAN', { where }), yield* receive('SCAN', { where })].map(
-          ({ place }) => place,
-        )
-      },
-      undefined,
-      names,
+test('changed code must accept the recorded event; a fork is compared under the key of its original', async () => {
+  let places = ['door']
+  await using run = await started(function* ({ receive, key }) {
+    const where = ({ place }: Scan) => places.some(one => place === `${one} of ${key}`)
+    return [yield* receive('SCAN', { where }), yield* receive('SCAN', { where })].map(({ place }) => place)
+  }, undefined)
+  for (const place of ['van of p', 'door of p']) await run.scan(place)
+  await run.at('p').fork('q')
+  places = ['van']
+  await run.runtime.crash()
+  for (const key of ['p', 'q'])
+    await assert.rejects(
+      run.at(key).ask({ type: 'SCAN', place: `van of ${key}` }),
+      /step 'receive' another input/,
     )
-    for (const place of ['van of p', 'door of p']) await run.scan(place)
-    await run.at('p').fork('q')
-    places = ['van']
-    await run.runtime.crash()
-    for (const key of ['p', 'q'])
-      await assert.rejects(
-        run.at(key).ask({ type: 'SCAN', place: `van of ${key}` }),
-        /step 'receive' another input/,
-      )
-    places = ['van', 'door']
-    await run.runtime.crash()
-    for (const key of ['p', 'q']) await run.scan(`door of ${key}`, key)
-    assert.deepEqual(await run.at('p').output(), ['door of p', 'van of p'])
-    assert.deepEqual(await run.at('q').output(), ['door of p', 'door of q'])
-  })
+  places = ['van', 'door']
+  await run.runtime.crash()
+  for (const key of ['p', 'q']) await run.scan(`door of ${key}`, key)
+  assert.deepEqual(await run.at('p').output(), ['door of p', 'van of p'])
+  assert.deepEqual(await run.at('q').output(), ['door of p', 'door of q'])
+})
 
 test('a condition that throws or has an effect fails that event, and the workflow goes on (deprecated names)', async () => {
   await using run = await started(

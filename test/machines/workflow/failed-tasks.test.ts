@@ -4,12 +4,11 @@ import { type TestContext, test } from 'node:test'
 import { type AnyDefinition, activity, defineWorkflow } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { assertReplays, retryFailed } from '#test/support/engine-fixture.js'
-import { DEPRECATED_NAMES, NEW_NAMES } from '#test/support/names.js'
 import { SteppedWorkflow } from '#test/support/stepped-workflow.js'
 
 type Add = { type: 'ADD'; sku: string }
 
-function shop(t: TestContext, names = NEW_NAMES) {
+function shop(t: TestContext) {
   const soldOut = new Set(['gone'])
   const reserve = activity(
     async ({ input }: { input: string }) => {
@@ -17,7 +16,7 @@ function shop(t: TestContext, names = NEW_NAMES) {
     },
     { retry: { attempts: 1 } },
   )
-  const cart = names.defineWorkflow({
+  const cart = defineWorkflow({
     type: 'cart',
     types: { events: {} as Add | { type: 'PAY' } },
     actors: { reserve },

@@ -3,15 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import {
-  createRuntime,
-  defineWorkflow,
-  NonRetryableError,
-  type Step,
-  sleep,
-  step,
-  workflow,
-} from '#runtime/index.js'
+import { createRuntime, defineWorkflow, NonRetryableError, type Step, sleep, step } from '#runtime/index.js'
 import { createTestRuntime, explore } from '#runtime/tools/testing/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { assertReplays } from '#test/support/engine-fixture.js'
@@ -57,7 +49,7 @@ test('a step waits out an outage under one key, and gets its function back after
 })
 
 test('each call has its own options, and the defaults of its edition', async t => {
-  const order = workflow({
+  const order = defineWorkflow({
     ...named,
     *run({ allSettled }) {
       yield* allSettled([

@@ -1,7 +1,7 @@
 /** The code after a `shield` that a stop has waited for. The workflow model judges the general case. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, defineWorkflow, ref, type Step, type WorkflowSteps, workflow } from '#runtime/index.js'
+import { activity, defineWorkflow, ref, type Step, type WorkflowSteps } from '#runtime/index.js'
 import { SteppedWorkflow } from '#test/support/stepped-workflow.js'
 
 const actors = { rent: activity(async () => 'server'), release: activity(async (_: { input: string }) => {}) }
@@ -39,7 +39,7 @@ test('a finally block right after the shield gets its result, and only that bloc
 })
 
 test('a shield that ended in format 5 replays without its result, and one that ends later has it (deprecated names)', () => {
-  const flow = workflow({
+  const flow = defineWorkflow({
     type: 'flow',
     actors,
     *run({ rent, release, shield }) {

@@ -7,7 +7,6 @@ import { type TestContext, test } from 'node:test'
 import { inspect } from 'node:util'
 import { type AnyDefinition, activity, defineClass, defineWorkflow } from '#runtime/index.js'
 import { assertReplays, deadLetters, engineFixture, listeningLogger } from '#test/support/engine-fixture.js'
-import { BOTH_NAMES, DEPRECATED_NAMES, NEW_NAMES } from '#test/support/names.js'
 import { createRuntime } from '#test/support/runtime-here.js'
 import { SteppedWorkflow } from '#test/support/stepped-workflow.js'
 
@@ -15,14 +14,14 @@ const echo = activity(async ({ input }: { input: unknown }) => input)
 const types = { events: {} as { type: 'NEXT' } | { type: 'OTHER' } }
 const NEXT = { type: 'NEXT' } as const
 
-function payouts(t: TestContext, names = NEW_NAMES) {
+function payouts(t: TestContext) {
   const path = mkdtempSync(join(tmpdir(), 'perdure-inputs-'))
   t.after(() => rmSync(path, { recursive: true }))
   const paid: string[] = []
   const logger = listeningLogger()
   const pay = activity(async ({ input }: { input: string }) => void paid.push(input))
   const payout = (partners: readonly string[], changedInput: 'stop' | 'warn' = 'stop') =>
-    names.defineWorkflow({
+    defineWorkflow({
       type: 'payout',
       version: '1',
       types,
@@ -40,26 +39,25 @@ function payouts(t: TestContext, names = NEW_NAMES) {
   return { paid, logged: logger.logged, payout, deploy }
 }
 
-for (const names of BOTH_NAMES)
-  test(`a changed list stops a waiting run before it pays anyone, and the old code continues it (${names.label})`, async t => {
-    const { paid, payout, deploy } = payouts(t, names)
-    const [first, changed] = [payout(['bob', 'cy']), payout(['ann', 'bob', 'cy'])]
-    {
-      await using runtime = await deploy(first)
-      await runtime.actor(first, 'may').start(undefined, { until: '#NEXT' })
-    }
-    {
-      await using runtime = await deploy(changed)
-      await assert.rejects(runtime.actor(changed, 'may').ask(NEXT), {
-        code: names.isDeprecated ? 'StepFailed' : 'Unavailable',
-        message: /step 'pay' another input.*patched.*changedInput: 'warn'.*variables then take the new value/,
-      })
-    }
+test('a changed list stops a waiting run before it pays anyone, and the old code continues it', async t => {
+  const { paid, payout, deploy } = payouts(t)
+  const [first, changed] = [payout(['bob', 'cy']), payout(['ann', 'bob', 'cy'])]
+  {
     await using runtime = await deploy(first)
-    for (const _ of [1, 2]) await runtime.actor(first, 'may').send(NEXT)
-    await runtime.actor(first, 'may').output()
-    assert.deepEqual(paid, ['may bob', 'may cy'])
-  })
+    await runtime.actor(first, 'may').start(undefined, { until: '#NEXT' })
+  }
+  {
+    await using runtime = await deploy(changed)
+    await assert.rejects(runtime.actor(changed, 'may').ask(NEXT), {
+      code: 'Unavailable',
+      message: /step 'pay' another input.*patched.*changedInput: 'warn'.*variables then take the new value/,
+    })
+  }
+  await using runtime = await deploy(first)
+  for (const _ of [1, 2]) await runtime.actor(first, 'may').send(NEXT)
+  await runtime.actor(first, 'may').output()
+  assert.deepEqual(paid, ['may bob', 'may cy'])
+})
 
 test("with changedInput: 'warn' the run continues, and is named once however often it is loaded", async t => {
   const { paid, logged, payout, deploy } = payouts(t)
@@ -81,24 +79,23 @@ test("with changedInput: 'warn' the run continues, and is named once however oft
   assert.equal(logged.filter(line => /another input.*It continues/.test(line)).length, 1)
 })
 
-for (const names of BOTH_NAMES)
-  test(`forks whose inputs contain their keys continue, and still notice a changed list (${names.label})`, async t => {
-    const { paid, payout, deploy } = payouts(t, names)
-    const [first, changed] = [payout(['bob', 'cy', 'di']), payout(['ann', 'cy', 'di'])]
-    {
-      await using runtime = await deploy(first)
-      await runtime.actor(first, 'a').start(undefined, { until: '#NEXT' })
-      await runtime.actor(first, 'a').fork('b')
-      await runtime.actor(first, 'b').ask(NEXT, { until: 'pay' })
-      await runtime.actor(first, 'b').waitFor('#NEXT')
-      for (const key of ['c', 'd']) await runtime.actor(first, 'b').fork(key)
-      for (const _ of [1, 2]) await runtime.actor(first, 'c').send(NEXT)
-      await runtime.actor(first, 'c').output()
-    }
-    await using runtime = await deploy(changed)
-    await assert.rejects(runtime.actor(changed, 'd').ask(NEXT), /step 'pay' another input/)
-    assert.deepEqual(paid, ['a bob', 'b cy', 'c di'])
-  })
+test('forks whose inputs contain their keys continue, and still notice a changed list', async t => {
+  const { paid, payout, deploy } = payouts(t)
+  const [first, changed] = [payout(['bob', 'cy', 'di']), payout(['ann', 'cy', 'di'])]
+  {
+    await using runtime = await deploy(first)
+    await runtime.actor(first, 'a').start(undefined, { until: '#NEXT' })
+    await runtime.actor(first, 'a').fork('b')
+    await runtime.actor(first, 'b').ask(NEXT, { until: 'pay' })
+    await runtime.actor(first, 'b').waitFor('#NEXT')
+    for (const key of ['c', 'd']) await runtime.actor(first, 'b').fork(key)
+    for (const _ of [1, 2]) await runtime.actor(first, 'c').send(NEXT)
+    await runtime.actor(first, 'c').output()
+  }
+  await using runtime = await deploy(changed)
+  await assert.rejects(runtime.actor(changed, 'd').ask(NEXT), /step 'pay' another input/)
+  assert.deepEqual(paid, ['a bob', 'b cy', 'c di'])
+})
 
 class Cents {
   readonly amount: number
@@ -171,12 +168,8 @@ test('unchanged code is not stopped by a crash before every step, nor after a re
   assertReplays(runtime)
 })
 
-const fanOut = (
-  items: readonly unknown[],
-  options: { concurrency?: number; changedInput?: 'warn' } = {},
-  names = NEW_NAMES,
-) =>
-  names.defineWorkflow({
+const fanOut = (items: readonly unknown[], options: { concurrency?: number; changedInput?: 'warn' } = {}) =>
+  defineWorkflow({
     type: 'w',
     types,
     actors: { echo },

@@ -2,33 +2,30 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { activity, defineWorkflow, type Step, type WorkflowSteps } from '#runtime/index.js'
-import { DEPRECATED_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 import { SteppedWorkflow } from '#test/support/stepped-workflow.js'
 
-const restartingUnder = perNames(names =>
-  names.defineWorkflow({
-    type: 'w',
-    types: { events: {} as { type: 'WIN' | 'NEVER' | 'CLEANED' } },
-    *run({ all, begin, continueAsNew, race, receive }) {
-      function* waitThen(cleanUp: () => Generator<{ kind: string }, unknown, unknown>) {
-        try {
-          yield* receive('NEVER')
-        } finally {
-          yield* cleanUp()
-        }
+const restartingUnder = defineWorkflow({
+  type: 'w',
+  types: { events: {} as { type: 'WIN' | 'NEVER' | 'CLEANED' } },
+  *run({ all, begin, continueAsNew, race, receive }) {
+    function* waitThen(cleanUp: () => Generator<{ kind: string }, unknown, unknown>) {
+      try {
+        yield* receive('NEVER')
+      } finally {
+        yield* cleanUp()
       }
-      yield* begin(waitThen(() => receive('CLEANED')))
-      yield* race({
-        winner: receive('WIN'),
-        failing: waitThen(() => assert.fail('the refund failed')),
-        restarting: waitThen(() => all([continueAsNew()])),
-      })
-    },
-  }),
-)
+    }
+    yield* begin(waitThen(() => receive('CLEANED')))
+    yield* race({
+      winner: receive('WIN'),
+      failing: waitThen(() => assert.fail('the refund failed')),
+      restarting: waitThen(() => all([continueAsNew()])),
+    })
+  },
+})
 
-function afterRestart(format: number, names = NEW_NAMES): SteppedWorkflow {
-  const run = new SteppedWorkflow(restartingUnder(names), format)
+function afterRestart(format: number): SteppedWorkflow {
+  const run = new SteppedWorkflow(restartingUnder, format)
   run.send('WIN')
   run.send('CLEANED')
   return run

@@ -5,7 +5,6 @@ import { test } from 'node:test'
 import { itemsOf } from '#actors/util/shared-list.js'
 import { activity, defineWorkflow, each } from '#runtime/index.js'
 import { assertReplays, deadLetters, engineFixture } from '#test/support/engine-fixture.js'
-import { DEPRECATED_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 
 const range = (length: number) => Array.from({ length }, (_, index) => index)
 const LIMITS = {
@@ -129,22 +128,19 @@ const options = {
   actors: { text },
   types: { events: {} as { type: 'GO' } | { type: 'NOTE'; index: number } },
 } as const
-const longUnder = perNames(names =>
-  names.defineWorkflow({
-    ...options,
-    version: '1',
-    context: { sum: 0 },
-    attributes: ({ context }) => ({ sum: context.sum }),
-    *run({ text, receive, context }, count: number) {
-      for (const index of range(count)) context.sum += Number.parseInt(yield* text(index), 10)
-      yield* receive('GO')
-      const notes: number[] = []
-      for (const _ of range(50)) notes.push((yield* receive('NOTE')).index)
-      return notes
-    },
-  }),
-)
-const long = longUnder(NEW_NAMES)
+const long = defineWorkflow({
+  ...options,
+  version: '1',
+  context: { sum: 0 },
+  attributes: ({ context }) => ({ sum: context.sum }),
+  *run({ text, receive, context }, count: number) {
+    for (const index of range(count)) context.sum += Number.parseInt(yield* text(index), 10)
+    yield* receive('GO')
+    const notes: number[] = []
+    for (const _ of range(50)) notes.push((yield* receive('NOTE')).index)
+    return notes
+  },
+})
 
 test('recorded steps beyond the limit of a state survive a crash, a reset and a fork, with a long mailbox', async () => {
   await using rt = await engineFixture([long], { stateBytesMax: 10_000, digestEvery: 1 })
@@ -189,8 +185,8 @@ test('an `each` of many items is measured against the limit of the record, and f
 })
 
 test('a workflow whose recorded steps fill its record ends in an error that names the limit (deprecated names)', async () => {
-  await using rt = await engineFixture([longUnder(DEPRECATED_NAMES)], { recordBytesMax: 20_000 })
-  const handle = rt.actor(longUnder(DEPRECATED_NAMES), 'one')
+  await using rt = await engineFixture([long(DEPRECATED_NAMES)], { recordBytesMax: 20_000 })
+  const handle = rt.actor(long(DEPRECATED_NAMES), 'one')
   await handle.start(150)
   await rt.advance(0)
   const { status, error } = (await handle.getSnapshot())!

@@ -4,7 +4,6 @@ import { test } from 'node:test'
 import { transformSync } from '@swc/core'
 import { activity, defineWorkflow, type Step } from '#runtime/index.js'
 import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { BOTH_NAMES } from '#test/support/names.js'
 
 const TARGET = /set the compiler's target to ES2015 or later/
 
@@ -30,22 +29,21 @@ test('one that the definition cannot recognize is refused at the start of the wo
   await assert.rejects(runtime.actor(booking, 'b').start(), TARGET)
 })
 
-for (const names of BOTH_NAMES)
-  test(`a workflow does not go on after it was canceled within a compiled helper (${names.label})`, async () => {
-    const booking = names.defineWorkflow({
-      ...options,
-      *run(steps) {
-        yield* hold(steps)
-        yield* steps.note('charge')
-      },
-    })
-    await using runtime = await createTestRuntime({ actors: [booking], logger })
-    await runtime.actor(booking, 'b').start()
-    const canceled = runtime.actor(booking, 'b').cancel('the customer has left')
-    await assert.rejects(
-      names.isDeprecated ? canceled : canceled.then(() => runtime.actor(booking, 'b').output()),
-      TARGET,
-    )
-    await runtime.advance('1h')
-    assert.deepEqual(runtime.calls('note'), [])
+test('a workflow does not go on after it was canceled within a compiled helper', async () => {
+  const booking = defineWorkflow({
+    ...options,
+    *run(steps) {
+      yield* hold(steps)
+      yield* steps.note('charge')
+    },
   })
+  await using runtime = await createTestRuntime({ actors: [booking], logger })
+  await runtime.actor(booking, 'b').start()
+  const canceled = runtime.actor(booking, 'b').cancel('the customer has left')
+  await assert.rejects(
+    canceled.then(() => runtime.actor(booking, 'b').output()),
+    TARGET,
+  )
+  await runtime.advance('1h')
+  assert.deepEqual(runtime.calls('note'), [])
+})

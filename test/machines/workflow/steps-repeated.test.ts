@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { activity, defineWorkflow, type Step, type WorkflowSteps } from '#runtime/index.js'
 import { deadLetters, engineFixture, lastStack } from '#test/support/engine-fixture.js'
-import { BOTH_NAMES, DEPRECATED_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 import { SteppedWorkflow } from '#test/support/stepped-workflow.js'
 
 const charge = activity(
@@ -14,20 +13,18 @@ const charge = activity(
 )
 const types = { events: {} as { type: 'BID' } }
 type Steps = WorkflowSteps<{ charge: typeof charge }, void, { type: 'BID' }>
-const defined = (run: (steps: Steps) => Step<unknown>, names = NEW_NAMES) =>
-  names.defineWorkflow({ type: 'w', types, actors: { charge }, run })
+const defined = (run: (steps: Steps) => Step<unknown>) =>
+  defineWorkflow({ type: 'w', types, actors: { charge }, run })
 const AGAIN = /yielded a second time.*yield\* begin\(/
 
-const retryingUnder = perNames(names =>
-  defined(function* ({ charge }) {
-    const attempt = charge()
-    for (;;)
-      try {
-        yield* attempt
-        return 'paid'
-      } catch {}
-  }, names),
-)
+const retryingUnder = defined(function* ({ charge }) {
+  const attempt = charge()
+  for (;;)
+    try {
+      yield* attempt
+      return 'paid'
+    } catch {}
+})
 
 const auction = defined(function* ({ race, receive, sleep }) {
   const deadline = sleep('1d')
@@ -35,19 +32,18 @@ const auction = defined(function* ({ race, receive, sleep }) {
     if ((yield* race({ bid: receive('BID'), deadline })).first === 'deadline') return bids
 })
 
-for (const names of BOTH_NAMES)
-  test(`a declined charge that a retry loop yields again does not succeed, and the loop cannot catch the mistake (${names.label})`, async () => {
-    await using runtime = await engineFixture([retryingUnder(names)])
-    const actor = runtime.actor(retryingUnder(names), 'a')
-    await actor.start()
-    await assert.rejects(actor.output(), {
-      code: 'StepFailed',
-      message: /the step 'charge' was yielded a second time/,
-    })
-    assert.equal((await actor.getSnapshot())?.status, 'active')
-    assert.equal(deadLetters(runtime).length, names.isDeprecated ? 1 : 0)
-    assert.match(lastStack(runtime, 'w/a').split('\n')[1] ?? '', /steps-repeated\.test/)
+test('a declined charge that a retry loop yields again does not succeed, and the loop cannot catch the mistake', async () => {
+  await using runtime = await engineFixture([retryingUnder])
+  const actor = runtime.actor(retryingUnder, 'a')
+  await actor.start()
+  await assert.rejects(actor.output(), {
+    code: 'StepFailed',
+    message: /the step 'charge' was yielded a second time/,
   })
+  assert.equal((await actor.getSnapshot())?.status, 'active')
+  assert.equal(deadLetters(runtime).length, 0)
+  assert.match(lastStack(runtime, 'w/a').split('\n')[1] ?? '', /steps-repeated\.test/)
+})
 
 test('a sleep that has lost one race does not win the next', () => {
   assert.throws(() => new SteppedWorkflow(auction).send('BID'), /the step 'sleep' was yielded a second time/)

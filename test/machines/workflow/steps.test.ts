@@ -6,7 +6,6 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { type AnyDefinition, activity, defineWorkflow } from '#runtime/index.js'
 import { engineFixture, lastStack, listeningLogger } from '#test/support/engine-fixture.js'
-import { BOTH_NAMES, NEW_NAMES } from '#test/support/names.js'
 import { createRuntime } from '#test/support/runtime-here.js'
 
 const echo = activity(async ({ input }: { input: string }) => input)
@@ -19,8 +18,8 @@ function deploys(t: TestContext) {
     createRuntime({ actors: [definition], path, logger: listeningLogger() })
 }
 
-const waitingFor = (awaited: ('GO' | 'NEXT')[], names = NEW_NAMES) =>
-  names.defineWorkflow({
+const waitingFor = (awaited: ('GO' | 'NEXT')[]) =>
+  defineWorkflow({
     type: 'w',
     version: '1',
     types,
@@ -29,22 +28,21 @@ const waitingFor = (awaited: ('GO' | 'NEXT')[], names = NEW_NAMES) =>
     },
   })
 
-for (const names of BOTH_NAMES)
-  test(`a receive that was changed refuses the old event, and accepts the new one (${names.label})`, async t => {
-    const deploy = deploys(t)
-    const [first, renamed] = [waitingFor(['GO'], names), waitingFor(['NEXT'], names)]
-    {
-      await using runtime = await deploy(first)
-      for (const key of ['a', 'b']) await runtime.actor(first, key).start()
-    }
-    {
-      await using runtime = await deploy(renamed)
-      await assert.rejects(runtime.actor(renamed, 'a').ask({ type: 'GO' }), /'receive GO'.*'receive NEXT'/)
-      assert.equal((await runtime.actor(renamed, 'b').ask({ type: 'NEXT' })).snapshot.output, 'NEXT')
-    }
+test('a receive that was changed refuses the old event, and accepts the new one', async t => {
+  const deploy = deploys(t)
+  const [first, renamed] = [waitingFor(['GO']), waitingFor(['NEXT'])]
+  {
     await using runtime = await deploy(first)
-    assert.equal((await runtime.actor(first, 'a').ask({ type: 'GO' })).snapshot.output, 'GO')
-  })
+    for (const key of ['a', 'b']) await runtime.actor(first, key).start()
+  }
+  {
+    await using runtime = await deploy(renamed)
+    await assert.rejects(runtime.actor(renamed, 'a').ask({ type: 'GO' }), /'receive GO'.*'receive NEXT'/)
+    assert.equal((await runtime.actor(renamed, 'b').ask({ type: 'NEXT' })).snapshot.output, 'NEXT')
+  }
+  await using runtime = await deploy(first)
+  assert.equal((await runtime.actor(first, 'a').ask({ type: 'GO' })).snapshot.output, 'GO')
+})
 
 test('a patch calls an activity that was added to the version', async t => {
   const deploy = deploys(t)
@@ -71,23 +69,22 @@ test('a patch calls an activity that was added to the version', async t => {
   assert.equal(await runtime.actor(second, 'a').output(), 'patched')
 })
 
-for (const names of BOTH_NAMES)
-  test(`a forgotten yield* after an activity fails output(), and its line is recorded (${names.label})`, async () => {
-    const forgetful = names.defineWorkflow({
-      type: 'w',
-      actors: { echo },
-      *run({ echo }) {
-        yield* echo('first')
-        echo('forgotten')
-      },
-    })
-    await using runtime = await engineFixture([forgetful])
-    const actor = runtime.actor(forgetful, 'a')
-    await actor.start()
-    for (const when of ['before the mistake', 'after it'])
-      await assert.rejects(actor.output(), { code: 'StepFailed', message: /yield\* echo/ }, when)
-    assert.match(lastStack(runtime, 'w/a').split('\n')[1] ?? '', /steps\.test/)
+test('a forgotten yield* after an activity fails output(), and its line is recorded', async () => {
+  const forgetful = defineWorkflow({
+    type: 'w',
+    actors: { echo },
+    *run({ echo }) {
+      yield* echo('first')
+      echo('forgotten')
+    },
   })
+  await using runtime = await engineFixture([forgetful])
+  const actor = runtime.actor(forgetful, 'a')
+  await actor.start()
+  for (const when of ['before the mistake', 'after it'])
+    await assert.rejects(actor.output(), { code: 'StepFailed', message: /yield\* echo/ }, when)
+  assert.match(lastStack(runtime, 'w/a').split('\n')[1] ?? '', /steps\.test/)
+})
 
 test('a receive whose deadline has passed does not wait', async () => {
   const late = defineWorkflow({

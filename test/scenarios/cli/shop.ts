@@ -4,7 +4,6 @@
  */
 import { assign, setup } from 'xstate'
 import { activity } from '#runtime/index.js'
-import { DEPRECATED_NAMES, NEW_NAMES } from '#test/support/names.js'
 
 /** Simulates a deploy that fixes the failure on BREAK. */
 const isFixed = process.env.SHOP_IS_FIXED === 'yes'

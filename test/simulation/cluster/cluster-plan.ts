@@ -1,6 +1,5 @@
 /** The parameters that a seed fixes before a cluster run: limits, faults and shard moves. */
 import { limits as defaults, type Limits } from '#actors/limits/limits.js'
-import { type Names, namesOfSeed } from '#test/support/names.js'
 import type { Random } from '../random.js'
 import type { AppendFault } from './member-streams.js'
 

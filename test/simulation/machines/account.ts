@@ -2,9 +2,9 @@
  * A bank account. Deposits, debits and credits are not idempotent, so a duplicate delivery shows in the balance. It
  * must be started explicitly, and refuses unhandled events.
  */
-import { assign, setup } from 'xstate'
 
-import type { Names } from '#test/support/names.js'
+import { assign, setup } from 'xstate'
+import { defineMachine } from '#runtime/index.js'
 
 export interface AccountContext {
   balance: number
@@ -25,7 +25,7 @@ export type AccountEvent =
   | { type: 'CHECK'; transfer: string; amount: number }
   | { type: 'DANCE' }
 
-export function accountDefinition(names: Names, snapshotEvery: number) {
+export function accountDefinition(snapshotEvery: number) {
   const machine = setup({
     types: {
       input: {} as { balance: number },
@@ -84,7 +84,7 @@ export function accountDefinition(names: Names, snapshotEvery: number) {
       },
     },
   })
-  return names.defineMachine({
+  return defineMachine({
     machine,
     version: '1',
     unhandled: 'refuse',

@@ -1,6 +1,7 @@
 /** A counter that records and publishes each addition in order. Its first message creates it. */
+
 import { assign, emit, setup } from 'xstate'
-import type { Names } from '#test/support/names.js'
+import { defineMachine } from '#runtime/index.js'
 import type { Outside } from '../outside.js'
 
 export interface CounterContext {
@@ -15,7 +16,7 @@ export interface CounterContext {
 export type CounterEvent =
   { type: 'ADD'; id: string; amount: number } | { type: 'BOOM' } | { type: 'KILL' } | { type: 'NOTHING' }
 
-export function counterDefinition(names: Names, outside: Outside, snapshotEvery: number) {
+export function counterDefinition(outside: Outside, snapshotEvery: number) {
   const machine = setup({
     types: {
       input: {} as { key: string },
@@ -56,7 +57,7 @@ export function counterDefinition(names: Names, outside: Outside, snapshotEvery:
       },
     },
   })
-  return names.defineMachine({
+  return defineMachine({
     machine,
     version: '1',
     create: key => ({ key }),

@@ -1,6 +1,5 @@
 /** A workflow that a tour starts as a linked actor: it charges, sleeps, and records that it is over. */
-import { activity } from '#runtime/index.js'
-import type { Names } from '#test/support/names.js'
+import { activity, defineWorkflow } from '#runtime/index.js'
 import type { Outside } from '../outside.js'
 import type { ChargeInput, Receipt } from './job.js'
 
@@ -15,12 +14,12 @@ export interface ExcursionContext {
   isOver: boolean
 }
 
-export function excursionDefinition(names: Names, outside: Outside, snapshotEvery: number) {
+export function excursionDefinition(outside: Outside, snapshotEvery: number) {
   const charge = activity<Receipt, ChargeInput>(call => outside.charge(call), {
     retry: { attempts: 1_000, initialMs: 10, maxMs: 1_000, nonRetryable: ['Declined'] },
     attemptMs: 2_000,
   })
-  return names.defineWorkflow({
+  return defineWorkflow({
     type: 'excursion',
     version: '3',
     snapshotEvery,

@@ -1,7 +1,7 @@
 /** A parent that spawns children on demand. Each child counts up on a timer, reports each step to the parent, and ends. */
-import { assign, enqueueActions, sendParent, setup, stopChild } from 'xstate'
 
-import type { Names } from '#test/support/names.js'
+import { assign, enqueueActions, sendParent, setup, stopChild } from 'xstate'
+import { defineMachine } from '#runtime/index.js'
 
 export const GROWN = 3
 
@@ -44,7 +44,7 @@ const kid = setup({
   output: ({ context }) => ({ n: context.n }),
 })
 
-export function familyDefinition(names: Names, snapshotEvery: number) {
+export function familyDefinition(snapshotEvery: number) {
   const machine = setup({
     types: {
       input: {} as Record<string, never>,
@@ -79,5 +79,5 @@ export function familyDefinition(names: Names, snapshotEvery: number) {
       GREW: { actions: { type: 'note', params: ({ event: { id, n } }) => ({ what: 'grew', id, n }) } },
     },
   })
-  return names.defineMachine({ machine, version: '1', create: () => ({}), snapshotEvery })
+  return defineMachine({ machine, version: '1', create: () => ({}), snapshotEvery })
 }

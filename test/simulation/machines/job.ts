@@ -3,8 +3,7 @@
  * restarted under the same invocation id, and cancelled midway.
  */
 import { assign, setup } from 'xstate'
-import { activity, each } from '#runtime/index.js'
-import type { Names } from '#test/support/names.js'
+import { activity, defineMachine, each } from '#runtime/index.js'
 import type { Outside } from '../outside.js'
 
 export interface JobInput {
@@ -69,7 +68,7 @@ function parts(outside: Outside) {
   })
 }
 
-export function jobDefinition(names: Names, outside: Outside, snapshotEvery: number) {
+export function jobDefinition(outside: Outside, snapshotEvery: number) {
   const machine = parts(outside).createMachine({
     id: 'job',
     context: ({ input }) => ({ ...input, receipts: [], failures: 0, page: '', redone: 0 }),
@@ -135,7 +134,7 @@ export function jobDefinition(names: Names, outside: Outside, snapshotEvery: num
       cancelled: { type: 'final' },
     },
   })
-  return names.defineMachine({ machine, version: '1', snapshotEvery })
+  return defineMachine({ machine, version: '1', snapshotEvery })
 }
 
 function collected({ receipts, failures }: JobContext, results: PromiseSettledResult<Receipt>[]) {

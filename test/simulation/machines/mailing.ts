@@ -1,7 +1,6 @@
 /** A workflow with queued activities: for workers only, for workers or the runtime, and under limits without a queue. */
 import type { QueueSettings } from '#actors/contract/queues.js'
-import { activity, each } from '#runtime/index.js'
-import type { Names } from '#test/support/names.js'
+import { activity, defineWorkflow, each } from '#runtime/index.js'
 import type { Outside } from '../outside.js'
 import type { Receipt } from './job.js'
 
@@ -46,9 +45,9 @@ export function mailingActivities(outside: Outside) {
   }
 }
 
-export function mailingDefinition(names: Names, outside: Outside, snapshotEvery: number) {
+export function mailingDefinition(outside: Outside, snapshotEvery: number) {
   const activities = mailingActivities(outside)
-  return names.defineWorkflow({
+  return defineWorkflow({
     type: 'mailing',
     version: '1',
     snapshotEvery,

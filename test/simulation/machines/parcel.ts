@@ -1,6 +1,5 @@
 /** The actors that a deploy changes: the new code adds version 2 of `parcel`, and the type `label`, which that version starts. */
-import { ref, starts } from '#runtime/index.js'
-import type { Names } from '#test/support/names.js'
+import { defineWorkflow, ref, starts } from '#runtime/index.js'
 import type { CounterEvent } from './counter.js'
 
 export interface ParcelContext {
@@ -20,8 +19,8 @@ function reportsOf(key: string): CounterEvent[] {
   return Array.from({ length: SCANS }, (_, at) => ({ type: 'ADD', id: `${key}-${at}`, amount: 1 }))
 }
 
-export function releasesFor(names: Names) {
-  const first = names.defineWorkflow({
+export function releasesFor() {
+  const first = defineWorkflow({
     type: 'parcel',
     version: '1',
     types,
@@ -33,7 +32,7 @@ export function releasesFor(names: Names) {
     },
   })
 
-  const label = names.defineWorkflow({
+  const label = defineWorkflow({
     type: 'label',
     version: '1',
     *run({ sleep, key }, _: object) {
@@ -42,7 +41,7 @@ export function releasesFor(names: Names) {
     },
   })
 
-  const second = names.defineWorkflow({
+  const second = defineWorkflow({
     type: 'parcel',
     version: '2',
     previous: [first],

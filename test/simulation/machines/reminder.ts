@@ -1,7 +1,6 @@
 /** A machine with every kind of timer: delayed events to itself, cancelled ones, `after`, and delayed messages to another actor. */
 import { assign, enqueueActions, sendTo, setup } from 'xstate'
-import { ref } from '#runtime/index.js'
-import type { Names } from '#test/support/names.js'
+import { defineMachine, ref } from '#runtime/index.js'
 import type { CounterEvent } from './counter.js'
 
 export const BLINK_MS = 700
@@ -26,7 +25,7 @@ export type ReminderEvent =
   | { type: 'RING'; n: number }
   | { type: 'ARM' }
 
-export function reminderDefinition(names: Names, snapshotEvery: number) {
+export function reminderDefinition(snapshotEvery: number) {
   const machine = setup({
     types: {
       input: {} as { key: string },
@@ -79,5 +78,5 @@ export function reminderDefinition(names: Names, snapshotEvery: number) {
       RING: { actions: { type: 'note', params: ({ event }) => ({ what: 'ring', n: event.n }) } },
     },
   })
-  return names.defineMachine({ machine, version: '1', create: key => ({ key }), snapshotEvery })
+  return defineMachine({ machine, version: '1', create: key => ({ key }), snapshotEvery })
 }

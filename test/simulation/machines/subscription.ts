@@ -1,12 +1,11 @@
 /** The actors for maintenance operations: a subscription in two versions, and the actor that a schedule starts. */
 import { assign, createMachine, setup } from 'xstate'
-import { activity } from '#runtime/index.js'
-import type { Names } from '#test/support/names.js'
+import { activity, defineMachine } from '#runtime/index.js'
 
 /** `migrate` throws for a subscription with this many notes. */
 export const UNMIGRATABLE_NOTES = 3
 
-export function subscriptionDefinition(names: Names, snapshotEvery: number) {
+export function subscriptionDefinition(snapshotEvery: number) {
   // The failed first attempt keeps a bill in progress for a while.
   const bill = activity(
     async ({ attempt }) => {
@@ -36,13 +35,13 @@ export function subscriptionDefinition(names: Names, snapshotEvery: number) {
         ended: { type: 'final' },
       },
     })
-  const first = names.defineMachine({
+  const first = defineMachine({
     machine: machineOf('remarks', 'charging'),
     version: '1',
     snapshotEvery,
     attributes: ({ context }) => ({ notes: context.remarks!.length }),
   })
-  return names.defineMachine({
+  return defineMachine({
     machine: machineOf('notes', 'billing'),
     version: '2',
     previous: [first],
@@ -60,8 +59,8 @@ export function subscriptionDefinition(names: Names, snapshotEvery: number) {
 }
 
 /** Ends at once and may be reopened, so a tick that is started twice has a second entry. */
-export function tickDefinition(names: Names) {
-  return names.defineMachine({
+export function tickDefinition() {
+  return defineMachine({
     machine: createMachine({ id: 'tick', initial: 'over', states: { over: { type: 'final' } } }),
     version: '1',
     reopen: 'ended',

@@ -2,8 +2,7 @@
  * A workflow that loops over stops. It has parallel charges, a race that cancels a charge, events that arrive early,
  * and linked actors that it waits for or cancels.
  */
-import { activity, starts } from '#runtime/index.js'
-import type { Names } from '#test/support/names.js'
+import { activity, defineWorkflow, starts } from '#runtime/index.js'
 import type { Outside } from '../outside.js'
 import type { excursionDefinition } from './excursion.js'
 import type { ChargeInput, Receipt } from './job.js'
@@ -27,7 +26,6 @@ export type TourEvent = { type: 'HELLO'; id: string }
 const CANCEL = ['wait', 'request', 'abandon'] as const
 
 export function tourDefinition(
-  names: Names,
   outside: Outside,
   excursion: ReturnType<typeof excursionDefinition>,
   snapshotEvery: number,
@@ -38,7 +36,7 @@ export function tourDefinition(
     retry: { attempts: 1_000, initialMs: 10, maxMs: 1_000, nonRetryable: ['Declined'] },
     attemptMs: 2_000,
   })
-  return names.defineWorkflow({
+  return defineWorkflow({
     type: 'tour',
     version: '1',
     snapshotEvery,

@@ -3,8 +3,7 @@
  * fails. It always ends, reports its end to a counter, and preserves the total of all accounts.
  */
 import { sendTo, setup } from 'xstate'
-import { activity, asks, ref } from '#runtime/index.js'
-import type { Names } from '#test/support/names.js'
+import { activity, asks, defineMachine, ref } from '#runtime/index.js'
 import type { Outside } from '../outside.js'
 import type { AccountEvent, accountDefinition } from './account.js'
 import type { CounterEvent } from './counter.js'
@@ -47,11 +46,7 @@ function parts(outside: Outside, account: ReturnType<typeof accountDefinition>) 
   })
 }
 
-export function transferDefinition(
-  names: Names,
-  outside: Outside,
-  account: ReturnType<typeof accountDefinition>,
-) {
+export function transferDefinition(outside: Outside, account: ReturnType<typeof accountDefinition>) {
   const machine = parts(outside, account).createMachine({
     id: 'transfer',
     context: ({ input }) => input,
@@ -112,7 +107,7 @@ export function transferDefinition(
       undone: { type: 'final', entry: 'tell' },
     },
   })
-  return names.defineMachine({ machine, version: '1' })
+  return defineMachine({ machine, version: '1' })
 }
 
 function order(

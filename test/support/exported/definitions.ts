@@ -1,10 +1,19 @@
 /** What a user's project exports. With `declaration: true`, the package must have a name for each of the inferred types. */
-import { createRuntime, type DurableSnapshot, defineActor, each, ref, starts, workflow } from 'perdure'
+import {
+  createRuntime,
+  type DurableSnapshot,
+  defineMachine,
+  defineStore,
+  defineWorkflow,
+  each,
+  ref,
+  starts,
+} from 'perdure'
 import { setup } from 'xstate'
 import { z } from 'zod'
 import { approver, charge, double, pause, pay } from './helpers.js'
 
-export const plain = workflow({
+export const plain = defineWorkflow({
   type: 'plain',
   version: '1',
   actors: { charge, double },
@@ -14,7 +23,7 @@ export const plain = workflow({
   },
 })
 
-export const order = workflow({
+export const order = defineWorkflow({
   type: 'order',
   version: '1',
   actors: { charge, plain },
@@ -30,7 +39,7 @@ export const order = workflow({
   },
 })
 
-export const parsed = workflow({
+export const parsed = defineWorkflow({
   type: 'parsed',
   version: '1',
   input: z.object({ name: z.string() }),
@@ -46,8 +55,8 @@ export const parsed = workflow({
 })
 
 export const machine = setup({ actors: { all: each(charge), plain: starts(plain) } }).createMachine({})
-export const door = defineActor({ type: 'door', version: '1', machine })
-export const cart = defineActor({
+export const door = defineMachine({ type: 'door', version: '1', machine })
+export const cart = defineStore({
   type: 'cart',
   version: '1',
   store: { context: { n: 0 }, on: { add: ({ n }, event: { n: number }) => ({ n: n + event.n }) } },
@@ -60,5 +69,5 @@ export const stats = await runtime.stats()
 export const snapshot: DurableSnapshot<typeof order> | undefined = await handles[0].getSnapshot()
 export const by: string | undefined = snapshot?.context.by
 
-export const paused = workflow({ type: 'paused', version: '1', run: pause })
+export const paused = defineWorkflow({ type: 'paused', version: '1', run: pause })
 export const started = await runtime.actor(paused, 'p-1').start()

@@ -1,9 +1,9 @@
 /** A client and a hook as a project exports them. Their inferred types must have names that it can import. */
-import { workflow } from 'perdure'
+import { defineWorkflow } from 'perdure'
 import { createClient } from 'perdure/client'
 import { useActor } from 'perdure/react'
 
-export const ticket = workflow({
+export const ticket = defineWorkflow({
   type: 'ticket',
   version: '1',
   context: { seat: 1 },

@@ -15,14 +15,7 @@ import {
   createMachine,
   fromPromise,
 } from 'xstate'
-import {
-  activity,
-  createRuntime,
-  createWorker,
-  defineActor,
-  defineMachine,
-  defineStore,
-} from '#runtime/index.js'
+import { activity, createRuntime, createWorker, defineMachine, defineStore } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { REASONS, readingOf } from '#test/contracts/beside-xstate/machines.js'
 import { assertReplays, historyOf } from '#test/support/engine-fixture.js'
@@ -222,7 +215,7 @@ test('what was thrown loses its credentials, and what cannot be stored becomes a
 test('under defineActor an error stays plain data, also that of a newer child', async () => {
   const src = fromPromise(() => Promise.reject(Object.assign(new Error('duplicate'), { code: 11000 })))
   const child = defineMachine({ machine: createMachine({ id: 'child', invoke: { src } }) })
-  const definition = defineActor({ machine: catching(child.machine) })
+  const definition = defineMachine({ machine: catching(child.machine) })
   await using runtime = new VirtualTimeRuntime({ actors: [definition], logger })
   const { snapshot } = await runtime.actor(definition, 'a').start(undefined, { until: 'done' })
   assert.deepEqual(snapshot.output, { name: 'Error', message: 'duplicate', code: '11000' })

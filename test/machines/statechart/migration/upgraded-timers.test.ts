@@ -5,7 +5,7 @@ import { limits } from '#actors/limits/limits.js'
 import { noteText } from '#actors/model/upgrade-note.js'
 import { openJournal } from '#journal/index.js'
 import { Bindings, checkDefinitions, verifyJournal } from '#runtime/core/engine/index.js'
-import { defineActor, type defineMachine } from '#runtime/index.js'
+import type { defineMachine } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { unpack } from '#test/released/archives.js'
 import {

@@ -2,38 +2,33 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { defineActor, defineMachine } from '#runtime/index.js'
+import { defineMachine } from '#runtime/index.js'
 import { createTestRuntime } from '#runtime/tools/testing/index.js'
 import { alarmMachine } from '#test/support/engine-alarm.js'
 import { type CounterEvent, counterMachine } from '#test/support/engine-counter.js'
 import { engineFixture, historyOf, listeningLogger } from '#test/support/engine-fixture.js'
-import { BOTH_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 
-const counterUnder = perNames(names =>
-  names.defineMachine({
-    machine: counterMachine,
-    version: '1',
-    create: () => ({ from: 0 }),
-    selectors: { at: (_, nowMs) => nowMs },
-  }),
-)
-const counter = counterUnder(NEW_NAMES)
+const counter = defineMachine({
+  machine: counterMachine,
+  version: '1',
+  create: () => ({ from: 0 }),
+  selectors: { at: (_, nowMs) => nowMs },
+})
 const add = (n: number): CounterEvent => ({ type: 'ADD', n })
 
 suite('an in-process actor handle', () => {
-  for (const names of BOTH_NAMES)
-    test(`creates the actor once when started several times concurrently (${names.label})`, async () => {
-      await using rt = await engineFixture([counterUnder(names)])
-      const c = rt.actor(counterUnder(names), 'c')
-      const answers = await Promise.allSettled([1, 1, 2, 3].map(from => c.start({ from })))
-      const withOtherInput = names.isDeprecated ? [false, 1] : 'AlreadyExists'
-      assert.deepEqual(
-        answers.map(one =>
-          one.status === 'fulfilled' ? [one.value.created, one.value.snapshot.context.n] : one.reason.code,
-        ),
-        [[true, 1], [false, 1], withOtherInput, withOtherInput],
-      )
-    })
+  test('creates the actor once when started several times concurrently', async () => {
+    await using rt = await engineFixture([counter])
+    const c = rt.actor(counter, 'c')
+    const answers = await Promise.allSettled([1, 1, 2, 3].map(from => c.start({ from })))
+    const withOtherInput = 'AlreadyExists'
+    assert.deepEqual(
+      answers.map(one =>
+        one.status === 'fulfilled' ? [one.value.created, one.value.snapshot.context.n] : one.reason.code,
+      ),
+      [[true, 1], [false, 1], withOtherInput, withOtherInput],
+    )
+  })
 
   test('passes the time of the engine to selectors', async () => {
     await using rt = await engineFixture([counter])
@@ -151,7 +146,7 @@ test('mutating the tags of a snapshot affects neither the actor nor lists', asyn
 })
 
 test('a timer step that throws rejects waitFor and output, but does not end subscriptions (deprecated names)', async () => {
-  const alarm = defineActor({ machine: alarmMachine, version: '1' })
+  const alarm = defineMachine({ machine: alarmMachine, version: '1' })
   await using rt = await engineFixture([alarm])
   const one = rt.actor(alarm, 'one')
   await one.start(undefined)

@@ -1,19 +1,13 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { defineWorkflow } from '#runtime/index.js'
-import { BOTH_NAMES, NEW_NAMES } from '#test/support/names.js'
 import { Outside, retryAll, runtimeFor } from '#test/support/retry-fixture.js'
 
 /** Has paid bob, and failed at cy. Then the list in its code is changed. */
-async function payoutWithList(
-  t: TestContext,
-  changed: string[],
-  { continuesAsNew = false } = {},
-  names = NEW_NAMES,
-) {
+async function payoutWithList(t: TestContext, changed: string[], { continuesAsNew = false } = {}) {
   const outside = new Outside()
   let partners = ['bob', 'cy']
-  const payout = names.defineWorkflow({
+  const payout = defineWorkflow({
     type: 'payout',
     version: '1',
     actors: { pay: outside.activity() },
@@ -47,17 +41,13 @@ for (const continuesAsNew of [false, true])
     assert.deepEqual(outside.done, ['bob'])
   })
 
-for (const names of BOTH_NAMES)
-  test(`a retry does not give the key of a call to another, but a reset may run a corrected call (${names.label})`, async t => {
-    const { handle, outside, retry } = await payoutWithList(t, ['bob', 'Cy'], {}, names)
-    if (names.isDeprecated) {
-      assert.match((await retry()).reason!, /now gives the step 'pay\.2' another input/)
-      await handle.reset({ toSeq: 2, reason: 'the name was wrong', rerun: true })
-    } else assert.equal((await retry()).applied, 1)
-    await handle.output()
-    assert.deepEqual(outside.done, ['Cy', 'bob'])
-    if (!names.isDeprecated) assert.notEqual(outside.keysOf('Cy')[0], outside.keysOf('cy')[0])
-  })
+test('a retry does not give the key of a call to another, but a reset may run a corrected call', async t => {
+  const { handle, outside, retry } = await payoutWithList(t, ['bob', 'Cy'], {})
+  assert.equal((await retry()).applied, 1)
+  await handle.output()
+  assert.deepEqual(outside.done, ['Cy', 'bob'])
+  assert.notEqual(outside.keysOf('Cy')[0], outside.keysOf('cy')[0])
+})
 
 for (const changedInput of ['stop', 'warn'] as const)
   test(`a step that was inserted does not get the result of a later one, with changedInput '${changedInput}'`, async t => {

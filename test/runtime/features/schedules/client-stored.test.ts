@@ -1,11 +1,11 @@
 /** Schedules that were stored in format 4 go on under the present rules, and their histories replay. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { workflow } from '#machines/index.js'
+import { defineWorkflow } from '#machines/index.js'
 import { assertReplays, deadLetters, releasedFixture } from '#test/support/engine-fixture.js'
 
 const HOUR = 3_600_000
-const job = workflow({
+const job = defineWorkflow({
   type: 'job',
   version: '1',
   types: { events: {} as { type: 'DONE' } },

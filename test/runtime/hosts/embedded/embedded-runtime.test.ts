@@ -6,7 +6,6 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
 import { type AnyDefinition, defineMachine } from '#runtime/index.js'
-import { DEPRECATED_NAMES, NEW_NAMES } from '#test/support/names.js'
 import { createRuntime } from '#test/support/runtime-here.js'
 
 suite('versions', () => {
@@ -38,8 +37,8 @@ suite('versions', () => {
     initial: 'on',
     states: { on: { on: { GO: { actions: assign({ n: ({ context }) => context.n + 100 }) } } } },
   })
-  const of = (machine: typeof plusOne, version: string, previous: AnyDefinition[] = [], names = NEW_NAMES) =>
-    names.defineMachine({ machine, version, previous, create: () => undefined })
+  const of = (machine: typeof plusOne, version: string, previous: AnyDefinition[] = []) =>
+    defineMachine({ machine, version, previous, create: () => undefined })
 
   test('a changed structure under the same version is refused, with advice (deprecated names)', async () => {
     const first = await run(of(plusOne, '1', [], DEPRECATED_NAMES))

@@ -11,7 +11,6 @@ import type { ActivityOptions } from '#machines/index.js'
 import { SystemClock } from '#runtime/core/util/system-clock.js'
 import { EventTimeEmbedded } from '#runtime/hosts/embedded/event-time.js'
 import { type AnyDefinition, activity, defineMachine } from '#runtime/index.js'
-import { BOTH_NAMES, NEW_NAMES } from '#test/support/names.js'
 import { createEventTimeRuntime } from '#test/support/runtime-here.js'
 import { until } from '#test/support/until.js'
 
@@ -21,8 +20,7 @@ const resting = setup({ types: { events: {} as { type: 'GO' } } }).createMachine
   on: { GO: {} },
   states: { asleep: { after: { 1000: 'awake' } }, awake: {} },
 })
-const nap = (version: string, names = NEW_NAMES) =>
-  names.defineMachine({ machine: resting, version, create: () => undefined })
+const nap = (version: string) => defineMachine({ machine: resting, version, create: () => undefined })
 
 /** Always has a timer pending, so `finish()` never completes. */
 const pulse = defineMachine({
@@ -115,25 +113,24 @@ suite('event time', () => {
       assert.equal((await runtime.actor(fixed, key).getSnapshot())?.value, 'expired', key)
   })
 
-  for (const names of BOTH_NAMES)
-    test(`an actor whose version is missing keeps its timer and does not block others (${names.label})`, async () => {
-      const before = await begin(nap('1', names))
-      for (const key of ['a', 'b', 'c'])
-        await before.replay(nap('1', names), key, { type: 'GO' }, { id: '1', at: 1000 })
-      await before.stop()
-      const other = nap('2', names)
-      const without = await begin(other, { dueActorsPageMax: 2 })
-      await without.replay(other, 'z', { type: 'GO' }, { id: '1', at: 9000 })
-      await without.finish()
-      assert.equal((await without.actor(other, 'z').getSnapshot())?.value, 'awake')
-      assert.ok(warnings.length > 0, 'its absence is logged')
-      await without.stop()
-      const again = nap('1', names)
-      const after = await begin(again)
-      await after.finish()
-      assert.equal((await after.actor(again, 'a').getSnapshot())?.value, 'awake')
-      await after.stop()
-    })
+  test('an actor whose version is missing keeps its timer and does not block others', async () => {
+    const before = await begin(nap('1'))
+    for (const key of ['a', 'b', 'c'])
+      await before.replay(nap('1'), key, { type: 'GO' }, { id: '1', at: 1000 })
+    await before.stop()
+    const other = nap('2')
+    const without = await begin(other, { dueActorsPageMax: 2 })
+    await without.replay(other, 'z', { type: 'GO' }, { id: '1', at: 9000 })
+    await without.finish()
+    assert.equal((await without.actor(other, 'z').getSnapshot())?.value, 'awake')
+    assert.ok(warnings.length > 0, 'its absence is logged')
+    await without.stop()
+    const again = nap('1')
+    const after = await begin(again)
+    await after.finish()
+    assert.equal((await after.actor(again, 'a').getSnapshot())?.value, 'awake')
+    await after.stop()
+  })
 
   test('pending and later calls are rejected when the runtime stops', async () => {
     const runtime = await begin(pulse)

@@ -15,25 +15,20 @@ import {
   connect,
   createRuntime,
   createWorker,
-  defineActor,
   defineMachine,
   defineWorkflow,
   type Runtime,
   type RuntimeOptions,
 } from '#runtime/index.js'
 import { counterMachine } from '#test/support/engine-counter.js'
-import { DEPRECATED_NAMES, type Names, NEW_NAMES, perNames } from '#test/support/names.js'
 import { TIMEOUT_MS, testLimits } from '#test/support/timeouts.js'
 import { until } from '#test/support/until.js'
 
-const counterUnder = perNames(names =>
-  names.defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) }),
-)
-const counter = counterUnder(NEW_NAMES)
+const counter = defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 
 /** A workflow whose output says which code ran its activity. */
-const greeterOf = (code: string, names: Names) =>
-  names.defineWorkflow({
+const greeterOf = (code: string) =>
+  defineWorkflow({
     type: 'greeter',
     version: '1',
     actors: { greet: activity(async () => code) },
@@ -41,9 +36,9 @@ const greeterOf = (code: string, names: Names) =>
       return yield* greet()
     },
   })
-const greeterUnder = perNames(names => greeterOf('none', names))
+const greeterUnder = greeterOf('none')
 
-function directory(names = NEW_NAMES) {
+function directory() {
   const path = mkdtempSync(join(tmpdir(), 'perdure-shared-'))
   const started: AsyncDisposable[] = []
   const logged: string[] = []
@@ -53,13 +48,13 @@ function directory(names = NEW_NAMES) {
     path,
     logged,
     async start(code: string, ifHeld: RuntimeOptions['ifHeld'], more: Partial<RuntimeOptions> = {}) {
-      const actors = [counterUnder(names), greeterOf(code, names), ...(more.actors ?? [])]
+      const actors = [counter, greeterOf(code), ...(more.actors ?? [])]
       const limits = { ...testLimits, remoteReplyMsMax: TIMEOUT_MS }
       const common = { path, ifHeld, limits, logger: { warn: log, error: log } }
       const runtime = await createRuntime({ ...common, ...more, actors })
       started.push(runtime)
       const runningCode = async () => {
-        const handle = runtime.actor(greeterUnder(names), `g-${greetings++}`)
+        const handle = runtime.actor(greeterUnder, `g-${greetings++}`)
         await handle.start(undefined)
         return handle.output()
       }
@@ -334,7 +329,7 @@ suite("ifHeld: 'take'", () => {
   test('leaves the directory to the old runtime if the new code is refused, or the new runtime cannot start (deprecated names)', async () => {
     await using data = directory(DEPRECATED_NAMES)
     const lamp = (states: object) =>
-      defineActor({
+      defineMachine({
         machine: setup({}).createMachine({ id: 'lamp', initial: 'off', states: { off: {}, ...states } }),
         version: '1',
       })

@@ -2,9 +2,8 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setup } from 'xstate'
-import { type AnyDefinition, activity, defineMachine } from '#runtime/index.js'
+import { type AnyDefinition, activity, defineMachine, defineWorkflow } from '#runtime/index.js'
 import { assertReplays, engineFixture, entriesAt } from '#test/support/engine-fixture.js'
-import { BOTH_NAMES, DEPRECATED_NAMES, NEW_NAMES } from '#test/support/names.js'
 
 const ENDED = 'an actor ended with an error'
 const FAILED = 'an activity failed'
@@ -26,7 +25,7 @@ async function logged(t: TestContext, actor: AnyDefinition) {
 
 /** Under the new names a TypeError is a bug, which does not end a run. */
 function idOfCustomer(customer: unknown, names = DEPRECATED_NAMES): string {
-  if (!names.isDeprecated && !customer) throw new Error('no customer')
+  if (!customer) throw new Error('no customer')
   return (customer as { id: string }).id
 }
 
@@ -34,53 +33,48 @@ async function declineCard(): Promise<unknown> {
   throw new RangeError('declined')
 }
 
-for (const names of BOTH_NAMES)
-  test(`a workflow that throws is logged once, with a stack that its history keeps and verify ignores (${names.label})`, async t => {
-    const order = names.defineWorkflow({
-      type: 'order',
-      version: '1',
-      actors: { load: activity(async () => null) },
-      *run({ load }) {
-        return idOfCustomer(yield* load(), names)
-      },
-    })
-    const { rt, lines } = await logged(t, order)
-    await rt.actor(order, 'o').start()
-    await assert.rejects(rt.actor(order, 'o').output(), { code: 'StepFailed' })
-    const last = entriesAt(rt, 'order/o').at(-1)!
-    assert.equal(last.outcome, 'applied')
-    assert.match(
-      last.error!.stack!,
-      names.isDeprecated ? /^TypeError: .*\n +at idOfCustomer/ : /^Error: .*\n +at idOfCustomer/,
-    )
-
-    await rt.crash()
-    await rt.actor(order, 'o').getSnapshot({ atSeq: last.seq })
-    await rt.actor(order, 'o').send({ type: 'LATE' } as never)
-    assertReplays(rt)
-    assert.deepEqual(
-      lines(ENDED).map(({ actor, error }) => [actor, error.stack]),
-      [['order/o', last.error!.stack]],
-    )
-    assert.doesNotMatch(JSON.stringify(await rt.actor(order, 'o').getSnapshot()), /idOfCustomer/)
+test('a workflow that throws is logged once, with a stack that its history keeps and verify ignores', async t => {
+  const order = defineWorkflow({
+    type: 'order',
+    version: '1',
+    actors: { load: activity(async () => null) },
+    *run({ load }) {
+      return idOfCustomer(yield* load())
+    },
   })
+  const { rt, lines } = await logged(t, order)
+  await rt.actor(order, 'o').start()
+  await assert.rejects(rt.actor(order, 'o').output(), { code: 'StepFailed' })
+  const last = entriesAt(rt, 'order/o').at(-1)!
+  assert.equal(last.outcome, 'applied')
+  assert.match(last.error!.stack!, /^Error: .*\n +at idOfCustomer/)
 
-for (const names of BOTH_NAMES)
-  test(`a workflow that throws in the start that its first event causes is logged (${names.label})`, async t => {
-    const order = names.defineWorkflow({
-      type: 'order',
-      version: '1',
-      *run({ sleep }) {
-        idOfCustomer(undefined, names)
-        yield* sleep(1)
-      },
-    })
-    const { rt, lines } = await logged(t, order)
-    await rt.actor(order, 'o').send({ type: 'GO' } as never, { start: {} as never })
-    await rt.advance(0)
-    assert.equal(lines(ENDED).length, 1)
-    assert.match(lines(ENDED)[0]!.error.stack!, /idOfCustomer/)
+  await rt.crash()
+  await rt.actor(order, 'o').getSnapshot({ atSeq: last.seq })
+  await rt.actor(order, 'o').send({ type: 'LATE' } as never)
+  assertReplays(rt)
+  assert.deepEqual(
+    lines(ENDED).map(({ actor, error }) => [actor, error.stack]),
+    [['order/o', last.error!.stack]],
+  )
+  assert.doesNotMatch(JSON.stringify(await rt.actor(order, 'o').getSnapshot()), /idOfCustomer/)
+})
+
+test('a workflow that throws in the start that its first event causes is logged', async t => {
+  const order = defineWorkflow({
+    type: 'order',
+    version: '1',
+    *run({ sleep }) {
+      idOfCustomer(undefined)
+      yield* sleep(1)
+    },
   })
+  const { rt, lines } = await logged(t, order)
+  await rt.actor(order, 'o').send({ type: 'GO' } as never, { start: {} as never })
+  await rt.advance(0)
+  assert.equal(lines(ENDED).length, 1)
+  assert.match(lines(ENDED)[0]!.error.stack!, /idOfCustomer/)
+})
 
 test('a child and its parent that end in the error of an activity are both logged', async t => {
   const payment = setup({
@@ -110,8 +104,8 @@ test('a child and its parent that end in the error of an activity are both logge
 })
 
 /** A workflow that catches the error of its only activity. */
-function catching(charge: ReturnType<typeof activity<unknown, unknown>>, names = NEW_NAMES) {
-  return names.defineWorkflow({
+function catching(charge: ReturnType<typeof activity<unknown, unknown>>) {
+  return defineWorkflow({
     type: 'order',
     version: '1',
     actors: { charge },

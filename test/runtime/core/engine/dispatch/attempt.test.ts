@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assertReplays, engineFixture, gate, historyOf, suspendedBy } from '#test/support/engine-fixture.js'
 import { type RecordedError, workerOf } from '#test/support/engine-worker.js'
-import { BOTH_NAMES } from '#test/support/names.js'
 
 type Worker = ReturnType<typeof workerOf>
 
@@ -37,33 +36,31 @@ class BankError extends Error {
 }
 
 suite('an activity that throws', () => {
-  for (const names of BOTH_NAMES)
-    test(`is retried until its attempts are used up; the machine gets the full last error (${names.label})`, async () => {
-      const worker = workerOf(
-        async ({ attempt }) => {
-          throw new BankError(`E${attempt}`)
-        },
-        { retry: { attempts: 3 } },
-        names,
-      )
-      const { value, error, calls } = await outcomeOf(worker)
-      assert.equal(value, 'failed')
-      assert.equal(error instanceof Error, !names.isDeprecated)
-      assert.deepEqual(
-        names.isDeprecated ? { ...error } : { ...error, name: error?.name, message: error?.message },
-        {
-          name: 'BankError',
-          message: 'the bank says E3',
-          code: 'E3',
-          details: { account: 7 },
-        },
-      )
-      assert.deepEqual(
-        calls.map(call => call.attempt),
-        [1, 2, 3],
-      )
-      assert.equal(new Set(calls.map(call => call.idempotencyKey)).size, 1)
-    })
+  test('is retried until its attempts are used up; the machine gets the full last error', async () => {
+    const worker = workerOf(
+      async ({ attempt }) => {
+        throw new BankError(`E${attempt}`)
+      },
+      { retry: { attempts: 3 } },
+    )
+    const { value, error, calls } = await outcomeOf(worker)
+    assert.equal(value, 'failed')
+    assert.ok(error instanceof Error)
+    assert.deepEqual(
+      { ...error, name: error?.name, message: error?.message },
+      {
+        name: 'BankError',
+        message: 'the bank says E3',
+        code: 'E3',
+        details: { account: 7 },
+      },
+    )
+    assert.deepEqual(
+      calls.map(call => call.attempt),
+      [1, 2, 3],
+    )
+    assert.equal(new Set(calls.map(call => call.idempotencyKey)).size, 1)
+  })
 
   for (const nonRetryable of ['BankError', 'BLOCKED'])
     test(`is not retried when ${nonRetryable} is listed in nonRetryable`, async () => {
@@ -78,30 +75,27 @@ suite('an activity that throws', () => {
       assert.equal(calls.length, 1)
     })
 
-  for (const names of BOTH_NAMES)
-    test(`a non-error value synchronously fails with that value${names.isDeprecated ? ' converted to an error' : ''} (${names.label})`, async () => {
-      const thrown: [unknown, RecordedError][] = [
-        ['a string', { name: 'Error', message: 'a string' }],
-        [undefined, { name: 'Error', message: 'undefined' }],
-        [
-          { code: 42, message: 'an object' },
-          { name: 'Error', message: 'an object', code: '42' },
-        ],
-      ]
-      for (const [what, seen] of thrown) {
-        const worker = workerOf(
-          () => {
-            throw what
-          },
-          { retry: { attempts: 1 } },
-          names,
-        )
-        const { value, error } = await outcomeOf(worker, 10)
-        assert.equal(value, 'failed')
-        if (names.isDeprecated) assert.deepEqual({ ...error }, seen)
-        else assert.deepEqual(error, what)
-      }
-    })
+  test(`a non-error value synchronously fails with that value${''}`, async () => {
+    const thrown: [unknown, RecordedError][] = [
+      ['a string', { name: 'Error', message: 'a string' }],
+      [undefined, { name: 'Error', message: 'undefined' }],
+      [
+        { code: 42, message: 'an object' },
+        { name: 'Error', message: 'an object', code: '42' },
+      ],
+    ]
+    for (const [what, seen] of thrown) {
+      const worker = workerOf(
+        () => {
+          throw what
+        },
+        { retry: { attempts: 1 } },
+      )
+      const { value, error } = await outcomeOf(worker, 10)
+      assert.equal(value, 'failed')
+      assert.deepEqual(error, what)
+    }
+  })
 
   test('an error larger than the payload limit has it truncated', async () => {
     const worker = workerOf(
@@ -207,35 +201,19 @@ suite('the result of an activity', () => {
     ['a WeakMap', new WeakMap(), /WeakMap/],
   ]
   for (const [what, value, says] of bad)
-    for (const names of BOTH_NAMES)
-      test(`is ${what}: ${names.isDeprecated ? 'the machine gets an error' : 'keeping it is a bug'}, without a retry (${names.label})`, async () => {
-        const { value: state, error, calls, bug } = await outcomeOf(workerOf(async () => value, {}, names))
-        if (names.isDeprecated) {
-          assert.equal(state, 'failed')
-          assert.equal(error?.name, 'UnserialisableError')
-          assert.match(error?.message ?? '', says)
-        } else {
-          assert.deepEqual([state, error], ['working', undefined])
-          assert.match(bug ?? '', says)
-        }
-        assert.equal(calls.length, 1)
-      })
-
-  for (const names of BOTH_NAMES)
-    test(`is too large: the error names the actor, the size and the limit (${names.label})`, async () => {
-      const { value, error, calls, bug } = await outcomeOf(
-        workerOf(async () => 'x'.repeat(524_289), {}, names),
-      )
-      if (names.isDeprecated) {
-        assert.equal(value, 'failed')
-        assert.deepEqual([error?.name, error?.code], ['TooLargeError', 'InvalidEvent'])
-        assert.match(error?.message ?? '', /worker\/w: a result has \d+ bytes, at most 524288/)
-      } else {
-        assert.deepEqual([value, error], ['working', undefined])
-        assert.match(bug ?? '', /\d+ bytes, at most 524288/)
-      }
+    test(`is ${what}: ${'keeping it is a bug'}, without a retry`, async () => {
+      const { value: state, error, calls, bug } = await outcomeOf(workerOf(async () => value, {}))
+      assert.deepEqual([state, error], ['working', undefined])
+      assert.match(bug ?? '', says)
       assert.equal(calls.length, 1)
     })
+
+  test('is too large: the error names the actor, the size and the limit', async () => {
+    const { value, error, calls, bug } = await outcomeOf(workerOf(async () => 'x'.repeat(524_289), {}))
+    assert.deepEqual([value, error], ['working', undefined])
+    assert.match(bug ?? '', /\d+ bytes, at most 524288/)
+    assert.equal(calls.length, 1)
+  })
 
   test('may be undefined', async () => {
     const { value, result } = await outcomeOf(workerOf(async () => undefined))

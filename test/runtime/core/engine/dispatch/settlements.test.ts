@@ -21,7 +21,6 @@ import {
   type RetryOptions,
   step,
   undo,
-  workflow,
 } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { assertReplays, crashFor, deadLetters, listeningLogger } from '#test/support/engine-fixture.js'

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { createMachine, fromPromise } from 'xstate'
-import { activity, defineMachine, workflow } from '#runtime/index.js'
+import { activity, defineMachine, defineWorkflow } from '#runtime/index.js'
 import { assertReplays, engineFixture, gate } from '#test/support/engine-fixture.js'
 
 const hang = activity(() => new Promise<never>(() => {}))
 /** Its addresses come before those of built-in actors, so that a scan in address order finds its backlog first. */
-const bulk = workflow({
+const bulk = defineWorkflow({
   type: 'bulk',
   version: '1',
   actors: { hang },
@@ -14,7 +14,7 @@ const bulk = workflow({
     yield* hang(undefined)
   },
 })
-const tick = workflow({ type: 'tick', version: '1', *run(_, _tick: object) {} })
+const tick = defineWorkflow({ type: 'tick', version: '1', *run(_, _tick: object) {} })
 const few = { activitiesRunningMax: 2, dispatchQueueMax: 4, dueActorsPageMax: 4 }
 
 type Fixture = Awaited<ReturnType<typeof engineFixture>>
@@ -29,7 +29,7 @@ function slowToCheck() {
   const { open, opened } = gate()
   const checks = { free: Number.POSITIVE_INFINITY }
   const validate = (value: unknown) => (checks.free-- > 0 ? { value } : opened.then(() => ({ value })))
-  const definition = workflow({
+  const definition = defineWorkflow({
     type: 'slow',
     version: '1',
     schemas: { events: { GO: { '~standard': { version: 1, vendor: 'test', validate } } } } as never,

@@ -2,11 +2,10 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { assign, setup } from 'xstate'
-import { activity, defineActor, each } from '#runtime/index.js'
+import { activity, defineMachine, each } from '#runtime/index.js'
 import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { assertReplays, engineFixture, suspendedBy } from '#test/support/engine-fixture.js'
 import { workerOf } from '#test/support/engine-worker.js'
-import { BOTH_NAMES } from '#test/support/names.js'
 
 const hang = () => new Promise<never>(() => {})
 
@@ -35,40 +34,35 @@ suite('an activity that crashes its process', () => {
     [5, 5],
     [40, 7],
   ] as const)
-    for (const names of BOTH_NAMES)
-      test(`${names.isDeprecated ? 'fails as poisonous' : 'suspends its actor'}, while the ${innocents} that ran beside it continue (${names.label})`, async () => {
-        let begun: string[] = []
-        const worker = workerOf(
-          ({ input }) => {
-            if (rt.engine.shard.host.isOver) return hang()
-            begun.push(String(input))
-            if (input !== 'deadly') return hang()
-            begun = []
-            return kill(rt)
-          },
-          { attemptMs: 600_000 },
-          names,
-        )
-        await using rt = await engineFixture([worker], { suspectAloneMsMax: 1_000 })
-        const keys = Array.from({ length: innocents }, (_, n) => `w-${n}`)
-        await Promise.all(keys.map(name => rt.actor(worker, name).start({ arg: name })))
-        await rt.actor(worker, 'v').start({ arg: 'deadly' })
-        const deaths = await deathsOf(rt)
-        assert.ok(names.isDeprecated ? deaths <= deathsMax : deaths === 10, `given up after ${deaths} deaths`)
-        const { value, context } = (await rt.actor(worker, 'v').getSnapshot())!
-        assert.deepEqual(
-          [value, context.error?.code],
-          names.isDeprecated ? ['failed', 'Poisonous'] : ['working', undefined],
-        )
-        assert.equal(suspendedBy(rt, 'worker/v') !== undefined, !names.isDeprecated)
-        assert.deepEqual(begun.sort(), keys.sort(), 'all others run again')
-        for (const name of keys) assert.equal((await rt.actor(worker, name).getSnapshot())?.value, 'working')
-        assertReplays(rt)
-      })
+    test(`${'suspends its actor'}, while the ${innocents} that ran beside it continue`, async () => {
+      let begun: string[] = []
+      const worker = workerOf(
+        ({ input }) => {
+          if (rt.engine.shard.host.isOver) return hang()
+          begun.push(String(input))
+          if (input !== 'deadly') return hang()
+          begun = []
+          return kill(rt)
+        },
+        { attemptMs: 600_000 },
+      )
+      await using rt = await engineFixture([worker], { suspectAloneMsMax: 1_000 })
+      const keys = Array.from({ length: innocents }, (_, n) => `w-${n}`)
+      await Promise.all(keys.map(name => rt.actor(worker, name).start({ arg: name })))
+      await rt.actor(worker, 'v').start({ arg: 'deadly' })
+      const deaths = await deathsOf(rt)
+      assert.ok(deaths === 10, `given up after ${deaths} deaths`)
+      const { value, context } = (await rt.actor(worker, 'v').getSnapshot())!
+      assert.deepEqual([value, context.error?.code], ['working', undefined])
+      assert.notEqual(suspendedBy(rt, 'worker/v'), undefined)
+      assert.deepEqual(begun.sort(), keys.sort(), 'all others run again')
+      for (const name of keys) assert.equal((await rt.actor(worker, name).getSnapshot())?.value, 'working')
+      assertReplays(rt)
+    })
 
   test('as an item of each() fails alone: the other items have their results (deprecated names)', async () => {
     const item = activity<number, number>(({ input }) => (input === 3 ? kill(rt) : Promise.resolve(input)))
-    const list = defineActor({
+    const list = defineMachine({
       version: '1',
       machine: setup({
         types: { context: {} as { results: PromiseSettledResult<number>[] } },

@@ -6,7 +6,7 @@ import type { Delivery } from '#actors/ports/inbox.js'
 import { Arrivals } from '#cluster/inbox/stream-inbox.js'
 import { MemoryInbox } from '#runtime/core/engine/index.js'
 import { MemberInbox } from '#runtime/hosts/member/shards/inbox.js'
-import { type AnyDefinition, activity, defineMachine, defineWorkflow, ref, workflow } from '#runtime/index.js'
+import { type AnyDefinition, activity, defineMachine, defineWorkflow, ref } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { assertReplays, crashFor, listeningLogger } from '#test/support/engine-fixture.js'
 
@@ -102,7 +102,7 @@ test("a client's late command waits for the messages of other shards that were i
   const parent = defineWorkflow({
     type: 'parent',
     actors: {
-      child: workflow({
+      child: defineWorkflow({
         type: 'child',
         *run({ sleep }) {
           yield* sleep(HOUR_MS)

@@ -4,7 +4,7 @@ import { suite, test } from 'node:test'
 import { assign, sendTo, setup } from 'xstate'
 import { DeadLetterNotFoundError, NotStartedError, StepFailedError } from '#actors/errors/errors.js'
 import type { DeadLetterOperation } from '#actors/model/command.js'
-import { asks, ref } from '#runtime/index.js'
+import { asks, defineMachine, ref } from '#runtime/index.js'
 import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import {
   assertReplays,
@@ -13,7 +13,6 @@ import {
   engineFixture,
   entriesAt,
 } from '#test/support/engine-fixture.js'
-import { BOTH_NAMES, DEPRECATED_NAMES, type Names, NEW_NAMES, perNames } from '#test/support/names.js'
 
 /** Simulates a bug: `work` throws until this is set, as if a fix had been deployed. */
 let fixed = false
@@ -56,82 +55,74 @@ const machine = setup({
     },
   },
 })
-const fragileUnder = perNames(names => names.defineMachine({ type: 'fragile', machine, unhandled: 'ignore' }))
+const fragileUnder = defineMachine({ type: 'fragile', machine, unhandled: 'ignore' })
 
-const lateUnder = perNames(names =>
-  names.defineMachine({
-    type: 'late',
-    machine: setup({ types: { context: {} as { n: number }, input: {} as number } }).createMachine({
-      context: ({ input }) => {
-        work()
-        return { n: input }
-      },
-      on: { ADD: { actions: assign({ n: ({ context }) => context.n + 1 }) } },
-    }),
-    create: () => 40,
-    selectors: { n: state => state.context.n },
+const late = defineMachine({
+  type: 'late',
+  machine: setup({ types: { context: {} as { n: number }, input: {} as number } }).createMachine({
+    context: ({ input }) => {
+      work()
+      return { n: input }
+    },
+    on: { ADD: { actions: assign({ n: ({ context }) => context.n + 1 }) } },
   }),
-)
-const late = lateUnder(NEW_NAMES)
+  create: () => 40,
+  selectors: { n: state => state.context.n },
+})
 
-const senderUnder = perNames(names =>
-  names.defineMachine({
-    type: 'sender',
-    machine: setup({}).createMachine({
-      on: { TELL: { actions: sendTo(() => ref('late', 'told'), { type: 'ADD' }) } },
-    }),
+const sender = defineMachine({
+  type: 'sender',
+  machine: setup({}).createMachine({
+    on: { TELL: { actions: sendTo(() => ref('late', 'told'), { type: 'ADD' }) } },
   }),
-)
-const sender = senderUnder(NEW_NAMES)
+})
 
 /** Waits for an ask or for a child, and continues without it if it fails. */
-const dependentUnder = perNames(names =>
-  names.defineMachine({
-    type: 'dependent',
-    machine: setup({
-      actors: {
-        question: asks<{ type: 'ADD' }, number>('late', 'n'),
-        child: setup({
-          types: { context: {} as { n: number } },
-        }).createMachine({
-          context: () => {
-            work()
-            return { n: 1 }
-          },
-        }),
-      },
-    }).createMachine({
-      initial: 'idle',
-      states: {
-        idle: { on: { ASK: 'asking', BEAR: 'bearing' } },
-        asking: {
-          invoke: {
-            src: 'question',
-            input: { key: 'k', event: { type: 'ADD' } },
-            onDone: 'content',
-            onError: 'resigned',
-          },
+const dependentUnder = defineMachine({
+  type: 'dependent',
+  machine: setup({
+    actors: {
+      question: asks<{ type: 'ADD' }, number>('late', 'n'),
+      child: setup({
+        types: { context: {} as { n: number } },
+      }).createMachine({
+        context: () => {
+          work()
+          return { n: 1 }
         },
-        bearing: { invoke: { id: 'child', src: 'child', onDone: 'content', onError: 'resigned' } },
-        content: {},
-        resigned: {},
+      }),
+    },
+  }).createMachine({
+    initial: 'idle',
+    states: {
+      idle: { on: { ASK: 'asking', BEAR: 'bearing' } },
+      asking: {
+        invoke: {
+          src: 'question',
+          input: { key: 'k', event: { type: 'ADD' } },
+          onDone: 'content',
+          onError: 'resigned',
+        },
       },
-    }),
+      bearing: { invoke: { id: 'child', src: 'child', onDone: 'content', onError: 'resigned' } },
+      content: {},
+      resigned: {},
+    },
   }),
-)
+})
 
-async function fixture(names = NEW_NAMES) {
+async function fixture() {
   fixed = false
-  return engineFixture([fragileUnder(names), lateUnder(names), senderUnder(names), dependentUnder(names)])
+  return engineFixture([fragileUnder, late, sender, dependentUnder])
 }
 
 const GO = { kind: 'message', commandId: 'go', target: 'fragile/a', event: { type: 'GO' } } as const
 const START = { kind: 'start', commandId: 'start', target: 'late/x', input: 7 } as const
 
 /** Under the new names, a failed command is kept only if no sender waits for the error. */
-async function fail(rt: VirtualTimeRuntime, command: typeof GO | typeof START, names: Names) {
+async function fail(rt: VirtualTimeRuntime, command: typeof GO | typeof START) {
   await assert.rejects(rt.engine.service.submit(command), StepFailedError)
-  if (names.isDeprecated) return
+
   assert.deepEqual(deadLetters(rt), [])
   rt.engine.shard.host.submit(command)
   await rt.advance(0)
@@ -146,67 +137,59 @@ const only = (rt: VirtualTimeRuntime) => {
 }
 
 suite('a redriven dead letter', () => {
-  for (const names of BOTH_NAMES)
-    test(`is stepped again and removed: a second redrive does not find it (${names.label})`, async () => {
-      await using rt = await fixture(names)
-      const one = rt.actor(fragileUnder(names), 'a')
-      await one.start(undefined)
-      await fail(rt, GO, names)
-      const letter = only(rt)
-      fixed = true
-      const receipt = await settle(rt, { type: 'redrive', letter })
-      assert.equal(receipt.handled, true)
-      assert.equal((await one.getSnapshot())?.context.n, 1)
-      assert.deepEqual(deadLetters(rt), [])
-      await assert.rejects(settle(rt, { type: 'redrive', letter }), DeadLetterNotFoundError)
-      await assert.rejects(settle(rt, { type: 'drop', letter }), DeadLetterNotFoundError)
-      // Repeating the original command id now reports the successful redrive.
-      assert.equal((await one.send({ type: 'GO' }, { id: 'go' })).duplicate, true)
-      assert.equal((await one.getSnapshot())?.context.n, 1)
-      assert.deepEqual(
-        entriesAt(rt, 'fragile/a').map(({ command, outcome }) => [command.redriven, outcome]),
-        [
-          [undefined, 'applied'],
-          [undefined, 'failed'],
-          ...(names.isDeprecated ? [] : [[undefined, 'failed']]),
-          [letter, 'applied'],
-        ],
-      )
-      assertReplays(rt)
-      await crashFor(rt, 10)
-      assert.deepEqual(deadLetters(rt), [])
-      assert.equal((await one.getSnapshot())?.context.n, 1)
-    })
+  test('is stepped again and removed: a second redrive does not find it', async () => {
+    await using rt = await fixture()
+    const one = rt.actor(fragileUnder, 'a')
+    await one.start(undefined)
+    await fail(rt, GO)
+    const letter = only(rt)
+    fixed = true
+    const receipt = await settle(rt, { type: 'redrive', letter })
+    assert.equal(receipt.handled, true)
+    assert.equal((await one.getSnapshot())?.context.n, 1)
+    assert.deepEqual(deadLetters(rt), [])
+    await assert.rejects(settle(rt, { type: 'redrive', letter }), DeadLetterNotFoundError)
+    await assert.rejects(settle(rt, { type: 'drop', letter }), DeadLetterNotFoundError)
+    // Repeating the original command id now reports the successful redrive.
+    assert.equal((await one.send({ type: 'GO' }, { id: 'go' })).duplicate, true)
+    assert.equal((await one.getSnapshot())?.context.n, 1)
+    assert.deepEqual(
+      entriesAt(rt, 'fragile/a').map(({ command, outcome }) => [command.redriven, outcome]),
+      [[undefined, 'applied'], [undefined, 'failed'], ...[[undefined, 'failed']], [letter, 'applied']],
+    )
+    assertReplays(rt)
+    await crashFor(rt, 10)
+    assert.deepEqual(deadLetters(rt), [])
+    assert.equal((await one.getSnapshot())?.context.n, 1)
+  })
 
-  for (const names of BOTH_NAMES)
-    test(`that fails again becomes a new letter, which refers to the old one (${names.label})`, async () => {
-      await using rt = await fixture(names)
-      const one = rt.actor(fragileUnder(names), 'a')
-      await one.start(undefined)
-      await fail(rt, GO, names)
-      const first = only(rt)
-      await assert.rejects(settle(rt, { type: 'redrive', letter: first }), StepFailedError)
-      const second = only(rt)
-      assert.notEqual(second, first)
-      assert.equal(deadLetters(rt)[0]?.command.redriven, first)
-      fixed = true
-      await settle(rt, { type: 'redrive', letter: second })
-      assert.equal((await one.getSnapshot())?.context.n, 1)
-      assertReplays(rt)
-    })
+  test('that fails again becomes a new letter, which refers to the old one', async () => {
+    await using rt = await fixture()
+    const one = rt.actor(fragileUnder, 'a')
+    await one.start(undefined)
+    await fail(rt, GO)
+    const first = only(rt)
+    await assert.rejects(settle(rt, { type: 'redrive', letter: first }), StepFailedError)
+    const second = only(rt)
+    assert.notEqual(second, first)
+    assert.equal(deadLetters(rt)[0]?.command.redriven, first)
+    fixed = true
+    await settle(rt, { type: 'redrive', letter: second })
+    assert.equal((await one.getSnapshot())?.context.n, 1)
+    assertReplays(rt)
+  })
 
-  for (const names of BOTH_NAMES)
-    test(`is applied only once when redriven twice concurrently (${names.label})`, async () => {
-      await using rt = await fixture(names)
-      const one = rt.actor(fragileUnder(names), 'a')
-      await one.start(undefined)
-      await fail(rt, GO, names)
-      const letter = only(rt)
-      fixed = true
-      const both = await Promise.allSettled([1, 2].map(() => settle(rt, { type: 'redrive', letter })))
-      assert.deepEqual(both.map(one => one.status).sort(), ['fulfilled', 'rejected'])
-      assert.equal((await one.getSnapshot())?.context.n, 1)
-    })
+  test('is applied only once when redriven twice concurrently', async () => {
+    await using rt = await fixture()
+    const one = rt.actor(fragileUnder, 'a')
+    await one.start(undefined)
+    await fail(rt, GO)
+    const letter = only(rt)
+    fixed = true
+    const both = await Promise.allSettled([1, 2].map(() => settle(rt, { type: 'redrive', letter })))
+    assert.deepEqual(both.map(one => one.status).sort(), ['fulfilled', 'rejected'])
+    assert.equal((await one.getSnapshot())?.context.n, 1)
+  })
 
   test('of a timer fires the timer, however late (deprecated names)', async () => {
     await using rt = await fixture(DEPRECATED_NAMES)
@@ -262,18 +245,17 @@ for (const [event, about] of [
   })
 
 suite('the dead letter of an actor whose creation failed', () => {
-  for (const names of BOTH_NAMES)
-    test(`creates the actor when it is redriven (${names.label})`, async () => {
-      await using rt = await fixture(names)
-      await fail(rt, START, names)
-      const letter = only(rt)
-      await assert.rejects(settle(rt, { type: 'redrive', letter }), StepFailedError)
-      fixed = true
-      await settle(rt, { type: 'redrive', letter: only(rt) })
-      assert.equal((await rt.actor(lateUnder(names), 'x').getSnapshot())?.context.n, 7)
-      assert.deepEqual(deadLetters(rt), [])
-      assertReplays(rt)
-    })
+  test('creates the actor when it is redriven', async () => {
+    await using rt = await fixture()
+    await fail(rt, START)
+    const letter = only(rt)
+    await assert.rejects(settle(rt, { type: 'redrive', letter }), StepFailedError)
+    fixed = true
+    await settle(rt, { type: 'redrive', letter: only(rt) })
+    assert.equal((await rt.actor(late, 'x').getSnapshot())?.context.n, 7)
+    assert.deepEqual(deadLetters(rt), [])
+    assertReplays(rt)
+  })
 
   test('holds the message that would have created it, which a redrive then applies', async () => {
     await using rt = await fixture()
@@ -290,20 +272,19 @@ suite('the dead letter of an actor whose creation failed', () => {
     assertReplays(rt)
   })
 
-  for (const names of BOTH_NAMES)
-    test(`can be dropped (${names.label})`, async () => {
-      await using rt = await fixture(names)
-      await fail(rt, START, names)
-      await settle(rt, { type: 'drop', letter: only(rt), reason: 'a typo' })
-      await crashFor(rt, 10)
-      assert.deepEqual(deadLetters(rt), [])
-      const settled = [...rt.engine.shard.journal.commits(0)].flatMap(one => one.resolvedLetters)
-      assert.deepEqual(
-        settled.map(({ how, reason }) => [how, reason]),
-        [['dropped', 'a typo']],
-      )
-      assert.equal(await rt.actor(lateUnder(names), 'x').getSnapshot(), undefined)
-    })
+  test('can be dropped', async () => {
+    await using rt = await fixture()
+    await fail(rt, START)
+    await settle(rt, { type: 'drop', letter: only(rt), reason: 'a typo' })
+    await crashFor(rt, 10)
+    assert.deepEqual(deadLetters(rt), [])
+    const settled = [...rt.engine.shard.journal.commits(0)].flatMap(one => one.resolvedLetters)
+    assert.deepEqual(
+      settled.map(({ how, reason }) => [how, reason]),
+      [['dropped', 'a typo']],
+    )
+    assert.equal(await rt.actor(late, 'x').getSnapshot(), undefined)
+  })
 })
 
 test('a dead letter stays when its redrive is refused', async () => {

@@ -9,7 +9,7 @@ import { openJournal } from '#journal/index.js'
 import { SystemClock } from '#runtime/core/util/system-clock.js'
 import { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
 import type { AnyDefinition } from '#runtime/index.js'
-import { BOTH_NAMES, NEW_NAMES } from '#test/support/names.js'
+import { defineMachine } from '#runtime/index.js'
 import { createRuntime } from '#test/support/runtime-here.js'
 
 const child = setup({}).createMachine({
@@ -26,49 +26,46 @@ const machine = setup({ types: { events: {} as { type: 'GO' } }, actors: { child
     told: {},
   },
 })
-const version = (name: string, previous: AnyDefinition[] = [], names = NEW_NAMES) =>
-  names.defineMachine({ machine, version: name, previous, create: () => undefined })
+const version = (name: string, previous: AnyDefinition[] = []) =>
+  defineMachine({ machine, version: name, previous, create: () => undefined })
 
-for (const names of BOTH_NAMES)
-  test(`a pending command survives a runtime that lacks the version of its actor (${names.label})`, async t => {
-    const path = mkdtempSync(join(tmpdir(), 'perdure-held-'))
-    t.after(() => rmSync(path, { recursive: true, force: true }))
-    const warnings: string[] = []
-    const logger = { warn: (_: object, message: string) => warnings.push(message), error: () => {} }
-    const first = version('1', [], names)
-    const killed = new EmbeddedRuntime({
-      actors: [first],
-      clock: new SystemClock(),
-      // One step per commit, so the child's start stays pending.
-      limits: { ...limits, commitCommandsMax: 1 },
-      logger,
-      mintId: () => 'go',
-      openJournal: () => openJournal({ path, holder: { pid: 1, host: 'here', program: 'test', since: 0 } }),
-      onCommitted: () => {
-        if (killed.shard.host.waiting.pending.some(one => one.kind === 'operator')) killed.shard.host.kill()
-      },
-    })
-    await killed.actor(first, 'f').send({ type: 'GO' })
-    assert.equal(killed.shard.journal.pending().length, 1)
-    killed.shard.journal.close()
-
-    const second = version('2', [], names)
-    const without = await createRuntime({ actors: [second], path, logger })
-    await without.actor(second, 'another').ask({ type: 'GO' }, { until: s => s.value === 'told' })
-    await without.stop()
-    assert.deepEqual(warnings, [
-      names.isDeprecated
-        ? "active actors wait for a version that is missing: list it under 'previous' in the definition"
-        : "active actors run a version that is missing, and are suspended at their next command: list it under 'previous', or upgrade them",
-      "commands wait for a version that is not registered: list it under 'previous' in the definition",
-    ])
-
-    const both = version('2', [first], names)
-    const runtime = await createRuntime({ actors: [both], path, logger })
-    await runtime.actor(both, 'f').waitFor(s => s.value === 'told')
-    await runtime.stop()
-    assert.equal(warnings.length, 2, 'with both versions there is nothing to warn of')
-    const journal = openJournal({ path, readOnly: true })
-    assert.deepEqual([journal.pending(), journal.deadLetters(undefined, 10)], [[], []])
-    journal.close()
+test('a pending command survives a runtime that lacks the version of its actor', async t => {
+  const path = mkdtempSync(join(tmpdir(), 'perdure-held-'))
+  t.after(() => rmSync(path, { recursive: true, force: true }))
+  const warnings: string[] = []
+  const logger = { warn: (_: object, message: string) => warnings.push(message), error: () => {} }
+  const first = version('1', [])
+  const killed = new EmbeddedRuntime({
+    actors: [first],
+    clock: new SystemClock(),
+    // One step per commit, so the child's start stays pending.
+    limits: { ...limits, commitCommandsMax: 1 },
+    logger,
+    mintId: () => 'go',
+    openJournal: () => openJournal({ path, holder: { pid: 1, host: 'here', program: 'test', since: 0 } }),
+    onCommitted: () => {
+      if (killed.shard.host.waiting.pending.some(one => one.kind === 'operator')) killed.shard.host.kill()
+    },
   })
+  await killed.actor(first, 'f').send({ type: 'GO' })
+  assert.equal(killed.shard.journal.pending().length, 1)
+  killed.shard.journal.close()
+
+  const second = version('2', [])
+  const without = await createRuntime({ actors: [second], path, logger })
+  await without.actor(second, 'another').ask({ type: 'GO' }, { until: s => s.value === 'told' })
+  await without.stop()
+  assert.deepEqual(warnings, [
+    "active actors run a version that is missing, and are suspended at their next command: list it under 'previous', or upgrade them",
+    "commands wait for a version that is not registered: list it under 'previous' in the definition",
+  ])
+
+  const both = version('2', [first])
+  const runtime = await createRuntime({ actors: [both], path, logger })
+  await runtime.actor(both, 'f').waitFor(s => s.value === 'told')
+  await runtime.stop()
+  assert.equal(warnings.length, 2, 'with both versions there is nothing to warn of')
+  const journal = openJournal({ path, readOnly: true })
+  assert.deepEqual([journal.pending(), journal.deadLetters(undefined, 10)], [[], []])
+  journal.close()
+})

@@ -10,12 +10,8 @@ import {
   deadLetters,
   engineFixture,
 } from '#test/support/engine-fixture.js'
-import { BOTH_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 
-const counterUnder = perNames(names =>
-  names.defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) }),
-)
-const counter = counterUnder(NEW_NAMES)
+const counter = defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 
 test('a full inbox refuses with Overloaded, applies accepted commands, then accepts again', async () => {
   await using rt = await engineFixture([counter], { inboxCommandsMax: 10 })
@@ -43,27 +39,26 @@ const shouter = setup({ types: { events: {} as { type: 'SHOUT'; times: number } 
   },
 })
 
-for (const names of BOTH_NAMES)
-  test(`a step that sends more than pendingCommandsMax fails entirely; the actor stays active (${names.label})`, async () => {
-    const definition = names.defineMachine({ machine: shouter, version: '1', create: () => undefined })
-    await using rt = await engineFixture([definition, counterUnder(names)], { pendingCommandsMax: 10 })
-    const s = rt.actor(definition, 's')
-    await assert.rejects(s.send({ type: 'SHOUT', times: 11 }), error => {
-      assert.ok(error instanceof StepFailedError)
-      assert.match(
-        error.message,
-        /shouter\/s failed on entry 2: the queue of commands sent by actors is full: 10/,
-      )
-      return true
-    })
-    assert.equal(deadLetters(rt).length, names.isDeprecated ? 1 : 0)
-    assert.equal(await rt.actor(counterUnder(names), 'c-0').getSnapshot(), undefined)
-    await s.send({ type: 'SHOUT', times: 10 })
-    await rt.advance(0)
-    for (let n = 0; n < 10; n++)
-      assert.equal((await rt.actor(counterUnder(names), `c-${n}`).getSnapshot())?.context.n, 1, `c-${n}`)
-    assertReplays(rt)
+test('a step that sends more than pendingCommandsMax fails entirely; the actor stays active', async () => {
+  const definition = defineMachine({ machine: shouter, version: '1', create: () => undefined })
+  await using rt = await engineFixture([definition, counter], { pendingCommandsMax: 10 })
+  const s = rt.actor(definition, 's')
+  await assert.rejects(s.send({ type: 'SHOUT', times: 11 }), error => {
+    assert.ok(error instanceof StepFailedError)
+    assert.match(
+      error.message,
+      /shouter\/s failed on entry 2: the queue of commands sent by actors is full: 10/,
+    )
+    return true
   })
+  assert.equal(deadLetters(rt).length, 0)
+  assert.equal(await rt.actor(counter, 'c-0').getSnapshot(), undefined)
+  await s.send({ type: 'SHOUT', times: 10 })
+  await rt.advance(0)
+  for (let n = 0; n < 10; n++)
+    assert.equal((await rt.actor(counter, `c-${n}`).getSnapshot())?.context.n, 1, `c-${n}`)
+  assertReplays(rt)
+})
 
 test('external commands wait while many actor messages are pending, so no step overflows', async () => {
   const definition = defineMachine({ machine: shouter, version: '1', create: () => undefined })
@@ -97,27 +92,26 @@ const heavy = setup({
   },
 })
 
-for (const names of BOTH_NAMES)
-  test(`a step that sends more than pendingBytesMax fails entirely; the actor stays active (${names.label})`, async () => {
-    const definition = names.defineMachine({ machine: heavy, version: '1', create: () => undefined })
-    await using rt = await engineFixture([definition, counterUnder(names)], { pendingBytesMax: 10_000 })
-    const h = rt.actor(definition, 'h')
-    await assert.rejects(h.send({ type: 'SHOUT', times: 4, bytes: 3_000 }), error => {
-      assert.ok(error instanceof StepFailedError)
-      assert.match(
-        error.message,
-        /heavy\/h failed on entry 2: the queue of commands sent by actors \(bytes\) is full: 10000/,
-      )
-      return true
-    })
-    assert.equal(deadLetters(rt).length, names.isDeprecated ? 1 : 0)
-    await h.send({ type: 'SHOUT', times: 3, bytes: 3_000 })
-    await rt.advance(0)
-    for (let n = 0; n < 3; n++)
-      assert.equal((await rt.actor(counterUnder(names), `c-${n}`).getSnapshot())?.context.n, 1, `c-${n}`)
-    assert.equal(await rt.actor(counterUnder(names), 'c-3').getSnapshot(), undefined)
-    assertReplays(rt)
+test('a step that sends more than pendingBytesMax fails entirely; the actor stays active', async () => {
+  const definition = defineMachine({ machine: heavy, version: '1', create: () => undefined })
+  await using rt = await engineFixture([definition, counter], { pendingBytesMax: 10_000 })
+  const h = rt.actor(definition, 'h')
+  await assert.rejects(h.send({ type: 'SHOUT', times: 4, bytes: 3_000 }), error => {
+    assert.ok(error instanceof StepFailedError)
+    assert.match(
+      error.message,
+      /heavy\/h failed on entry 2: the queue of commands sent by actors \(bytes\) is full: 10000/,
+    )
+    return true
   })
+  assert.equal(deadLetters(rt).length, 0)
+  await h.send({ type: 'SHOUT', times: 3, bytes: 3_000 })
+  await rt.advance(0)
+  for (let n = 0; n < 3; n++)
+    assert.equal((await rt.actor(counter, `c-${n}`).getSnapshot())?.context.n, 1, `c-${n}`)
+  assert.equal(await rt.actor(counter, 'c-3').getSnapshot(), undefined)
+  assertReplays(rt)
+})
 
 test('external commands wait while many bytes are pending, and a full inbox refuses them', async () => {
   const definition = defineMachine({ machine: heavy, version: '1', create: () => undefined })

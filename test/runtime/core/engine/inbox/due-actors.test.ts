@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, cancel, raise, sendTo, setup } from 'xstate'
-import { ref } from '#runtime/index.js'
+import { defineMachine, ref } from '#runtime/index.js'
 import { counterMachine } from '#test/support/engine-counter.js'
 import {
   assertReplays,
@@ -11,7 +11,6 @@ import {
   historyOf,
   suspendedBy,
 } from '#test/support/engine-fixture.js'
-import { BOTH_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 
 type Rung = { type: 'RING'; what: string }
 type BellEvent =
@@ -58,22 +57,16 @@ const bellMachine = setup({
   },
   states: { first: { after: { 1000: 'second' } }, second: { after: { 1000: 'third' } }, third: {} },
 })
-const bellUnder = perNames(names =>
-  names.defineMachine({ machine: bellMachine, version: '1', create: () => undefined }),
-)
-const bell = bellUnder(NEW_NAMES)
-const counterUnder = perNames(names =>
-  names.defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) }),
-)
-const counter = counterUnder(NEW_NAMES)
+const bell = defineMachine({ machine: bellMachine, version: '1', create: () => undefined })
+const counter = defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 
-async function bellFixture(limits = {}, names = NEW_NAMES) {
-  const rt = await engineFixture([bellUnder(names), counterUnder(names)], limits)
-  const b = rt.actor(bellUnder(names), 'b')
+async function bellFixture(limits = {}) {
+  const rt = await engineFixture([bell, counter], limits)
+  const b = rt.actor(bell, 'b')
   await b.start(undefined)
   const t0 = rt.clock.now()
   const rung = async (key = 'b') => {
-    const found = (await rt.actor(bellUnder(names), key).getSnapshot())?.context.rung ?? []
+    const found = (await rt.actor(bell, key).getSnapshot())?.context.rung ?? []
     return found.map(one => {
       const [what, at] = one.split('@')
       return [what, Number(at) - (t0 % 1e9)]
@@ -174,25 +167,17 @@ suite('timers', () => {
     assert.equal(await rt.actor(bell, 'other').getSnapshot(), undefined)
   })
 
-  for (const names of BOTH_NAMES)
-    test(`whose step throws ${names.isDeprecated ? 'fire once and leave a dead letter; the actor stays active' : 'suspend the actor, whose later timers wait'} (${names.label})`, async () => {
-      const { rt, b, rung } = await bellFixture({}, names)
-      await using _ = rt
-      await b.send({ type: 'BREAK_LATER', ms: 100 })
-      await b.send({ type: 'SET', ms: 200, what: 'fine' })
-      await rt.advance(150)
-      await rt.crash()
-      await rt.advance(10_000)
-      if (names.isDeprecated) {
-        assert.deepEqual(await rung(), [['fine', 200]])
-        assert.deepEqual(
-          deadLetters(rt).map(one => [one.command.kind, one.error.message]),
-          [['timer', 'broken bell']],
-        )
-        assert.equal((await historyOf(b)).filter(one => one.outcome === 'failed').length, 1)
-      } else assert.deepEqual([await rung(), deadLetters(rt), suspendedBy(rt, b.id)], [[], [], 'broken bell'])
-      assertReplays(rt)
-    })
+  test(`whose step throws ${'suspend the actor, whose later timers wait'}`, async () => {
+    const { rt, b, rung } = await bellFixture({})
+    await using _ = rt
+    await b.send({ type: 'BREAK_LATER', ms: 100 })
+    await b.send({ type: 'SET', ms: 200, what: 'fine' })
+    await rt.advance(150)
+    await rt.crash()
+    await rt.advance(10_000)
+    assert.deepEqual([await rung(), deadLetters(rt), suspendedBy(rt, b.id)], [[], [], 'broken bell'])
+    assertReplays(rt)
+  })
 
   test('all fire at their own time when the clock advances in one large jump', async () => {
     const { rt, b, rung } = await bellFixture()

@@ -1,4 +1,5 @@
 /** Dead letters stay within their limits, and none is dropped that an actor needs. */
+
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
@@ -7,6 +8,7 @@ import { assign, createMachine } from 'xstate'
 import type { Limits } from '#actors/limits/limits.js'
 import { IS_RARE_LETTER } from '#journal/sqlite/tables/schema.js'
 import { lettersExpireAt } from '#runtime/core/engine/maintenance/dead-letter-ages.js'
+import { defineMachine } from '#runtime/index.js'
 
 import { isSoak, slowTest } from '#test/support/effort.js'
 import {
@@ -16,7 +18,6 @@ import {
   engineFixture,
   sendUnawaited,
 } from '#test/support/engine-fixture.js'
-import { BOTH_NAMES, DEPRECATED_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 
 const DAY_MS = 86_400_000
 const fail = {
@@ -24,39 +25,36 @@ const fail = {
     throw new RangeError('no')
   }),
 }
-const failingUnder = perNames(names =>
-  names.defineMachine({
-    type: 'failing',
-    create: () => undefined,
-    machine: createMachine({
-      initial: 'idle',
-      on: { FAIL: fail },
-      states: {
-        idle: { on: { WAIT: 'waiting' } },
-        waiting: { after: { 1000: fail }, on: { LEAVE: 'idle' } },
-      },
-    }),
+const failingUnder = defineMachine({
+  type: 'failing',
+  create: () => undefined,
+  machine: createMachine({
+    initial: 'idle',
+    on: { FAIL: fail },
+    states: {
+      idle: { on: { WAIT: 'waiting' } },
+      waiting: { after: { 1000: fail }, on: { LEAVE: 'idle' } },
+    },
   }),
-)
+})
 
-async function fixture(t: TestContext, limits: Partial<Limits>, names = NEW_NAMES) {
+async function fixture(t: TestContext, limits: Partial<Limits>) {
   const logged = { made: 0, dropped: 0, lines: 0 }
   const warn = ({ causes }: { causes?: { RangeError: number } }, message: string) => {
     if (causes === undefined) return
     logged[message.includes('dropped') ? 'dropped' : 'made'] += causes.RangeError
     logged.lines++
   }
-  const runtime = await engineFixture([failingUnder(names)], limits, {
+  const runtime = await engineFixture([failingUnder], limits, {
     warn,
     error: (_, message) => assert.fail(message),
   })
   t.after(() => runtime.stop())
-  const actor = runtime.actor(failingUnder(names), 'a')
+  const actor = runtime.actor(failingUnder, 'a')
   let sent = 0
   const send = async (count: number, text = '') => {
     const events = Array.from({ length: count }, () => ({ type: 'FAIL', n: ++sent, text }))
-    if (names.isDeprecated) await Promise.allSettled(events.map(event => actor.send(event)))
-    else await Promise.all(events.map(event => sendUnawaited(runtime.engine, actor.id, event)))
+    await Promise.all(events.map(event => sendUnawaited(runtime.engine, actor.id, event)))
     await runtime.advance(0)
   }
   const kept = () =>
@@ -64,38 +62,35 @@ async function fixture(t: TestContext, limits: Partial<Limits>, names = NEW_NAME
   return { runtime, actor, send, kept, logged }
 }
 
-for (const names of BOTH_NAMES)
-  test(`the newest letters stay, also across a crash, and the log counts by cause (${names.label})`, async t => {
-    const { runtime, send, kept, logged } = await fixture(t, { deadLettersMax: 3 }, names)
-    await send(300)
-    assert.deepEqual(kept(), [298, 299, 300])
-    await runtime.advance(10_000)
-    assert.deepEqual(logged, { made: 300, dropped: 297, lines: 2 })
-    await runtime.crash()
-    await send(1)
-    assert.deepEqual(kept(), [299, 300, 301])
-    assertReplays(runtime)
-  })
+test('the newest letters stay, also across a crash, and the log counts by cause', async t => {
+  const { runtime, send, kept, logged } = await fixture(t, { deadLettersMax: 3 })
+  await send(300)
+  assert.deepEqual(kept(), [298, 299, 300])
+  await runtime.advance(10_000)
+  assert.deepEqual(logged, { made: 300, dropped: 297, lines: 2 })
+  await runtime.crash()
+  await send(1)
+  assert.deepEqual(kept(), [299, 300, 301])
+  assertReplays(runtime)
+})
 
-for (const names of BOTH_NAMES)
-  test(`large letters are limited by their bytes (${names.label})`, async t => {
-    const { send, kept } = await fixture(t, { deadLetterBytesMax: 25_000 }, names)
-    await send(5, 'x'.repeat(10_000))
-    assert.deepEqual(kept(), [4, 5])
-  })
+test('large letters are limited by their bytes', async t => {
+  const { send, kept } = await fixture(t, { deadLetterBytesMax: 25_000 })
+  await send(5, 'x'.repeat(10_000))
+  assert.deepEqual(kept(), [4, 5])
+})
 
-for (const names of BOTH_NAMES)
-  test(`a letter is dropped after 30 days, although nothing else happens (${names.label})`, async t => {
-    const { runtime, send, kept } = await fixture(t, {}, names)
-    await send(1)
-    await runtime.advance(20 * DAY_MS)
-    await send(1)
-    await runtime.crash()
-    await runtime.advance(10 * DAY_MS - 1)
-    assert.deepEqual(kept(), [1, 2])
-    await runtime.advance(1)
-    assert.deepEqual(kept(), [2])
-  })
+test('a letter is dropped after 30 days, although nothing else happens', async t => {
+  const { runtime, send, kept } = await fixture(t, {})
+  await send(1)
+  await runtime.advance(20 * DAY_MS)
+  await send(1)
+  await runtime.crash()
+  await runtime.advance(10 * DAY_MS - 1)
+  assert.deepEqual(kept(), [1, 2])
+  await runtime.advance(1)
+  assert.deepEqual(kept(), [2])
+})
 
 test('a failed timer stays as long as its actor waits for it (deprecated names)', async t => {
   const { runtime, actor, send, kept } = await fixture(t, { deadLettersMax: 1 }, DEPRECATED_NAMES)
@@ -124,27 +119,22 @@ test('letters of a release without limits stay for 30 days after the upgrade (de
   assert.deepEqual(kept(), [4, 5])
 })
 
-for (const names of BOTH_NAMES)
-  test(`without a limit of the user, only unreadable messages are limited by number and bytes (${names.label})`, async t => {
-    const { runtime, send, kept } = await fixture(
-      t,
-      {
-        unreadableLettersMax: 2,
-        unreadableLetterBytesMax: 5_000,
-      },
-      names,
-    )
-    const sendUnreadable = async (n: number) => {
-      const event = { type: '$unreadable', n }
-      runtime.engine.shard.host.submit({ kind: 'message', commandId: `${n}`, target: 'nothing/x', event })
-      await runtime.advance(1000)
-    }
-    await send(3, 'x'.repeat(10_000))
-    for (const n of [-1, -2, -3]) await sendUnreadable(n)
-    await runtime.crash()
-    await sendUnreadable(-4)
-    assert.deepEqual(kept(), [1, 2, 3, -3, -4])
+test('without a limit of the user, only unreadable messages are limited by number and bytes', async t => {
+  const { runtime, send, kept } = await fixture(t, {
+    unreadableLettersMax: 2,
+    unreadableLetterBytesMax: 5_000,
   })
+  const sendUnreadable = async (n: number) => {
+    const event = { type: '$unreadable', n }
+    runtime.engine.shard.host.submit({ kind: 'message', commandId: `${n}`, target: 'nothing/x', event })
+    await runtime.advance(1000)
+  }
+  await send(3, 'x'.repeat(10_000))
+  for (const n of [-1, -2, -3]) await sendUnreadable(n)
+  await runtime.crash()
+  await sendUnreadable(-4)
+  assert.deepEqual(kept(), [1, 2, 3, -3, -4])
+})
 
 slowTest('many letters stay, a start reads few of them, and all expire', async t => {
   // They are more than the limit of unreadable messages, which only the soak leaves at its default.
@@ -169,22 +159,21 @@ slowTest('many letters stay, a start reads few of them, and all expire', async t
   assert.equal(journal().countDeadLetters(), 0)
 })
 
-for (const names of BOTH_NAMES)
-  test(`doctor warns a week before a letter is dropped, also from the files alone (${names.label})`, async t => {
-    const { runtime, actor, send } = await fixture(t, { deadLetterAgeMsMax: 10 * DAY_MS }, names)
-    const { service } = runtime.engine
-    const warnings = async () =>
-      (await service.api.doctor()).filter(({ about }) => about === 'old dead letters')
-    // Its letter is awaited, and so is not dropped. Under the new names a failed timer leaves no letter.
-    if (names.isDeprecated) await actor.send({ type: 'WAIT' })
-    await runtime.advance(DAY_MS)
-    await send(1)
-    const expiresAt = service.clock.now() + 10 * DAY_MS
-    await runtime.advance(3 * DAY_MS - 1)
-    assert.deepEqual(await warnings(), [])
-    await runtime.advance(1)
-    assert.match((await warnings())[0]!.found, new RegExp(new Date(expiresAt).toISOString()))
-    assert.equal(lettersExpireAt(service.journal, service.clock.now()), expiresAt)
-    await runtime.advance(7 * DAY_MS)
-    assert.deepEqual(await warnings(), [])
-  })
+test('doctor warns a week before a letter is dropped, also from the files alone', async t => {
+  const { runtime, actor, send } = await fixture(t, { deadLetterAgeMsMax: 10 * DAY_MS })
+  const { service } = runtime.engine
+  const warnings = async () =>
+    (await service.api.doctor()).filter(({ about }) => about === 'old dead letters')
+  // Its letter is awaited, and so is not dropped. Under the new names a failed timer leaves no letter.
+
+  await runtime.advance(DAY_MS)
+  await send(1)
+  const expiresAt = service.clock.now() + 10 * DAY_MS
+  await runtime.advance(3 * DAY_MS - 1)
+  assert.deepEqual(await warnings(), [])
+  await runtime.advance(1)
+  assert.match((await warnings())[0]!.found, new RegExp(new Date(expiresAt).toISOString()))
+  assert.equal(lettersExpireAt(service.journal, service.clock.now()), expiresAt)
+  await runtime.advance(7 * DAY_MS)
+  assert.deepEqual(await warnings(), [])
+})

@@ -7,13 +7,13 @@ import {
   type ActivityArguments,
   type ActorErrorReport,
   activity,
+  defineMachine,
   defineWorkflow,
   type RuntimeOptions,
   ref,
 } from '#runtime/index.js'
 import { type VirtualTimeOptions, VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { assertReplays, gate, listeningLogger } from '#test/support/engine-fixture.js'
-import { BOTH_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 import { ownServices } from '#test/support/own-services.js'
 import { queuedJob, startJobs } from '#test/support/queued-job.js'
 
@@ -197,89 +197,81 @@ const charge = activity(
   { retry: { attempts: 2 } },
 )
 const explode = (): never => assert.fail('bad code')
-const shopUnder = perNames(names =>
-  names.defineMachine({
-    type: 'shop',
-    version: '1',
-    machine: setup({ actors: { charge }, actions: { explode } }).createMachine({
-      initial: 'open',
-      states: {
-        open: {
-          on: {
-            PAY: 'charging',
-            PAY_BADLY: 'chargingBadly',
-            BREAK: { actions: assign(explode) },
-            ACT: { actions: 'explode' },
-            TELL: { actions: sendTo(ref('nobody', 'n-1'), { type: 'HELLO' }) },
-          },
+const shop = defineMachine({
+  type: 'shop',
+  version: '1',
+  machine: setup({ actors: { charge }, actions: { explode } }).createMachine({
+    initial: 'open',
+    states: {
+      open: {
+        on: {
+          PAY: 'charging',
+          PAY_BADLY: 'chargingBadly',
+          BREAK: { actions: assign(explode) },
+          ACT: { actions: 'explode' },
+          TELL: { actions: sendTo(ref('nobody', 'n-1'), { type: 'HELLO' }) },
         },
-        charging: { invoke: { src: 'charge' } },
-        chargingBadly: { invoke: { src: 'charge', onError: { actions: assign(explode) } } },
       },
-    }),
+      charging: { invoke: { src: 'charge' } },
+      chargingBadly: { invoke: { src: 'charge', onError: { actions: assign(explode) } } },
+    },
   }),
-)
-const shop = shopUnder(NEW_NAMES)
+})
 
-for (const names of BOTH_NAMES)
-  test(`onActorError gets each failure once, after its commit and not again after a crash (${names.label})`, async t => {
-    const reports: ActorErrorReport[] = []
-    const durable: boolean[] = []
-    const rt = fixture(t, {
-      actors: [shopUnder(names)],
-      onActorError: report => {
-        reports.push(report)
-        durable.push((rt.engine.shard.journal.read(report.actor.id)?.record.seq ?? 0) >= (report.seq ?? 0))
-      },
-    })
-    const handle = rt.actor(shopUnder(names), 's-1')
-    await handle.start(undefined)
-    await assert.rejects(handle.send({ type: 'BREAK' }), { code: 'StepFailed' })
-    for (const type of ['ACT', 'TELL', 'PAY']) await handle.send({ type })
-    await rt.advance(1_000)
-    await rt.crash()
-    await handle.getSnapshot({ atSeq: 6 })
-    await rt.advance(1_000)
-    assertReplays(rt)
-    assert.deepEqual(
-      reports.map(({ kind, actor, event, activity, action, attempt }) =>
-        [kind, actor.id, activity ?? action ?? event, attempt].join(' ').trim(),
-      ),
-      [
-        names.isDeprecated ? 'deadLetter shop/s-1 BREAK' : 'refusal shop/s-1 BREAK',
-        'action shop/s-1 explode',
-        'deadLetter nobody/n-1 HELLO',
-        'attempt shop/s-1 charge 1',
-        'activity shop/s-1 charge 2',
-        'actor shop/s-1 $result',
-      ],
-    )
-    assert.ok(durable.every(Boolean))
-    const { error } = reports[4]!
-    assert.ok(error instanceof Error)
-    assert.deepEqual({ ...error }, { code: 'Declined' })
-    assert.deepEqual([error.name, (error.cause as Error).message], ['RangeError', '402'])
-    assert.match(error.stack!, /hooks\.test/)
+test('onActorError gets each failure once, after its commit and not again after a crash', async t => {
+  const reports: ActorErrorReport[] = []
+  const durable: boolean[] = []
+  const rt = fixture(t, {
+    actors: [shop],
+    onActorError: report => {
+      reports.push(report)
+      durable.push((rt.engine.shard.journal.read(report.actor.id)?.record.seq ?? 0) >= (report.seq ?? 0))
+    },
   })
+  const handle = rt.actor(shop, 's-1')
+  await handle.start(undefined)
+  await assert.rejects(handle.send({ type: 'BREAK' }), { code: 'StepFailed' })
+  for (const type of ['ACT', 'TELL', 'PAY']) await handle.send({ type })
+  await rt.advance(1_000)
+  await rt.crash()
+  await handle.getSnapshot({ atSeq: 6 })
+  await rt.advance(1_000)
+  assertReplays(rt)
+  assert.deepEqual(
+    reports.map(({ kind, actor, event, activity, action, attempt }) =>
+      [kind, actor.id, activity ?? action ?? event, attempt].join(' ').trim(),
+    ),
+    [
+      'refusal shop/s-1 BREAK',
+      'action shop/s-1 explode',
+      'deadLetter nobody/n-1 HELLO',
+      'attempt shop/s-1 charge 1',
+      'activity shop/s-1 charge 2',
+      'actor shop/s-1 $result',
+    ],
+  )
+  assert.ok(durable.every(Boolean))
+  const { error } = reports[4]!
+  assert.ok(error instanceof Error)
+  assert.deepEqual({ ...error }, { code: 'Declined' })
+  assert.deepEqual([error.name, (error.cause as Error).message], ['RangeError', '402'])
+  assert.match(error.stack!, /hooks\.test/)
+})
 
-for (const names of BOTH_NAMES)
-  test(`a hook that throws or rejects harms nothing; an error that the code throws on is still reported (${names.label})`, async t => {
-    const logger = listeningLogger()
-    const kinds: string[] = []
-    const onActorError = ({ kind }: ActorErrorReport) =>
-      kinds.push(kind) % 2 === 0 ? Promise.reject(new Error('down')) : assert.fail('down')
-    const rt = fixture(t, { actors: [shopUnder(names)], onActorError, logger })
-    const handle = rt.actor(shopUnder(names), 's-1')
-    await handle.start(undefined)
-    await handle.send({ type: 'PAY_BADLY' })
-    await rt.advance(1_000)
-    assert.equal((await handle.getSnapshot())?.status, names.isDeprecated ? 'error' : 'active')
-    assert.deepEqual(
-      kinds,
-      names.isDeprecated ? ['attempt', 'activity', 'deadLetter', 'actor'] : ['attempt', 'suspended'],
-    )
-    assert.equal(logger.logged.filter(line => line.includes('onActorError threw')).length, kinds.length)
-  })
+test('a hook that throws or rejects harms nothing; an error that the code throws on is still reported', async t => {
+  const logger = listeningLogger()
+  const kinds: string[] = []
+  const onActorError = ({ kind }: ActorErrorReport) =>
+    kinds.push(kind) % 2 === 0 ? Promise.reject(new Error('down')) : assert.fail('down')
+  const rt = fixture(t, { actors: [shop], onActorError, logger })
+  const handle = rt.actor(shop, 's-1')
+  await handle.start(undefined)
+  await handle.send({ type: 'PAY_BADLY' })
+  await rt.advance(1_000)
+  assert.equal((await handle.getSnapshot())?.status, 'active')
+  assert.deepEqual(kinds, ['attempt', 'suspended'])
+  assert.equal(logger.logged.filter(line => line.includes('onActorError threw')).length, kinds.length)
+})
 
 test('hooks of the wrong type are refused', t => {
   for (const [hooks, message] of [

@@ -16,7 +16,7 @@ import type { Loss } from '#actors/model/commit.js'
 import { CURRENT_FORMAT } from '#actors/model/formats.js'
 import type { Journal } from '#actors/ports/journal.js'
 import { itemsOf } from '#actors/util/shared-list.js'
-import { activity, each } from '#machines/index.js'
+import { activity, defineMachine, each } from '#machines/index.js'
 import { LostAttempts } from '#runtime/core/engine/recovery/lost-attempts.js'
 import { PendingWorkScan } from '#runtime/core/engine/recovery/pending-work-scan.js'
 import type { ActorInstance } from '#runtime/core/engine/step/actor-instance.js'
@@ -24,11 +24,10 @@ import { applyCommand } from '#runtime/core/engine/step/apply-command.js'
 import { Bindings } from '#runtime/core/engine/step/bindings.js'
 import type { ActorWork } from '#runtime/core/engine/step/crash-counts.js'
 import { runs } from '#test/support/effort.js'
-import { DEPRECATED_NAMES, NEW_NAMES } from '#test/support/names.js'
 
 const run = () => new Promise<never>(() => {})
 
-function jobOf(id: string, options: Parameters<typeof activity>[1], names = NEW_NAMES) {
+function jobOf(id: string, options: Parameters<typeof activity>[1]) {
   const work = activity<unknown, unknown>(run, options)
   const machine = setup({ actors: { work, many: each(work) } }).createMachine({
     id,
@@ -45,7 +44,7 @@ function jobOf(id: string, options: Parameters<typeof activity>[1], names = NEW_
       failed: { on: { POKE: {}, AGAIN: 'working' } },
     },
   })
-  return names.defineMachine({ machine, version: '1' })
+  return defineMachine({ machine, version: '1' })
 }
 
 const bindings = new Bindings([

@@ -17,7 +17,6 @@ import {
   type RuntimeOptions,
 } from '#runtime/index.js'
 import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { DEPRECATED_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 
 const nothing = async () => {}
 const chargeCard = activity(nothing, { queue: 'payments' })
@@ -25,24 +24,19 @@ const parcel = setup({ actors: { printLabel: fromPromise(nothing) } }).createMac
   id: 'parcel',
   invoke: { src: 'printLabel' },
 })
-const beforeUnder = perNames(names =>
-  names.defineWorkflow({
-    type: 'order',
-    version: '1',
-    actors: { sendFax: activity(nothing) },
-    *run() {},
-  }),
-)
-const orderUnder = perNames(names =>
-  names.defineWorkflow({
-    type: 'order',
-    version: '2',
-    previous: [beforeUnder(names)],
-    actors: { chargeCard, parcel, notifyAll: each(activity(nothing)), stock: asks('stock', 'left') },
-    *run() {},
-  }),
-)
-const order = orderUnder(NEW_NAMES)
+const beforeUnder = defineWorkflow({
+  type: 'order',
+  version: '1',
+  actors: { sendFax: activity(nothing) },
+  *run() {},
+})
+const order = defineWorkflow({
+  type: 'order',
+  version: '2',
+  previous: [beforeUnder],
+  actors: { chargeCard, parcel, notifyAll: each(activity(nothing)), stock: asks('stock', 'left') },
+  *run() {},
+})
 const inline = defineMachine({ machine: createMachine({ id: 'inline', invoke: { src: activity(nothing) } }) })
 
 function logged() {
@@ -71,7 +65,7 @@ test('activities of children, older versions, an each and an inline invoke can b
 
 test('a replacement that would replace nothing is refused (deprecated names)', async () => {
   const replacing = (activities: object) =>
-    createTestRuntime({ actors: [orderUnder(DEPRECATED_NAMES)], activities: activities as never })
+    createTestRuntime({ actors: [order(DEPRECATED_NAMES)], activities: activities as never })
   await assert.rejects(replacing({ charge: nothing }), {
     code: 'InvalidDefinition',
     message: /^activities\.charge replaces nothing.*expected one of 'chargeCard', /,
@@ -83,7 +77,7 @@ test('a replacement that would replace nothing is refused (deprecated names)', a
 
 test('the calls of a misspelled activity are not an empty list (deprecated names)', async () => {
   const logger = logged()
-  await using runtime = await createTestRuntime({ actors: [orderUnder(DEPRECATED_NAMES)], logger })
+  await using runtime = await createTestRuntime({ actors: [order(DEPRECATED_NAMES)], logger })
   assert.deepEqual(runtime.calls('chargeCard'), [])
   assert.throws(() => runtime.calls('chargeCrad'), /did you mean 'chargeCard'/)
   runtime.calls('refund')

@@ -13,7 +13,6 @@ import {
   suspendedBy,
 } from '#test/support/engine-fixture.js'
 import type { RecordedError } from '#test/support/engine-worker.js'
-import { BOTH_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 
 type KidEvent =
   { type: 'TELL'; what: string } | { type: 'END' } | { type: 'BREAK' } | { type: 'FAIL' } | { type: 'WAIT' }
@@ -131,11 +130,10 @@ const parentMachine = setup({
     over: { type: 'final' },
   },
 })
-const parentUnder = perNames(names => names.defineMachine({ machine: parentMachine, version: '1' }))
-const parent = parentUnder(NEW_NAMES)
+const parent = defineMachine({ machine: parentMachine, version: '1' })
 
-async function raised(rt: VirtualTimeRuntime, name = 'ann', names = NEW_NAMES) {
-  const p = rt.actor(parentUnder(names), 'p')
+async function raised(rt: VirtualTimeRuntime, name = 'ann') {
+  const p = rt.actor(parent, 'p')
   await p.start({ name })
   await rt.advance(0)
   const tell = async (event: KidEvent) => {
@@ -148,7 +146,7 @@ async function raised(rt: VirtualTimeRuntime, name = 'ann', names = NEW_NAMES) {
 
 for (const commitCommandsMax of [512, 1])
   suite(`an invoked machine, in batches of ${commitCommandsMax}`, () => {
-    const fixture = (names = NEW_NAMES) => engineFixture([parentUnder(names)], { commitCommandsMax })
+    const fixture = () => engineFixture([parent], { commitCommandsMax })
 
     test('exchanges messages with its parent, ends with an output, and has its own history', async () => {
       await using rt = await fixture()
@@ -215,19 +213,15 @@ for (const commitCommandsMax of [512, 1])
       assertReplays(rt)
     })
 
-    for (const names of BOTH_NAMES)
-      test(`that throws while it starts ${names.isDeprecated ? 'is an error in' : 'suspends'} its parent (${names.label})`, async () => {
-        await using rt = await fixture(names)
-        const { p } = await raised(rt, 'startFailed', names)
-        const { value, context } = (await p.getSnapshot())!
-        assert.deepEqual(
-          [value, context.error?.message],
-          names.isDeprecated ? ['sad', 'never was'] : ['raising', undefined],
-        )
-        assert.equal(suspendedBy(rt, p.id), names.isDeprecated ? undefined : 'never was')
-        assert.equal(entriesAt(rt, 'parent/p/kid').length, 0)
-        assertReplays(rt)
-      })
+    test(`that throws while it starts ${'suspends'} its parent`, async () => {
+      await using rt = await fixture()
+      const { p } = await raised(rt, 'startFailed')
+      const { value, context } = (await p.getSnapshot())!
+      assert.deepEqual([value, context.error?.message], ['raising', undefined])
+      assert.equal(suspendedBy(rt, p.id), 'never was')
+      assert.equal(entriesAt(rt, 'parent/p/kid').length, 0)
+      assertReplays(rt)
+    })
 
     test('stops when its root is terminated', async () => {
       await using rt = await fixture()

@@ -7,7 +7,7 @@ import type { Command } from '#actors/model/command.js'
 import type { ActorInstance } from '#runtime/core/engine/step/actor-instance.js'
 import { applyCommand } from '#runtime/core/engine/step/apply-command.js'
 import { Bindings } from '#runtime/core/engine/step/bindings.js'
-import { type ActivityArguments, activity, defineStore, defineWorkflow, workflow } from '#runtime/index.js'
+import { type ActivityArguments, activity, defineStore, defineWorkflow } from '#runtime/index.js'
 import { assertReplays, engineFixture, gate } from '#test/support/engine-fixture.js'
 import { HOUR, startOld } from '#test/support/versioned-orders.js'
 
@@ -296,7 +296,7 @@ test('a delayed event of a store passes the new schema too', async () => {
 suite('a workflow that ran in format 5', () => {
   const shared = { type: 'order', actors: { charge: activity(async (_: ActivityArguments<number>) => {}) } }
   const events = { PAY: z.object({}), GIFT: z.object({}), NEXT: z.object({}) }
-  const v1 = workflow({
+  const v1 = defineWorkflow({
     ...shared,
     version: '1',
     events,
@@ -309,7 +309,7 @@ suite('a workflow that ran in format 5', () => {
 
   /** The workflow while it charges, with a further payment in its mailbox. */
   function charging(cents: number, awaited: 'PAY' | 'GIFT', options: object = {}) {
-    const v2 = workflow({
+    const v2 = defineWorkflow({
       ...shared,
       version: '2',
       previous: [v1],

@@ -2,26 +2,21 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
 import type { Limits } from '#actors/limits/limits.js'
-import { type ActivityOptions, activity } from '#machines/index.js'
+import { type ActivityOptions, activity, defineMachine } from '#machines/index.js'
 import { assertReplays, crashFor, engineFixture, suspendedBy } from '#test/support/engine-fixture.js'
 import { workerOf } from '#test/support/engine-worker.js'
-import { BOTH_NAMES, NEW_NAMES } from '#test/support/names.js'
 
 /** A worker that hands every attempt to an external party, and records its token and `lastHeartbeat`. */
-async function fixture(options: ActivityOptions = {}, limits: Partial<Limits> = {}, names = NEW_NAMES) {
+async function fixture(options: ActivityOptions = {}, limits: Partial<Limits> = {}) {
   const tokens: string[] = []
   const lasts: unknown[] = []
   let aborted = 0
-  const worker = workerOf(
-    async ({ token, elsewhere, lastHeartbeat, signal }) => {
-      tokens.push(token)
-      lasts.push(lastHeartbeat)
-      signal.addEventListener('abort', () => aborted++)
-      return elsewhere()
-    },
-    options,
-    names,
-  )
+  const worker = workerOf(async ({ token, elsewhere, lastHeartbeat, signal }) => {
+    tokens.push(token)
+    lasts.push(lastHeartbeat)
+    signal.addEventListener('abort', () => aborted++)
+    return elsewhere()
+  }, options)
   const rt = await engineFixture([worker], limits)
   const w = rt.actor(worker, 'w')
   await w.start({})
@@ -69,27 +64,23 @@ suite('an attempt that is completed externally', () => {
     await rt.stop()
   })
 
-  for (const names of BOTH_NAMES)
-    test(`can fail with a cause and with retryAfterMs (${names.label})`, async () => {
-      const { rt, w, api, tokens } = await fixture({ retry: { attempts: 2, initialMs: 1 } }, {}, names)
-      const error = { message: 'no', cause: { message: 'busy', code: 429 } }
-      const badly = api.complete({ token: tokens[0]!, error: { message: 'no', retryAfterMs: Number.NaN } })
-      await assert.rejects(badly, { code: 'InvalidEvent', message: /retryAfterMs/ })
-      await api.complete({ token: tokens[0]!, error: { ...error, retryAfterMs: 5_000 } })
-      await rt.advance(4_999)
-      assert.equal(tokens.length, 1)
-      await rt.advance(1)
-      await api.complete({ token: tokens[1]!, error })
-      const seen = (await w.getSnapshot())!.context.error
-      const cause = { name: 'Error', message: 'busy', code: '429' }
-      if (names.isDeprecated) assert.deepEqual({ ...seen }, { name: 'Error', message: 'no', cause })
-      else {
-        assert.ok(seen instanceof Error && seen.cause instanceof Error)
-        assert.deepEqual([seen.message, seen.cause.message], ['no', 'busy'])
-      }
-      assertReplays(rt)
-      await rt.stop()
-    })
+  test('can fail with a cause and with retryAfterMs', async () => {
+    const { rt, w, api, tokens } = await fixture({ retry: { attempts: 2, initialMs: 1 } }, {})
+    const error = { message: 'no', cause: { message: 'busy', code: 429 } }
+    const badly = api.complete({ token: tokens[0]!, error: { message: 'no', retryAfterMs: Number.NaN } })
+    await assert.rejects(badly, { code: 'InvalidEvent', message: /retryAfterMs/ })
+    await api.complete({ token: tokens[0]!, error: { ...error, retryAfterMs: 5_000 } })
+    await rt.advance(4_999)
+    assert.equal(tokens.length, 1)
+    await rt.advance(1)
+    await api.complete({ token: tokens[1]!, error })
+    const seen = (await w.getSnapshot())!.context.error
+    const cause = { name: 'Error', message: 'busy', code: '429' }
+    assert.ok(seen instanceof Error && seen.cause instanceof Error)
+    assert.deepEqual([seen.message, seen.cause.message], ['no', 'busy'])
+    assertReplays(rt)
+    await rt.stop()
+  })
 
   test('recognizes a repeated completion only within the window of recent commands', async () => {
     const { rt, w, api, tokens } = await fixture({}, { recentCommandsMax: 2 })
@@ -102,40 +93,36 @@ suite('an attempt that is completed externally', () => {
     await rt.stop()
   })
 
-  for (const names of BOTH_NAMES)
-    test(`repeats the reply to a completion, also if the machine ignored it or threw on it (${names.label})`, async () => {
-      const tokens: string[] = []
-      const actors = {
-        work: activity(async ({ token, elsewhere }) => {
-          tokens.push(token)
-          return elsewhere()
-        }),
-      }
-      const fail = () => {
-        throw new Error('not like this')
-      }
-      const deaf = setup({ actors }).createMachine({ id: 'deaf', invoke: { src: 'work' } })
-      const failing = setup({ actors }).createMachine({
-        id: 'failing',
-        invoke: { src: 'work', onDone: { actions: assign(fail) } },
-      })
-      const definitions = [deaf, failing].map(machine => names.defineMachine({ machine, version: '1' }))
-      const rt = await engineFixture(definitions)
-      for (const one of definitions) await rt.actor(one, 'k').start(undefined)
-      await rt.advance(0)
-      const { api } = rt.engine
-      const [first, second] = tokens.map(token => ({ token, output: 1 }))
-      assert.equal((await api.complete(first!)).duplicate, false)
-      assert.equal((await api.complete(first!)).duplicate, true)
-      for (let n = 0; n < 2; n++)
-        if (names.isDeprecated)
-          await assert.rejects(api.complete(second!), { code: 'StepFailed', message: /not like this/ })
-        else assert.equal((await api.complete(second!)).duplicate, n > 0)
-      assert.equal(suspendedBy(rt, 'failing/k'), names.isDeprecated ? undefined : 'not like this')
-      assert.equal((await api.deadLetters({})).length, names.isDeprecated ? 1 : 0)
-      assertReplays(rt)
-      await rt.stop()
+  test('repeats the reply to a completion, also if the machine ignored it or threw on it', async () => {
+    const tokens: string[] = []
+    const actors = {
+      work: activity(async ({ token, elsewhere }) => {
+        tokens.push(token)
+        return elsewhere()
+      }),
+    }
+    const fail = () => {
+      throw new Error('not like this')
+    }
+    const deaf = setup({ actors }).createMachine({ id: 'deaf', invoke: { src: 'work' } })
+    const failing = setup({ actors }).createMachine({
+      id: 'failing',
+      invoke: { src: 'work', onDone: { actions: assign(fail) } },
     })
+    const definitions = [deaf, failing].map(machine => defineMachine({ machine, version: '1' }))
+    const rt = await engineFixture(definitions)
+    for (const one of definitions) await rt.actor(one, 'k').start(undefined)
+    await rt.advance(0)
+    const { api } = rt.engine
+    const [first, second] = tokens.map(token => ({ token, output: 1 }))
+    assert.equal((await api.complete(first!)).duplicate, false)
+    assert.equal((await api.complete(first!)).duplicate, true)
+    for (let n = 0; n < 2; n++) assert.equal((await api.complete(second!)).duplicate, n > 0)
+    assert.equal(suspendedBy(rt, 'failing/k'), 'not like this')
+    assert.equal((await api.deadLetters({})).length, 0)
+    assertReplays(rt)
+    await rt.stop()
+  })
 
   test('is held once by a suspended actor, also if its repeat was stored before a crash', async () => {
     let token = ''
@@ -150,7 +137,7 @@ suite('an attempt that is completed externally', () => {
       id: 'failing',
       invoke: { src: 'work', onDone: { actions: assign(fail) } },
     })
-    const failing = NEW_NAMES.defineMachine({ machine, version: '1' })
+    const failing = defineMachine({ machine, version: '1' })
     await using rt = await engineFixture([failing])
     await rt.actor(failing, 'k').start(undefined)
     await rt.advance(0)

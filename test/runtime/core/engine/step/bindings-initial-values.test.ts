@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, createMachine } from 'xstate'
-import { defineActor, defineMachine } from '#runtime/index.js'
+import { defineMachine } from '#runtime/index.js'
 import { engineFixture } from '#test/support/engine-fixture.js'
 
 const roomMachine = (createdAt: number, more = {}) =>
@@ -41,11 +41,11 @@ test('after a real edit, the error does not blame the time', async () => {
 })
 
 test('under the deprecated name, the refused start has the same advice', async () => {
-  const first = defineActor({ machine: roomMachine(1), version: '1' })
+  const first = defineMachine({ machine: roomMachine(1), version: '1' })
   await using rt = await engineFixture([first])
   await rt.actor(first, 'r').start(undefined)
   await assert.rejects(
-    async () => rt.deploy({ actors: [defineActor({ machine: roomMachine(2), version: '1' })] }),
+    async () => rt.deploy({ actors: [defineMachine({ machine: roomMachine(2), version: '1' })] }),
     /context\.createdAt changed from 1 to 2.*Make the context a function/,
   )
 })

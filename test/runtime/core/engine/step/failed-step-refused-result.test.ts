@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { activity, asks, defineWorkflow, each, workflow } from '#runtime/index.js'
+import { activity, asks, defineMachine, defineWorkflow, each } from '#runtime/index.js'
 import {
   assertReplays,
   crashFor,
@@ -11,16 +11,13 @@ import {
   historyOf,
   suspendedBy,
 } from '#test/support/engine-fixture.js'
-import { DEPRECATED_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 
-const counterUnder = perNames(names =>
-  names.defineMachine({
-    type: 'counter',
-    machine: setup({}).createMachine({ on: { ADD: {} } }),
-    create: () => undefined,
-    selectors: { text: () => 'not { json' },
-  }),
-)
+const counterUnder = defineMachine({
+  type: 'counter',
+  machine: setup({}).createMachine({ on: { ADD: {} } }),
+  create: () => undefined,
+  selectors: { text: () => 'not { json' },
+})
 
 const actors = {
   activity: activity<string, unknown>(async () => 'not { json'),
@@ -42,12 +39,7 @@ interface Seen {
 }
 
 /** A machine that stays in `asking` until the result arrives, and passes it to `read`, which fails. */
-function readerOf(
-  src: keyof typeof actors,
-  read: (output: unknown) => unknown,
-  onError?: object,
-  names = NEW_NAMES,
-) {
+function readerOf(src: keyof typeof actors, read: (output: unknown) => unknown, onError?: object) {
   const machine = setup({
     types: { context: {} as { answer?: unknown; error?: Seen } },
     actors: { source: actors[src] as typeof actors.activity },
@@ -68,7 +60,7 @@ function readerOf(
       failed: {},
     },
   })
-  return names.defineMachine({ machine, version: '1' })
+  return defineMachine({ machine, version: '1' })
 }
 
 const asJson = (output: unknown) => JSON.parse(String(output)) as unknown
@@ -77,11 +69,11 @@ const toFailed = {
   actions: assign({ error: ({ event }: never) => (event as { error: Seen }).error }),
 }
 
-async function fixture(reader: ReturnType<typeof readerOf>, names = NEW_NAMES) {
+async function fixture(reader: ReturnType<typeof readerOf>) {
   const logged: string[] = []
   const note = (facts: object, message: string) => void logged.push(`${message} ${JSON.stringify(facts)}`)
   const rt = await engineFixture(
-    [reader, counterUnder(names)],
+    [reader, counterUnder],
     { stateBytesMax: 20_000 },
     { warn: note, error: note },
   )
@@ -143,7 +135,7 @@ suite('a result on which the step throws', () => {
 
 test('a workflow with a bug keeps its result as a dead letter until the code is fixed (deprecated names)', async () => {
   let isFixed = false
-  const careless = workflow({
+  const careless = defineWorkflow({
     type: 'careless',
     version: '1',
     actors: { work: actors.activity },

@@ -4,7 +4,6 @@ import { assign, emit, raise, setup } from 'xstate'
 import { PerdureError, StepFailedError } from '#actors/errors/errors.js'
 import { activity, defineMachine } from '#runtime/index.js'
 import { assertReplays, deadLetters, engineFixture, historyOf } from '#test/support/engine-fixture.js'
-import { BOTH_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 
 type Bad =
   | { type: 'THROW_ASSIGN' }
@@ -61,10 +60,7 @@ const machine = setup({
     invokingLarge: { invoke: { src: 'work', input: () => 'x'.repeat(600_000) } },
   },
 })
-const fragileUnder = perNames(names =>
-  names.defineMachine({ machine, version: '1', create: () => undefined }),
-)
-const fragile = fragileUnder(NEW_NAMES)
+const fragile = defineMachine({ machine, version: '1', create: () => undefined })
 
 const failures: Record<Exclude<Bad['type'], 'FINE' | 'AGAIN'>, RegExp> = {
   THROW_ASSIGN: /boom/,
@@ -83,37 +79,32 @@ const failures: Record<Exclude<Bad['type'], 'FINE' | 'AGAIN'>, RegExp> = {
 
 suite('a step that fails', () => {
   for (const [type, says] of Object.entries(failures))
-    for (const names of BOTH_NAMES)
-      test(`by ${type} gives a typed error, an entry and ${names.isDeprecated ? 'a' : 'no'} dead letter, and keeps the state (${names.label})`, async () => {
-        await using rt = await engineFixture([fragileUnder(names)])
-        const f = rt.actor(fragileUnder(names), 'f')
-        const emitted: unknown[] = []
-        f.on('E', event => emitted.push(event))
-        const before = (await f.ask({ type: 'FINE' })).snapshot
-        await assert.rejects(f.ask({ type } as Bad, { id: 'bad' }), error => {
-          assert.ok(error instanceof PerdureError && error instanceof StepFailedError)
-          assert.deepEqual([error.code, error.retryable, error.actorId], ['StepFailed', false, 'fragile/f'])
-          assert.match(error.message, /fragile\/f failed on entry 3: /)
-          assert.match(error.message, says)
-          return true
-        })
-        const after = (await f.getSnapshot())!
-        assert.deepEqual([after.value, after.context, after.status], [before.value, before.context, 'active'])
-        assert.deepEqual(
-          (await historyOf(f)).map(one => one.outcome),
-          ['applied', 'applied', 'failed'],
-        )
-        if (names.isDeprecated) {
-          const [letter, ...more] = deadLetters(rt)
-          assert.deepEqual([letter?.command.commandId, letter?.position, more], ['bad', 3, []])
-          assert.match(letter?.error.message ?? '', says)
-        } else assert.deepEqual(deadLetters(rt), [])
-        assert.deepEqual(emitted, [])
-        await rt.crash()
-        assert.equal((await f.ask({ type: 'FINE' })).snapshot.context.n, 2)
-        assert.equal(rt.calls('work').length, 0)
-        assertReplays(rt)
+    test(`by ${type} gives a typed error, an entry and ${'no'} dead letter, and keeps the state`, async () => {
+      await using rt = await engineFixture([fragile])
+      const f = rt.actor(fragile, 'f')
+      const emitted: unknown[] = []
+      f.on('E', event => emitted.push(event))
+      const before = (await f.ask({ type: 'FINE' })).snapshot
+      await assert.rejects(f.ask({ type } as Bad, { id: 'bad' }), error => {
+        assert.ok(error instanceof PerdureError && error instanceof StepFailedError)
+        assert.deepEqual([error.code, error.retryable, error.actorId], ['StepFailed', false, 'fragile/f'])
+        assert.match(error.message, /fragile\/f failed on entry 3: /)
+        assert.match(error.message, says)
+        return true
       })
+      const after = (await f.getSnapshot())!
+      assert.deepEqual([after.value, after.context, after.status], [before.value, before.context, 'active'])
+      assert.deepEqual(
+        (await historyOf(f)).map(one => one.outcome),
+        ['applied', 'applied', 'failed'],
+      )
+      assert.deepEqual(deadLetters(rt), [])
+      assert.deepEqual(emitted, [])
+      await rt.crash()
+      assert.equal((await f.ask({ type: 'FINE' })).snapshot.context.n, 2)
+      assert.equal(rt.calls('work').length, 0)
+      assertReplays(rt)
+    })
 
   test('stores the name, code and stack of the error in the history', async () => {
     await using rt = await engineFixture([fragile])
@@ -160,24 +151,23 @@ suite('a start that fails', () => {
     ['function', /held is a function/],
     ['large', /its state has/],
   ] as const)
-    for (const names of BOTH_NAMES)
-      test(`creates no actor, and a valid start may follow: ${how} (${names.label})`, async () => {
-        const definition = names.defineMachine({ machine: picky, version: '1' })
-        await using rt = await engineFixture([definition])
-        const p = rt.actor(definition, 'p')
-        await assert.rejects(p.start({ how }, { id: 's' }), { code: 'StepFailed', message: says })
-        await assert.rejects(p.send({ type: 'PING' }, { start: { how } }), {
-          code: 'StepFailed',
-          message: says,
-        })
-        assert.equal(await p.getSnapshot(), undefined)
-        assert.deepEqual(await historyOf(p), [])
-        assert.equal(deadLetters(rt).length >= 1, names.isDeprecated)
-        await rt.crash()
-        const { created } = await p.start({ how: 'well' }, { id: 's' })
-        assert.equal(created, true)
-        assertReplays(rt)
+    test(`creates no actor, and a valid start may follow: ${how}`, async () => {
+      const definition = defineMachine({ machine: picky, version: '1' })
+      await using rt = await engineFixture([definition])
+      const p = rt.actor(definition, 'p')
+      await assert.rejects(p.start({ how }, { id: 's' }), { code: 'StepFailed', message: says })
+      await assert.rejects(p.send({ type: 'PING' }, { start: { how } }), {
+        code: 'StepFailed',
+        message: says,
       })
+      assert.equal(await p.getSnapshot(), undefined)
+      assert.deepEqual(await historyOf(p), [])
+      assert.equal(deadLetters(rt).length, 0)
+      await rt.crash()
+      const { created } = await p.start({ how: 'well' }, { id: 's' })
+      assert.equal(created, true)
+      assertReplays(rt)
+    })
 
   test('because `create` throws or returns a bad input creates no actor', async () => {
     for (const create of [

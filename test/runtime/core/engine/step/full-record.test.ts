@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { activity, defineWorkflow, ref, type Step, workflow } from '#runtime/index.js'
+import { activity, defineWorkflow, ref, type Step } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import {
   assertReplays,
@@ -9,7 +9,6 @@ import {
   listeningLogger,
   retryFailed,
 } from '#test/support/engine-fixture.js'
-import { DEPRECATED_NAMES, NEW_NAMES } from '#test/support/names.js'
 
 const LIMIT = 20_000
 const PAGE = 'x'.repeat(3_000)
@@ -18,10 +17,9 @@ const PAGE = 'x'.repeat(3_000)
 async function filled(
   t: TestContext,
   how: 'results' | 'timers' | 'events' | 'clean-up' | 'endless clean-up',
-  names = NEW_NAMES,
 ) {
   const unlocked: number[] = []
-  const exporter = names.defineWorkflow({
+  const exporter = defineWorkflow({
     type: 'export',
     types: { events: {} as { type: 'PAGE' | 'OTHER'; page: string } },
     actors: {
@@ -73,7 +71,7 @@ for (const [how, pages] of [
 
 test('a task that is in its finally block when the record fills finishes that block (deprecated names)', async () => {
   let unlocks = 0
-  const exporter = workflow({
+  const exporter = defineWorkflow({
     type: 'export',
     actors: { load: activity(async () => PAGE.repeat(7)), unlock: activity(async () => void unlocks++) },
     *run({ load, unlock, begin, sleep }) {
@@ -156,7 +154,7 @@ for (const [stop, by, status] of [
 ] as const)
   test(`a clean-up after ${stop} that outgrows the reserve by ${by} is reported, and a retry with a higher limit finishes it (deprecated names)`, async () => {
     const done: string[] = []
-    const exporter = workflow({
+    const exporter = defineWorkflow({
       type: 'export',
       actors: {
         load: activity(async (_: { input: string }) => PAGE),
@@ -179,7 +177,7 @@ for (const [stop, by, status] of [
         }
       },
     })
-    const lock = workflow({
+    const lock = defineWorkflow({
       type: 'lock',
       types: { events: {} as { type: 'UNLOCK' } },
       *run({ receive }) {
@@ -222,10 +220,9 @@ async function flooded(
   events: number,
   page: string,
   restartsAfter = Number.POSITIVE_INFINITY,
-  names = NEW_NAMES,
 ) {
   let unlocks = 0
-  const collector = names.defineWorkflow({
+  const collector = defineWorkflow({
     type: 'collector',
     types: { events: {} as { type: 'PAGE'; page: string } },
     actors: { load: activity(async () => PAGE), unlock: activity(async () => void unlocks++) },
@@ -239,7 +236,7 @@ async function flooded(
       }
     },
   })
-  const source = names.defineWorkflow({
+  const source = defineWorkflow({
     type: 'source',
     *run({ sendTo, sleep }) {
       for (let sent = 0; sent < events; sent++) sendTo(ref('collector', 'c'), { type: 'PAGE', page })

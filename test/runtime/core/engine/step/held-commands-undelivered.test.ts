@@ -1,18 +1,12 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { ref } from '#runtime/index.js'
-import { assertTooLate, BOTH_NAMES, NEW_NAMES } from '#test/support/names.js'
+import { defineWorkflow, ref } from '#runtime/index.js'
 import { Outside, retryAll, runtimeFor } from '#test/support/retry-fixture.js'
 
 /** A subscription that has failed, and returns the first two events that it gets when it continues. */
-async function failedSubscription(
-  t: TestContext,
-  options: { reopen?: 'failed' } = {},
-  limits = {},
-  names = NEW_NAMES,
-) {
+async function failedSubscription(t: TestContext, options: { reopen?: 'failed' } = {}, limits = {}) {
   const outside = new Outside()
-  const subscription = names.defineWorkflow({
+  const subscription = defineWorkflow({
     type: 'subscription',
     version: '1',
     types: { events: {} as { type: 'NOTE'; text: string } },
@@ -23,7 +17,7 @@ async function failedSubscription(
       return [(yield* receive('NOTE')).text, (yield* receive('NOTE')).text]
     },
   })
-  const notifier = names.defineWorkflow({
+  const notifier = defineWorkflow({
     type: 'notifier',
     version: '1',
     // biome-ignore lint/correctness/useYield: it only sends
@@ -81,39 +75,37 @@ test('the repeat of an event that has started a failed actor again also reports 
   }
 })
 
-for (const names of BOTH_NAMES)
-  test(`an event whose sender was told that it was not handled is not delivered, and its id stays free (${names.label})`, async t => {
-    const { handle, retry } = await failedSubscription(t, {}, {}, names)
-    await assertTooLate(handle.ask(note('asked'), { id: 'a' }), names)
-    await assert.rejects(handle.call(note('called'), { id: 'b' }), { code: 'NotHandled' })
-    await retry()
-    assert.equal((await handle.send(note('again'), { id: 'a' })).duplicate, false)
-    assert.equal((await handle.send(note('once more'), { id: 'b' })).duplicate, false)
-    assert.deepEqual(await handle.output(), ['again', 'once more'])
-  })
+test('an event whose sender was told that it was not handled is not delivered, and its id stays free', async t => {
+  const { handle, retry } = await failedSubscription(t, {}, {})
+  await assert.rejects(handle.ask(note('asked'), { id: 'a' }), { code: 'NotHandled', message: /has ended/ })
+  await assert.rejects(handle.call(note('called'), { id: 'b' }), { code: 'NotHandled' })
+  await retry()
+  assert.equal((await handle.send(note('again'), { id: 'a' })).duplicate, false)
+  assert.equal((await handle.send(note('once more'), { id: 'b' })).duplicate, false)
+  assert.deepEqual(await handle.output(), ['again', 'once more'])
+})
 
-for (const names of BOTH_NAMES)
-  test(`over HTTP a failed actor keeps an event on request (${names.label})`, async t => {
-    const { runtime, handle, retry } = await failedSubscription(t, {}, {}, names)
-    for (const [text, query] of [
-      ['told', ''],
-      ['first', '?holdIfFailed=true'],
-      ['second', '?holdIfFailed=true'],
-    ]) {
-      const init = {
-        method: 'POST',
-        headers: { 'content-type': 'application/json' },
-        body: JSON.stringify(note(text!)),
-      }
-      assert.equal(
-        (await runtime.fetch(new Request(`http://localhost/actors/subscription/ann/send${query}`, init)))
-          .status,
-        query === '' && !names.isDeprecated ? 409 : 200,
-      )
+test('over HTTP a failed actor keeps an event on request', async t => {
+  const { runtime, handle, retry } = await failedSubscription(t, {}, {})
+  for (const [text, query] of [
+    ['told', ''],
+    ['first', '?holdIfFailed=true'],
+    ['second', '?holdIfFailed=true'],
+  ]) {
+    const init = {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify(note(text!)),
     }
-    await retry()
-    assert.deepEqual(await handle.output(), ['first', 'second'])
-  })
+    assert.equal(
+      (await runtime.fetch(new Request(`http://localhost/actors/subscription/ann/send${query}`, init)))
+        .status,
+      query === '' ? 409 : 200,
+    )
+  }
+  await retry()
+  assert.deepEqual(await handle.output(), ['first', 'second'])
+})
 
 test('a cancellation of a failed actor takes effect before a retry runs anything', async t => {
   const { runtime, handle, outside, retry } = await failedSubscription(t)

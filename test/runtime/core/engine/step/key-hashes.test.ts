@@ -18,7 +18,6 @@ import { createTestRuntime } from '#runtime/tools/testing/index.js'
 import { anyCharacter, anyValue } from '#test/support/any-value.js'
 import { BackupFixture, report } from '#test/support/bank.js'
 import { fewRuns } from '#test/support/effort.js'
-import { BOTH_NAMES } from '#test/support/names.js'
 import { until } from '#test/support/until.js'
 import { keysOf, pay, signingWallet, wallet, walletUnder } from '#test/support/wallet.js'
 
@@ -52,19 +51,17 @@ test('each item has a key of its own, which does not depend on the other items',
   assert.equal(new Set([...before, ...after]).size, many.length + 2)
 })
 
-for (const names of BOTH_NAMES)
-  test(`two data directories share no key, and two test runtimes give the same (${names.label})`, async t => {
-    const actors = [walletUnder(names)]
-    const keyIn = async (client: Parameters<typeof keysOf>[0]) =>
-      (await keysOf(client, 'pay', 'ann', 'w', names))[0]!
-    const fixture = await BackupFixture.open(t, actors)
-    const one = await keyIn(await fixture.start('one'))
-    assert.notEqual(await keyIn(await fixture.start('other')), one)
-    assert.match(one, names.isDeprecated ? /^wallet\/w:1\.1\.\d{15}$/ : /^wallet\/w:1\.\d{15}\.\d{15}$/)
-    await using first = await createTestRuntime({ actors })
-    await using second = await createTestRuntime({ actors })
-    assert.equal(await keyIn(first), await keyIn(second))
-  })
+test('two data directories share no key, and two test runtimes give the same', async t => {
+  const actors = [walletUnder]
+  const keyIn = async (client: Parameters<typeof keysOf>[0]) => (await keysOf(client, 'pay', 'ann', 'w'))[0]!
+  const fixture = await BackupFixture.open(t, actors)
+  const one = await keyIn(await fixture.start('one'))
+  assert.notEqual(await keyIn(await fixture.start('other')), one)
+  assert.match(one, /^wallet\/w:1\.\d{15}\.\d{15}$/)
+  await using first = await createTestRuntime({ actors })
+  await using second = await createTestRuntime({ actors })
+  assert.equal(await keyIn(first), await keyIn(second))
+})
 
 test('a call keeps its key from the runtime to a worker, through a restore', async t => {
   const keys: string[] = []

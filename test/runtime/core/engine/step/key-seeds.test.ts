@@ -8,7 +8,6 @@ import {
   activity,
   type Client,
   createRuntime,
-  defineActor,
   defineMachine,
   defineStore,
   defineWorkflow,
@@ -265,7 +264,7 @@ test('an id that a browser has generated does not count as a start id', async ()
 test('a store without a start id, and a machine of edition 1 with one, get no seed', async () => {
   const counter = defineStore({ type: 'counter', store: { context: {}, on: {} } })
   const idle = setup({}).createMachine({})
-  const older = defineActor({ type: 'older', machine: idle, version: '1' })
+  const older = defineMachine({ type: 'older', machine: idle, version: '1' })
   const newer = defineMachine({ type: 'newer', machine: idle, version: '1' })
   await using rt = new VirtualTimeRuntime({ actors: [counter, older, newer] })
   await rt

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
 import { limits } from '#actors/limits/limits.js'
-import { defineActor } from '#machines/index.js'
+import { defineStore } from '#machines/index.js'
 import { applyCommand } from '#runtime/core/engine/step/apply-command.js'
 import { Bindings } from '#runtime/core/engine/step/bindings.js'
 
 test('before format 5 an entry has no new field, and a repeated command is still recognized', () => {
   const input = z.object({ name: z.string(), at: z.date().default(() => new Date()) })
-  const bindings = new Bindings([defineActor({ type: 'box', input, store: { context: {}, on: {} } })])
+  const bindings = new Bindings([defineStore({ type: 'box', input, store: { context: {}, on: {} } })])
   const deps = (now: number) => ({
     position: now,
     now,

@@ -11,20 +11,18 @@ import { RemoteService } from '#runtime/api/remote/remote-service.js'
 import { commitOperation } from '#runtime/core/shard/offline-operations.js'
 import { mintCommandId, mintLocalCommandId } from '#runtime/core/util/command-id.js'
 import { SystemClock } from '#runtime/core/util/system-clock.js'
-import { defineStore, defineWorkflow } from '#runtime/index.js'
+import { defineMachine, defineStore, defineWorkflow } from '#runtime/index.js'
 import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { counterMachine } from '#test/support/engine-counter.js'
 import { assertReplays, engineFixture, listeningLogger } from '#test/support/engine-fixture.js'
-import { BOTH_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 import { filesWith } from '#test/support/stored-text.js'
 import { verbTransport } from '#test/support/verb-transport.js'
 
 type Options = Pick<DefinitionOptions<never, never>, 'keep' | 'reopen' | 'retainMs' | 'rememberIdsMs'>
 
-const counterWith = (options: Options = {}, names = NEW_NAMES) =>
-  names.defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }), ...options })
-const counterUnder = perNames(names => counterWith({}, names))
-const counter = counterUnder(NEW_NAMES)
+const counterWith = (options: Options = {}) =>
+  defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }), ...options })
+const counter = counterWith({})
 const add = (n: number) => ({ type: 'ADD', n }) as const
 
 let floods = 0
@@ -44,29 +42,28 @@ const indexReads = (t: TestContext, rt: VirtualTimeRuntime) =>
   t.mock.method(rt.engine.shard.journal, 'indexedId').mock
 
 suite('the id of a caller', () => {
-  for (const names of BOTH_NAMES)
-    test(`gets its first outcome after any number of commands, a crash and a compaction (${names.label})`, async () => {
-      await using rt = await engineFixture([counterUnder(names)])
-      const c = rt.actor(counterUnder(names), 'c')
-      const long = 'long'.repeat(64)
-      const first = await c.ask(add(5), { id: 'pay' })
-      await c.send(add(5), { id: long })
-      const fail = () => c.send({ type: 'BREAK', why: 'declined' }, { id: 'fails' })
-      await assert.rejects(fail(), { code: 'StepFailed' })
-      await flood(rt, 200)
-      for (const between of [() => {}, () => rt.crash(), () => rt.compact(), () => rt.crash()]) {
-        await between()
-        const again = await c.ask(add(5), { id: 'pay' })
-        assert.deepEqual([again.duplicate, again.position], [true, first.position])
-        assert.equal(await isRepeat(rt, long), true)
-        await assert.rejects(c.send(add(6), { id: 'pay' }), { code: 'IdConflict' })
-        await assert.rejects(fail(), { code: 'StepFailed', message: /declined/ })
-      }
-      const { context, seq } = (await c.getSnapshot())!
-      // Under the new names a refusal leaves its id free, so each repetition is an entry.
-      assert.deepEqual([context.n, seq], [10, names.isDeprecated ? 204 : 208])
-      assertReplays(rt)
-    })
+  test('gets its first outcome after any number of commands, a crash and a compaction', async () => {
+    await using rt = await engineFixture([counter])
+    const c = rt.actor(counter, 'c')
+    const long = 'long'.repeat(64)
+    const first = await c.ask(add(5), { id: 'pay' })
+    await c.send(add(5), { id: long })
+    const fail = () => c.send({ type: 'BREAK', why: 'declined' }, { id: 'fails' })
+    await assert.rejects(fail(), { code: 'StepFailed' })
+    await flood(rt, 200)
+    for (const between of [() => {}, () => rt.crash(), () => rt.compact(), () => rt.crash()]) {
+      await between()
+      const again = await c.ask(add(5), { id: 'pay' })
+      assert.deepEqual([again.duplicate, again.position], [true, first.position])
+      assert.equal(await isRepeat(rt, long), true)
+      await assert.rejects(c.send(add(6), { id: 'pay' }), { code: 'IdConflict' })
+      await assert.rejects(fail(), { code: 'StepFailed', message: /declined/ })
+    }
+    const { context, seq } = (await c.getSnapshot())!
+    // Under the new names a refusal leaves its id free, so each repetition is an entry.
+    assert.deepEqual([context.n, seq], [10, 208])
+    assertReplays(rt)
+  })
 
   test('is kept when each command has its own commit, through pruning, a crash and a compaction', async () => {
     await using rt = await engineFixture([counterWith({ keep: { entries: 10 } })])

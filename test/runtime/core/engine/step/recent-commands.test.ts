@@ -6,20 +6,16 @@ import { IdConflictError, StepFailedError } from '#actors/errors/errors.js'
 import type { ActorEvent } from '#actors/model/command.js'
 import { commandHash, isHashOf } from '#runtime/core/engine/step/recent-commands.js'
 
-import { defineWorkflow } from '#runtime/index.js'
+import { defineMachine, defineWorkflow } from '#runtime/index.js'
 import { counterMachine } from '#test/support/engine-counter.js'
 import { assertReplays, deadLetters, engineFixture, historyOf } from '#test/support/engine-fixture.js'
-import { DEPRECATED_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 
-const counterUnder = perNames(names =>
-  names.defineMachine({
-    machine: counterMachine,
-    version: '1',
-    snapshotEvery: 7,
-    create: () => ({ from: 0 }),
-  }),
-)
-const counter = counterUnder(NEW_NAMES)
+const counter = defineMachine({
+  machine: counterMachine,
+  version: '1',
+  snapshotEvery: 7,
+  create: () => ({ from: 0 }),
+})
 
 suite('a repeated command id', () => {
   test('is applied once and gets the original reply, despite later commands and crashes', async () => {
@@ -65,8 +61,8 @@ suite('a repeated command id', () => {
   })
 
   test('fails with the original error, without running the step again (deprecated names)', async () => {
-    await using rt = await engineFixture([counterUnder(DEPRECATED_NAMES)])
-    const c = rt.actor(counterUnder(DEPRECATED_NAMES), 'c')
+    await using rt = await engineFixture([counter(DEPRECATED_NAMES)])
+    const c = rt.actor(counter(DEPRECATED_NAMES), 'c')
     await c.start({ from: 0 })
     const messages = new Set<string>()
     for (const crash of [false, false, true]) {

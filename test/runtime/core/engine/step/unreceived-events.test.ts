@@ -15,7 +15,6 @@ import {
   historyOf,
   listeningLogger,
 } from '#test/support/engine-fixture.js'
-import { assertTooLate, BOTH_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 import { Scrape } from '#test/support/prometheus-text.js'
 import { createRuntime } from '#test/support/runtime-here.js'
 import { startOld } from '#test/support/versioned-orders.js'
@@ -25,41 +24,37 @@ const types = { events: {} as Event }
 const edit = (text: string) => ({ type: 'EDIT', text }) as const
 const warningsIn = (logged: readonly string[]) => logged.filter(line => line.includes('had not received'))
 
-const documentUnder = perNames(names =>
-  names.defineWorkflow({
-    type: 'document',
-    version: '1',
-    types,
-    *run({ receive }) {
-      if ((yield* receive(['CLOSE', 'FAIL'])).type === 'FAIL') throw new Error('failed')
-    },
-  }),
-)
-const document = documentUnder(NEW_NAMES)
+const document = defineWorkflow({
+  type: 'document',
+  version: '1',
+  types,
+  *run({ receive }) {
+    if ((yield* receive(['CLOSE', 'FAIL'])).type === 'FAIL') throw new Error('failed')
+  },
+})
 
 for (const end of ['CLOSE', 'FAIL', 'cancel', 'terminate'] as const)
-  for (const names of BOTH_NAMES)
-    test(`a workflow that ends by ${end} reports its mailbox and its delayed events, once (${names.label})`, async () => {
-      const logger = listeningLogger()
-      await using runtime = await engineFixture([documentUnder(names)], {}, logger)
-      const actor = runtime.actor(documentUnder(names), 'd')
-      await actor.start()
-      await actor.send(edit('first'))
-      await actor.send(edit('later'), { delayMs: '1h' })
-      await actor.send(edit('due'), { delayMs: '1s' })
-      await runtime.advance('1m')
-      await runtime.crash()
-      if (end === 'cancel' || end === 'terminate') await actor[end]('enough')
-      else await actor.send({ type: end })
-      await assertTooLate(actor.ask(edit('after the end')), names)
-      await runtime.crash()
-      assertReplays(runtime)
-      assert.deepEqual(
-        (await historyOf(actor)).flatMap(({ unreceived }) => unreceived ?? []),
-        ['first', 'due', 'later'].map(edit),
-      )
-      assert.equal(warningsIn(logger.logged).length, 1)
-    })
+  test(`a workflow that ends by ${end} reports its mailbox and its delayed events, once`, async () => {
+    const logger = listeningLogger()
+    await using runtime = await engineFixture([document], {}, logger)
+    const actor = runtime.actor(document, 'd')
+    await actor.start()
+    await actor.send(edit('first'))
+    await actor.send(edit('later'), { delayMs: '1h' })
+    await actor.send(edit('due'), { delayMs: '1s' })
+    await runtime.advance('1m')
+    await runtime.crash()
+    if (end === 'cancel' || end === 'terminate') await actor[end]('enough')
+    else await actor.send({ type: end })
+    await assert.rejects(actor.ask(edit('after the end')), { code: 'NotHandled', message: /has ended/ })
+    await runtime.crash()
+    assertReplays(runtime)
+    assert.deepEqual(
+      (await historyOf(actor)).flatMap(({ unreceived }) => unreceived ?? []),
+      ['first', 'due', 'later'].map(edit),
+    )
+    assert.equal(warningsIn(logger.logged).length, 1)
+  })
 
 test('a call without a reply, an event that a stopped all has matched, and the events of a child are reported', async () => {
   const parent = defineWorkflow({

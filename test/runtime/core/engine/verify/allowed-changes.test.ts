@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createRuntime, defineWorkflow, workflow } from '#runtime/index.js'
+import { createRuntime, defineWorkflow } from '#runtime/index.js'
 import { Deploys } from '#test/support/edited-code.js'
 import { until } from '#test/support/until.js'
 
 function orderWith({ timeoutMs = 1_000, note = 'a', first = 'opened', last = 'closed' }) {
-  return workflow({
+  return defineWorkflow({
     type: 'order',
     version: '1',
     context: { note: '' },

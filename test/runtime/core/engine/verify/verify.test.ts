@@ -13,7 +13,7 @@ import { openJournal } from '#journal/index.js'
 import { Bindings } from '#runtime/core/engine/step/bindings.js'
 import { instanceAt } from '#runtime/core/engine/step/history.js'
 import { verifyJournal, verifyWaiting } from '#runtime/core/engine/verify/verify.js'
-import { activity, defineActor, defineWorkflow, workflow } from '#runtime/index.js'
+import { activity, defineMachine, defineWorkflow } from '#runtime/index.js'
 import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { runs } from '#test/support/effort.js'
 import { assertReplays, engineFixture, historyOf } from '#test/support/engine-fixture.js'
@@ -102,7 +102,7 @@ test('a machine that depends on outside state is reported, with actor and entry'
     context: { n: 0 },
     on: { GO: { actions: assign({ n: ({ context }) => (context.n > 3 ? ++outside : context.n + 1) }) } },
   })
-  const leaky = defineActor({ machine, version: '1', create: () => undefined })
+  const leaky = defineMachine({ machine, version: '1', create: () => undefined })
   await using rt = await engineFixture([leaky], { digestEvery: 1 })
   for (const key of ['fine', 'wrong'])
     for (let n = 0; n < (key === 'fine' ? 3 : 8); n++) await rt.actor(leaky, key).send({ type: 'GO' })
@@ -126,7 +126,7 @@ test('different limits at replay cause no difference: neither the id window nor 
     context: { said: '' },
     on: { SAY: { actions: assign({ said: ({ context, event }) => context.said + event.text }) } },
   })
-  const chatty = defineActor({ machine, version: '1', create: () => undefined })
+  const chatty = defineMachine({ machine, version: '1', create: () => undefined })
   await using rt = await engineFixture([chatty], { digestEvery: 1, recentCommandsMax: 2 })
   const handle = rt.actor(chatty, 'c')
   // Each id has left the window before it is reused, so it counts as a new command.
@@ -136,7 +136,7 @@ test('different limits at replay cause no difference: neither the id window nor 
 
   const { bindings, shard } = rt.engine
   const refusing = new Bindings([
-    defineActor({ machine, version: '1', create: () => undefined, unhandled: 'refuse' }),
+    defineMachine({ machine, version: '1', create: () => undefined, unhandled: 'refuse' }),
   ])
   const tight = { ...limits, recentCommandsMax: 1, stateBytesMax: 3, payloadBytesMax: 3, recordBytesMax: 3 }
   for (const [of, bounds] of [
@@ -167,7 +167,7 @@ function payerWith(input: () => unknown, notes: readonly string[] = [], action =
       },
     },
   })
-  return defineActor({ machine, version: '1', create: () => undefined })
+  return defineMachine({ machine, version: '1', create: () => undefined })
 }
 
 test('effects are compared at every entry: changed, added and removed ones are reported', async () => {
@@ -217,7 +217,7 @@ test('a changed delay is only noted, and a changed input after it is reported wi
 
 test('stack frames, the order of keys and the names of inline actions are no difference', async () => {
   const traced = () =>
-    workflow({
+    defineWorkflow({
       type: 'traced',
       version: '1',
       context: { lastError: '' as string | undefined },
@@ -254,7 +254,7 @@ test('a sample of entries carries digests, even for short-lived actors', async (
     initial: 'on',
     states: { on: { on: { GO: 'off' } }, off: { type: 'final' } },
   })
-  const actor = defineActor({ machine: brief, version: '1', create: () => undefined })
+  const actor = defineMachine({ machine: brief, version: '1', create: () => undefined })
   await using rt = await engineFixture([actor], { digestEvery: 4 })
   await Promise.all(Array.from({ length: 200 }, (_, n) => rt.actor(actor, `b${n}`).send({ type: 'GO' })))
   const { bindings, service, shard } = rt.engine
@@ -313,7 +313,7 @@ test('a missing history or damaged record is reported for its actor, and verify 
     id: 'plain',
     on: { GO: {} },
   })
-  const plain = defineActor({ machine, version: '1', create: () => undefined })
+  const plain = defineMachine({ machine, version: '1', create: () => undefined })
   const runtime = await createRuntime({ actors: [plain], path })
   for (const key of ['damaged', 'fine', 'gone']) await runtime.actor(plain, key).send({ type: 'GO' })
   await runtime.stop()
@@ -339,7 +339,7 @@ test('a check without a replay reports a damaged record, although a snapshot can
   const path = mkdtempSync(join(tmpdir(), 'perdure-verify-'))
   t.after(() => rmSync(path, { recursive: true, force: true }))
   const machine = setup({}).createMachine({ id: 'plain', on: { GO: {} } })
-  const plain = defineActor({ machine, version: '1', create: () => undefined })
+  const plain = defineMachine({ machine, version: '1', create: () => undefined })
   const runtime = await createRuntime({ actors: [plain], path })
   await Promise.all(Array.from({ length: 300 }, () => runtime.actor(plain, 'p').send({ type: 'GO' })))
   await runtime.stop()

@@ -24,7 +24,6 @@ import {
   type Runtime,
 } from '#runtime/index.js'
 import { attempts, doorEndingIn, paymentWith } from '#test/support/changing-code.js'
-import { assertTooLate, BOTH_NAMES, DEPRECATED_NAMES } from '#test/support/names.js'
 
 let path: string
 const logger = { warn() {}, error() {} }
@@ -217,39 +216,34 @@ for (const [how, version] of [
   ['is not registered', '2'],
   ['has another structure now', '1'],
 ] as const)
-  for (const names of BOTH_NAMES)
-    test(`an ended actor can be read when its version ${how} (${names.label})`, async () => {
-      const [shut, next] = [doorEndingIn('shut', '1', names), doorEndingIn('locked', version, names)]
-      {
-        await using runtime = await run(shut)
-        await runtime.actor(shut, 'd').send({ type: 'GO' }, { start: undefined })
+  test(`an ended actor can be read when its version ${how}`, async () => {
+    const [shut, next] = [doorEndingIn('shut', '1'), doorEndingIn('locked', version)]
+    {
+      await using runtime = await run(shut)
+      await runtime.actor(shut, 'd').send({ type: 'GO' }, { start: undefined })
+    }
+    {
+      await using runtime = await run(next)
+      await using client = await connect({ path, actors: [next] })
+      for (const reader of [runtime, client]) {
+        const door = reader.actor(next, 'd')
+        const snapshot = (await door.getSnapshot())!
+        assert.deepEqual([snapshot.value, snapshot.status, snapshot.context], ['shut', 'done', { opened: 3 }])
+        assert.deepEqual([snapshot.matches('shut'), snapshot.hasTag('over')], [true, true])
+        assert.deepEqual(await door.output(), { last: 'shut' })
+        assert.equal((await door.start(undefined)).created, false)
+        await assert.rejects(door.ask({ type: 'GO' }), { code: 'NotHandled', message: /has ended/ })
+        const seqs = []
+        for await (const { seq } of door.history()) seqs.push(seq)
+        assert.deepEqual(seqs.slice(0, 3), [1, 2])
+        assert.equal(await reader.count(next, { tag: 'over' }), 1)
+        const first = door.getSnapshot({ atSeq: 1 })
+        assert.equal((await first)?.value, 'open')
+        await assert.rejects(door.reset({ toSeq: 2, reason: 'test' }), { code: 'Unavailable' })
       }
-      {
-        await using runtime = await run(next)
-        await using client = await connect({ path, actors: [next] })
-        for (const reader of [runtime, client]) {
-          const door = reader.actor(next, 'd')
-          const snapshot = (await door.getSnapshot())!
-          assert.deepEqual(
-            [snapshot.value, snapshot.status, snapshot.context],
-            ['shut', 'done', { opened: 3 }],
-          )
-          assert.deepEqual([snapshot.matches('shut'), snapshot.hasTag('over')], [true, true])
-          assert.deepEqual(await door.output(), { last: 'shut' })
-          assert.equal((await door.start(undefined)).created, false)
-          await assertTooLate(door.ask({ type: 'GO' }), names)
-          const seqs = []
-          for await (const { seq } of door.history()) seqs.push(seq)
-          assert.deepEqual(seqs.slice(0, 3), names.isDeprecated ? [1, 2, 3] : [1, 2])
-          assert.equal(await reader.count(next, { tag: 'over' }), 1)
-          const first = door.getSnapshot({ atSeq: 1 })
-          if (names.isDeprecated) await assert.rejects(first, { code: 'Unavailable' })
-          else assert.equal((await first)?.value, 'open')
-          await assert.rejects(door.reset({ toSeq: 2, reason: 'test' }), { code: 'Unavailable' })
-        }
-      }
-      assert.deepEqual(verify(shut), { differences: [], replayed: 1, withoutCode: 0 })
-    })
+    }
+    assert.deepEqual(verify(shut), { differences: [], replayed: 1, withoutCode: 0 })
+  })
 
 test('an actor that has ended before an edit answers an ask with the selector of its version', async () => {
   const saleEndingIn = (state: string, version: string, ...previous: AnyDefinition[]) =>

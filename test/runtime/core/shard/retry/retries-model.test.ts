@@ -4,11 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { each, ref, starts } from '#runtime/index.js'
+import { defineStore, defineWorkflow, each, ref, starts } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { Random } from '#test/simulation/random.js'
 import { fewRuns } from '#test/support/effort.js'
-import { type Names, namesOfSeed } from '#test/support/names.js'
 import { Outside, retryAll } from '#test/support/retry-fixture.js'
 
 const LEAVES = ['act', 'act', 'act', 'sleep', 'emit', 'send', 'bug', 'bug', 'each'] as const
@@ -108,18 +107,18 @@ function* guarded(kind: Node['kind'], body: () => Generator<Tools>, handler: () 
   }
 }
 
-function shop(outside: Outside, bugs: ReadonlySet<string>, names: Names) {
+function shop(outside: Outside, bugs: ReadonlySet<string>) {
   const leaves = { act: outside.activity(), actEach: each(outside.activity(), { concurrency: 2 }) }
   const run = (tools: Tools, block: Block) => play(tools, block, bugs)
-  const child = names.defineWorkflow({ type: 'child', actors: leaves, run })
-  const started = names.defineWorkflow({ type: 'started', version: '1', actors: { ...leaves, child }, run })
-  const order = names.defineWorkflow({
+  const child = defineWorkflow({ type: 'child', actors: leaves, run })
+  const started = defineWorkflow({ type: 'started', version: '1', actors: { ...leaves, child }, run })
+  const order = defineWorkflow({
     type: 'order',
     version: '1',
     actors: { ...leaves, child, start: starts(started) },
     run,
   })
-  const bank = names.defineStore({
+  const bank = defineStore({
     type: 'bank',
     version: '1',
     create: () => undefined,
@@ -134,7 +133,7 @@ function shop(outside: Outside, bugs: ReadonlySet<string>, names: Names) {
 const textOf = (block: Block): string =>
   block.map(({ name, blocks }) => name + blocks.map(inner => `{${textOf(inner)}}`).join('')).join(' ')
 
-async function completes(seed: number, names: Names): Promise<boolean> {
+async function completes(seed: number): Promise<boolean> {
   const random = new Random(seed)
   const program = drawProgram(random)
   const leaves = [...leavesOf(program)]
@@ -142,7 +141,7 @@ async function completes(seed: number, names: Names): Promise<boolean> {
   const faulty = leaves.filter(({ kind }) => kind === 'act' || kind === 'bug')
   const faults = [random.pick(faulty), random.pick(faulty)].slice(random.between(0, 1))
   for (const { kind, name } of faults) (kind === 'bug' ? bugs : outside.down).add(name)
-  const { order, bank, actors } = shop(outside, bugs, names)
+  const { order, bank, actors } = shop(outside, bugs)
   await using runtime = new VirtualTimeRuntime({ actors, logger: { warn() {}, error() {} } })
   const handle = runtime.actor(order, 'o')
   const status = async () => (await runtime.advance('1d').then(() => handle.getSnapshot()))?.status
@@ -183,6 +182,6 @@ async function completes(seed: number, names: Names): Promise<boolean> {
 test('a retried workflow has each of its effects once, or is left', async () => {
   const seeds = fewRuns(500)
   let completed = 0
-  for (let seed = 1; seed <= seeds; seed++) if (await completes(seed, namesOfSeed(seed))) completed++
+  for (let seed = 1; seed <= seeds; seed++) if (await completes(seed)) completed++
   assert.ok(completed > seeds / 2, `only ${completed} of ${seeds} completed`)
 })

@@ -2,8 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, setup } from 'xstate'
 import { z } from 'zod'
-import { defineActor, defineMachine, defineStore, defineWorkflow, each, ref, starts } from '#runtime/index.js'
-import { BOTH_NAMES } from '#test/support/names.js'
+import { defineMachine, defineStore, defineWorkflow, each, ref, starts } from '#runtime/index.js'
 import { getJson, Outside, retryAll, runtimeFor } from '#test/support/retry-fixture.js'
 import { until } from '#test/support/until.js'
 
@@ -415,7 +414,7 @@ test('a result on which a machine has failed is applied again once the code is c
       paid: { type: 'final' },
     },
   })
-  const order = defineActor({ machine, version: '1' })
+  const order = defineMachine({ machine, version: '1' })
   const runtime = runtimeFor(t, [order])
   await runtime.actor(order, 'o').start(undefined, { until: 'done' })
   assert.match((await retryAll(runtime, order)).reason!, /had succeeded, and its code still fails there/)
@@ -588,40 +587,39 @@ for (const [request, reason] of [
   ['terminate', /it was terminated after its end/],
   ['cancel', /^$/],
 ] as const)
-  for (const names of BOTH_NAMES)
-    test(`a ${request} to an actor that the failure has stopped is not lost in a retry (${names.label})`, async t => {
-      const outside = new Outside()
-      const shipment = names.defineWorkflow({
-        type: 'shipment',
-        version: '1',
-        types: { events: {} as { type: 'STOP' } },
-        actors: { act: outside.activity() },
-        *run({ act, receive }) {
-          if ((yield* receive('STOP', { timeoutMs: '1d' })) === undefined) yield* act('ship')
-        },
-      })
-      const order = names.defineWorkflow({
-        type: 'order',
-        version: '1',
-        actors: { act: outside.activity(), ship: starts(shipment) },
-        *run({ act, all, ship }) {
-          yield* all([ship({ key: 's' }), act('charge')])
-        },
-      })
-      const runtime = runtimeFor(t, [order, shipment])
-      outside.down.add('charge')
-      await runtime.actor(order, 'o').start(undefined, { until: 'done' })
-      const stopped = runtime.actor(shipment, 's')
-      const requested =
-        request === 'send' ? stopped.send({ type: 'STOP' }) : stopped[request]('by the customer')
-      // The sender learns that its event has no effect, so a retry has nothing to lose.
-      if (request === 'send' && !names.isDeprecated) return assert.rejects(requested, { code: 'NotHandled' })
-      await requested
-      outside.repair()
-      assert.match((await retryAll(runtime, order)).reason ?? '', reason)
-      await runtime.advance('2d')
-      assert.deepEqual([outside.keysOf('ship'), (await stopped.getSnapshot())!.status], [[], 'stopped'])
+  test(`a ${request} to an actor that the failure has stopped is not lost in a retry`, async t => {
+    const outside = new Outside()
+    const shipment = defineWorkflow({
+      type: 'shipment',
+      version: '1',
+      types: { events: {} as { type: 'STOP' } },
+      actors: { act: outside.activity() },
+      *run({ act, receive }) {
+        if ((yield* receive('STOP', { timeoutMs: '1d' })) === undefined) yield* act('ship')
+      },
     })
+    const order = defineWorkflow({
+      type: 'order',
+      version: '1',
+      actors: { act: outside.activity(), ship: starts(shipment) },
+      *run({ act, all, ship }) {
+        yield* all([ship({ key: 's' }), act('charge')])
+      },
+    })
+    const runtime = runtimeFor(t, [order, shipment])
+    outside.down.add('charge')
+    await runtime.actor(order, 'o').start(undefined, { until: 'done' })
+    const stopped = runtime.actor(shipment, 's')
+    const requested =
+      request === 'send' ? stopped.send({ type: 'STOP' }) : stopped[request]('by the customer')
+    // The sender learns that its event has no effect, so a retry has nothing to lose.
+    if (request === 'send') return assert.rejects(requested, { code: 'NotHandled' })
+    await requested
+    outside.repair()
+    assert.match((await retryAll(runtime, order)).reason ?? '', reason)
+    await runtime.advance('2d')
+    assert.deepEqual([outside.keysOf('ship'), (await stopped.getSnapshot())!.status], [[], 'stopped'])
+  })
 
 test('a date and a delayed event keep their time in a retry, and a delay gets what it had left', async t => {
   const DAY_MS = 86_400_000
@@ -659,42 +657,38 @@ for (const [change, deprecatedReason, reason] of [
   ['activity', /now makes the call 'act' in entry 1/, /now leads to another state/],
   ['delay', /^$/, /^$/],
 ] as const)
-  for (const names of BOTH_NAMES)
-    test(`after a change of the ${change} of a failed call, no other call gets its key (${names.label})`, async t => {
-      const outside = new Outside()
-      let changed: string | undefined
-      const by = <Src>(src: Src) => ({
-        invoke: { id: 'act', src, input: () => (changed === 'input' ? 'bob' : 'ann'), onDone: 'over' },
-        after: { limit: 'over' },
-      })
-      const machine = setup({
-        actors: { pay: outside.activity(), audit: outside.activity() },
-        delays: { limit: () => (changed === 'delay' ? 90_000 : 60_000) },
-      }).createMachine({
-        id: 'order',
-        initial: 'choosing',
-        states: {
-          choosing: { always: [{ guard: () => changed === 'activity', target: 'auditing' }, 'paying'] },
-          paying: by('pay' as const),
-          auditing: by('audit' as const),
-          over: { type: 'final' },
-        },
-      })
-      const order = names.defineMachine({ machine, version: '1' })
-      const runtime = runtimeFor(t, [order])
-      outside.down.add('ann')
-      await runtime.actor(order, 'o').start(undefined, { until: 'done' })
-      changed = change
-      await runtime.crash()
-      outside.repair()
-      assert.match(
-        (await retryAll(runtime, order)).reason ?? '',
-        names.isDeprecated ? deprecatedReason : reason,
-      )
-      await runtime.advance(0)
-      if (change === 'input' && !names.isDeprecated) {
-        assert.deepEqual(outside.done, ['bob'])
-        assert.notEqual(outside.keysOf('bob')[0], outside.keysOf('ann')[0])
-      } else assert.deepEqual(outside.done, change === 'delay' ? ['ann'] : [])
-      changed = undefined
+  test(`after a change of the ${change} of a failed call, no other call gets its key`, async t => {
+    const outside = new Outside()
+    let changed: string | undefined
+    const by = <Src>(src: Src) => ({
+      invoke: { id: 'act', src, input: () => (changed === 'input' ? 'bob' : 'ann'), onDone: 'over' },
+      after: { limit: 'over' },
     })
+    const machine = setup({
+      actors: { pay: outside.activity(), audit: outside.activity() },
+      delays: { limit: () => (changed === 'delay' ? 90_000 : 60_000) },
+    }).createMachine({
+      id: 'order',
+      initial: 'choosing',
+      states: {
+        choosing: { always: [{ guard: () => changed === 'activity', target: 'auditing' }, 'paying'] },
+        paying: by('pay' as const),
+        auditing: by('audit' as const),
+        over: { type: 'final' },
+      },
+    })
+    const order = defineMachine({ machine, version: '1' })
+    const runtime = runtimeFor(t, [order])
+    outside.down.add('ann')
+    await runtime.actor(order, 'o').start(undefined, { until: 'done' })
+    changed = change
+    await runtime.crash()
+    outside.repair()
+    assert.match((await retryAll(runtime, order)).reason ?? '', reason)
+    await runtime.advance(0)
+    if (change === 'input') {
+      assert.deepEqual(outside.done, ['bob'])
+      assert.notEqual(outside.keysOf('bob')[0], outside.keysOf('ann')[0])
+    } else assert.deepEqual(outside.done, change === 'delay' ? ['ann'] : [])
+    changed = undefined
+  })

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { defineActor, defineWorkflow, each, ref, starts, workflow } from '#runtime/index.js'
+import { defineMachine, defineStore, defineWorkflow, each, ref, starts } from '#runtime/index.js'
 import { getJson, Outside, retryAll, runtimeFor } from '#test/support/retry-fixture.js'
 import { until } from '#test/support/until.js'
 
@@ -23,7 +23,7 @@ test('a machine continues with the context that it had, although its code now co
       closed: { type: 'final' },
     },
   })
-  const account = defineActor({ machine, version: '1' })
+  const account = defineMachine({ machine, version: '1' })
   const runtime = runtimeFor(t, [account], CHANGED)
   const handle = runtime.actor(account, 'a')
   outside.down.add('mail')
@@ -54,7 +54,7 @@ test('a changed list of an each pays nobody twice, however long ago it began', a
       },
     },
   })
-  const payout = defineActor({ machine, version: '1', snapshotEvery: 1_000 })
+  const payout = defineMachine({ machine, version: '1', snapshotEvery: 1_000 })
   const runtime = runtimeFor(t, [payout], CHANGED)
   const handle = runtime.actor(payout, 'may')
   outside.down.add('report')
@@ -72,7 +72,7 @@ test('a changed list of an each pays nobody twice, however long ago it began', a
 test('a total that was carried into a new run is not computed again', async t => {
   const outside = new Outside()
   let fee = 2
-  const account = workflow({
+  const account = defineWorkflow({
     type: 'account',
     version: '1',
     actors: { act: outside.activity() },
@@ -99,13 +99,13 @@ test('a total that was carried into a new run is not computed again', async t =>
 test('a compensation counts although the code no longer has it', async t => {
   const outside = new Outside()
   let refunds = true
-  const bank = defineActor({
+  const bank = defineStore({
     type: 'bank',
     version: '1',
     create: () => undefined,
     store: { context: {}, on: { REFUND: context => context } },
   })
-  const order = workflow({
+  const order = defineWorkflow({
     type: 'order',
     version: '1',
     actors: { act: outside.activity() },
@@ -133,7 +133,7 @@ test('a compensation counts although the code no longer has it', async t => {
 test('an event that was published before the code threw is not published again', async t => {
   const outside = new Outside()
   let isWrong = true
-  const order = workflow({
+  const order = defineWorkflow({
     type: 'order',
     version: '1',
     types: { emitted: {} as { type: 'PAID' } },
@@ -152,7 +152,7 @@ test('an event that was published before the code threw is not published again',
 
 test('a failed actor keeps the entries that its retry needs', async t => {
   const outside = new Outside()
-  const order = workflow({
+  const order = defineWorkflow({
     type: 'order',
     version: '1',
     keep: { entries: 2 },
@@ -177,7 +177,7 @@ test('a failed actor keeps the entries that its retry needs', async t => {
 test('neither a retry nor a reset gives the answers of an each to a changed list', async t => {
   let partners = ['ann', 'bob']
   const outside = new Outside()
-  const payee = workflow({
+  const payee = defineWorkflow({
     type: 'payee',
     version: '1',
     actors: { act: outside.activity() },
@@ -198,7 +198,7 @@ test('neither a retry nor a reset gives the answers of an each to a changed list
       },
     },
   })
-  const payout = defineActor({ machine, version: '1' })
+  const payout = defineMachine({ machine, version: '1' })
   const runtime = runtimeFor(t, [payout, payee], CHANGED)
   outside.down.add('bob')
   await runtime.actor(payout, 'may').start(undefined, { until: 'done' })
@@ -213,7 +213,7 @@ test('neither a retry nor a reset gives the answers of an each to a changed list
 })
 
 test('an event that was published after a timer is not published again', async t => {
-  const order = workflow({
+  const order = defineWorkflow({
     type: 'order',
     version: '1',
     types: { emitted: {} as { type: 'DUE' } },
@@ -232,14 +232,14 @@ test('an event that was published after a timer is not published again', async t
 test('what corrected code does in place of its throw is done, also beside a child that the throw has stopped', async t => {
   const outside = new Outside()
   let isWrong = true
-  const packing = workflow({
+  const packing = defineWorkflow({
     type: 'packing',
     actors: { act: outside.activity() },
     *run({ act }) {
       yield* act('pack')
     },
   })
-  const order = workflow({
+  const order = defineWorkflow({
     type: 'order',
     version: '1',
     types: { emitted: {} as { type: 'PAID' } },
@@ -273,7 +273,7 @@ test('what corrected code does in place of its throw is done, also beside a chil
 
 test('events for the items of an each that succeeded are not published again', async t => {
   const outside = new Outside()
-  const payout = workflow({
+  const payout = defineWorkflow({
     type: 'payout',
     version: '1',
     types: { emitted: {} as { type: 'PAID' } },
@@ -296,7 +296,7 @@ for (const cleanUp of ['sleep', 'unlock'] as const)
   test(`an actor is left if a finally block followed the throw, and corrected code publishes there: ${cleanUp}`, async t => {
     const outside = new Outside()
     let isWrong = true
-    const order = workflow({
+    const order = defineWorkflow({
       type: 'order',
       version: '1',
       types: { emitted: {} as { type: 'PAID' } },
@@ -327,7 +327,7 @@ for (const isCorrected of [true, false])
   test(`after a throw that followed a timer, ${isCorrected ? 'corrected code goes on at once' : 'a time-out begins again'}`, async t => {
     const outside = new Outside()
     let throws = true
-    const plan = workflow({
+    const plan = defineWorkflow({
       type: 'plan',
       version: '1',
       types: { events: {} as { type: 'QUIT' } },
@@ -438,7 +438,7 @@ test('the failed call may not have a corrected input (deprecated names)', async 
       paid: { type: 'final' },
     },
   })
-  const payout = defineActor({ machine, version: '1' })
+  const payout = defineMachine({ machine, version: '1' })
   const runtime = runtimeFor(t, [payout], CHANGED)
   const handle = runtime.actor(payout, 'may')
   outside.down.add('bbo')

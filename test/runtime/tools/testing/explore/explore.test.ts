@@ -5,7 +5,6 @@ import {
   activity,
   asks,
   calls,
-  defineActor,
   defineMachine,
   defineStore,
   defineWorkflow,
@@ -15,10 +14,8 @@ import {
   sends,
   starts,
   undo,
-  workflow,
 } from '#runtime/index.js'
 import { type Disturbance, type Exploration, ExploreError, explore } from '#runtime/tools/testing/index.js'
-import { BOTH_NAMES, NEW_NAMES } from '#test/support/names.js'
 import { type Bug, shipping } from './planted-bugs.js'
 
 const logger = { warn() {}, error() {} }
@@ -41,8 +38,8 @@ async function failureOf(exploring: Promise<unknown>): Promise<ExploreError> {
 const firstLine = ({ message }: Error) => message.split('\n')[0]
 
 /** A workflow of one activity, whose output the scenario awaits. */
-function oneStep(step: typeof nothing, rest: Partial<Exploration>, names = NEW_NAMES): Exploration {
-  const job = names.defineWorkflow({
+function oneStep(step: typeof nothing, rest: Partial<Exploration>): Exploration {
+  const job = defineWorkflow({
     type: 'job',
     actors: { step },
     *run({ step }) {
@@ -209,36 +206,33 @@ test('after a crash, events are applied once and in order, and waits and listene
   }, of('crash'))
 })
 
-for (const names of BOTH_NAMES)
-  test(`finds code that does not replay, even if the check does not look (${names.label})`, async () => {
-    const error = await failureOf(
-      explore(() => {
-        let outside = 0
-        const job = names.defineWorkflow({
-          type: 'job',
-          actors: { step: activity(async (_: { input: number }) => {}) },
-          *run({ step }) {
-            yield* step(outside++)
-          },
-        })
-        return { actors: [job], scenario: runtime => runtime.actor(job, 'j').start(), check: () => true }
-      }, quiet),
-    )
-    assert.match(
-      firstLine(error)!,
-      names.isDeprecated
-        ? /^a crash .*: job\/j got the result of `step`, and threw .*input/
-        : /^without any disturbance: .*a replay of this workflow differs from its run/,
-    )
-  })
+test('finds code that does not replay, even if the check does not look', async () => {
+  const error = await failureOf(
+    explore(() => {
+      let outside = 0
+      const job = defineWorkflow({
+        type: 'job',
+        actors: { step: activity(async (_: { input: number }) => {}) },
+        *run({ step }) {
+          yield* step(outside++)
+        },
+      })
+      return { actors: [job], scenario: runtime => runtime.actor(job, 'j').start(), check: () => true }
+    }, quiet),
+  )
+  assert.match(
+    firstLine(error)!,
+    /^without any disturbance: .*a replay of this workflow differs from its run/,
+  )
+})
 
 test('a step that always throws hides no other, and fails no run that a label repeats (deprecated names)', async () => {
   const refuse = () => assert.fail('refused')
   const machine = setup({}).createMachine({ id: 'gate', on: { OPEN: { guard: refuse } } })
-  const gate = defineActor({ machine })
+  const gate = defineMachine({ machine })
   const withGate = (isReplayable: boolean) => (): Exploration => {
     let outside = 0
-    const job = workflow({
+    const job = defineWorkflow({
       type: 'job',
       actors: { step: activity(async (_: { input: number }) => {}) },
       *run({ step }) {
@@ -321,26 +315,22 @@ test('tells what has happened to a queued activity without the names of operatio
   assert.doesNotMatch(message, /claim|operation/)
 })
 
-for (const names of BOTH_NAMES)
-  test(`with lostReplies, finds a failed step whose effect nothing undoes (${names.label})`, async () => {
-    const holding = (): Exploration => {
-      let isHeld = false
-      const hold = activity(
-        async (): Promise<void> => {
-          isHeld = true
-        },
-        names.isDeprecated ? {} : { retry: { attempts: 3 } },
-      )
-      return oneStep(hold, { check: (_, { error }) => isHeld === (error === undefined) }, names)
-    }
-    const error = await failureOf(explore(holding, { ...of('fail'), lostReplies: true }))
-    assert.equal(
-      firstLine(error),
-      '`step` of job/j took effect, but failed for good: the check returned false',
+test('with lostReplies, finds a failed step whose effect nothing undoes', async () => {
+  const holding = (): Exploration => {
+    let isHeld = false
+    const hold = activity(
+      async (): Promise<void> => {
+        isHeld = true
+      },
+      { retry: { attempts: 3 } },
     )
-    const repeated = await failureOf(explore(holding, { only: error.disturbance!.label }))
-    assert.equal(repeated.message, error.message)
-  })
+    return oneStep(hold, { check: (_, { error }) => isHeld === (error === undefined) })
+  }
+  const error = await failureOf(explore(holding, { ...of('fail'), lostReplies: true }))
+  assert.equal(firstLine(error), '`step` of job/j took effect, but failed for good: the check returned false')
+  const repeated = await failureOf(explore(holding, { only: error.disturbance!.label }))
+  assert.equal(repeated.message, error.message)
+})
 
 test('an activity with `once` is not repeated, and may fail by a crash; one that is retried forever does not fail', async () => {
   const errors = new Set<unknown>()
@@ -367,23 +357,17 @@ test('an activity with `once` is not repeated, and may fail by a crash; one that
   ])
 })
 
-for (const names of BOTH_NAMES)
-  test(`an activity that fails when it is repeated fails the scenario (${names.label})`, async () => {
-    const error = await failureOf(
-      explore(() => {
-        let runs = 0
-        const insert = activity(async () => assert.ok(runs++ === 0, 'the row exists'))
-        return oneStep(insert, {}, names)
-      }, of('repeat')),
-    )
-    assert.match(
-      firstLine(error)!,
-      names.isDeprecated
-        ? /^`step` of job\/j ran twice: the scenario threw: .*the row exists/
-        : /^`step` of job\/j ran twice: .*not reached within/,
-    )
-    assert.match(error.message, /the row exists/)
-  })
+test('an activity that fails when it is repeated fails the scenario', async () => {
+  const error = await failureOf(
+    explore(() => {
+      let runs = 0
+      const insert = activity(async () => assert.ok(runs++ === 0, 'the row exists'))
+      return oneStep(insert, {})
+    }, of('repeat')),
+  )
+  assert.match(firstLine(error)!, /^`step` of job\/j ran twice: .*not reached within/)
+  assert.match(error.message, /the row exists/)
+})
 
 test('a wait that a failure has made vain ends, also while timers go on', async () => {
   const job = defineWorkflow({
