@@ -5,7 +5,6 @@ export function answerRow(crash: Row['run']): Row {
   return {
     weight: 0.5,
     hosts: ['virtual', 'directory'],
-    needsNewNames: true,
     async run(scene, draw) {
       const { host, outside, findings } = scene
       const key = scene.newId('echo')

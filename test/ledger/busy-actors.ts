@@ -50,5 +50,5 @@ export function busyActorRow(crash: (scene: Scene) => Promise<unknown>): Row {
     return `tab/${key} gets ${ids.length} events twice, with ${ROUNDS.length} crashes in between`
   }
   // It takes long, so it is never drawn: the tests of sources add it to their plans.
-  return { weight: 0, needsNewNames: true, run }
+  return { weight: 0, run }
 }

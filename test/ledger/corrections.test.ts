@@ -18,7 +18,7 @@ test('the six promises hold through each correction, beside a run whose record i
   for (const host of ['virtual', 'directory'] as const) {
     const { lines, findings } = await play({
       ...drawPlan(1, host),
-      ...{ hasNewNames: true, limits: {}, groups: [] },
+      ...{ limits: {}, groups: [] },
       actors: [{ type: 'order', key: 'a', program }],
       moves: rows.map(row => ({ row, key: 'a', step: 'a', choice: 0 })),
     })

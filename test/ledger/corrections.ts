@@ -7,7 +7,6 @@ export function correctionRows(restart: Row['run']): Record<Mistake, Row> {
     weight: 0.4,
     // In a cluster the run may stay in the memory of another member, with the old code.
     hosts: ['virtual', 'directory'],
-    needsNewNames: true,
     async run(scene, draw) {
       const { host, outside, findings } = scene
       const key = scene.newId('errand')

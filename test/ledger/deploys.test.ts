@@ -15,7 +15,7 @@ async function played(
 ): Promise<string> {
   const { lines, findings } = await play({
     ...drawPlan(1, 'directory'),
-    ...{ hasNewNames: false, limits: {}, groups: [], actors: [actor], verifies: choice === 1 },
+    ...{ limits: {}, groups: [], actors: [actor], verifies: choice === 1 },
     ...setup,
     moves: rows.map(row => ({ row, key: actor.key, step: actor.key, choice })),
   })
@@ -37,7 +37,7 @@ test('the six promises hold after a deploy that is refused', async () => {
 test('and for work that an edit or an import has not begun', async () => {
   const rows = ['start', 'beginsWork', 'beginsWork'] as const
   assert.match(
-    await played({ type: 'order', key: 'a', program: nodes('wait') }, rows, 0, { hasNewNames: true }),
+    await played({ type: 'order', key: 'a', program: nodes('wait') }, rows),
     /after an edit: 1 call.*after an import: 1 call/s,
   )
 })
@@ -95,25 +95,15 @@ test('and for commands during the hook of a compaction, and after the restore of
 
 test('and for an order that is started again after a restore', async () => {
   assert.match(
-    await played({ type: 'wallet', key: 'a', program: [] }, ['start', 'startAgainAfterRestore'], 0, {
-      hasNewNames: true,
-    }),
+    await played({ type: 'wallet', key: 'a', program: [] }, ['start', 'startAgainAfterRestore']),
     /starts order.*restores the backup: done.*starts order/,
-  )
-})
-
-test('and for a saga that gets the new names while it waits', async () => {
-  const program = nodes('saga', 'wait', 'saga', 'wait')
-  assert.match(
-    await played({ type: 'order', key: 'a', program }, ['start', 'newNames', 'send', 'cancel']),
-    /the new names: accepted/,
   )
 })
 
 test('and for a machine that is edited under its version, and rolled back', async () => {
   const rows = ['send', 'editedMachine', 'send', 'crash', 'editedMachine', 'repeatAll', 'send'] as const
   assert.match(
-    await played({ type: 'account', key: ACCOUNT, program: [] }, rows, 1, { hasNewNames: true }),
+    await played({ type: 'account', key: ACCOUNT, program: [] }, rows, 1),
     /an edited machine: accepted.*before its edit: accepted/s,
   )
 })
@@ -122,7 +112,7 @@ test('and for a timer that an upgrade reschedules, also after a deploy in the te
   const order = { type: 'order', key: 'a', program: nodes('wait', 'pay') } as const
   for (const host of ['directory', 'virtual'] as const)
     assert.match(
-      await played(order, ['start', 'rescheduledTimer', 'send'], 1, { hasNewNames: true, host }),
+      await played(order, ['start', 'rescheduledTimer', 'send'], 1, { host }),
       /version 2: accepted; renewal.* is rescheduled, .* makes 1 call/,
     )
 })
@@ -130,13 +120,13 @@ test('and for a timer that an upgrade reschedules, also after a deploy in the te
 test('and for a workflow whose date an upgrade corrects', async () => {
   const order = { type: 'order', key: 'a', program: nodes('wait', 'pay') } as const
   assert.match(
-    await played(order, ['start', 'correctedSleep', 'send'], 0, { hasNewNames: true, host: 'virtual' }),
+    await played(order, ['start', 'correctedSleep', 'send'], 0, { host: 'virtual' }),
     /version 2: accepted; lease.* is rescheduled, .* makes 1 call/,
   )
 })
 
 test('and for a history that is pruned across an edit', async () => {
-  const setup = { hasNewNames: true, hasRetention: true }
+  const setup = { hasRetention: true }
   assert.match(
     await played({ type: 'account', key: ACCOUNT, program: [] }, ['prunedAcrossEdit'], 0, setup),
     /an edited machine: accepted.* are pruned/,

@@ -7,7 +7,7 @@ for (const host of ['virtual', 'directory'] as const)
   test(`the six promises hold for deferred events (${host})`, async () => {
     const { lines, findings } = await play({
       ...drawPlan(1, host),
-      ...{ hasNewNames: true, limits: {}, groups: [] },
+      ...{ limits: {}, groups: [] },
       moves: [0, 1, 2, 3, 4, 5].map(choice => ({ row: 'earlyEvents', key: 'a', step: 'a', choice })),
     })
     assert.deepEqual(findings, [], lines.join('\n'))

@@ -53,5 +53,5 @@ export function earlyEventsRow(crash: (scene: Scene) => Promise<unknown>): Row {
     expect(fate === 'erased' ? 6 : 1, 'the dead letters', dead, fate === 'terminated' ? names : [])
     return `tab/${key} defers ${names}, and is ${fate}`
   }
-  return { weight: 1, needsNewNames: true, run }
+  return { weight: 1, run }
 }

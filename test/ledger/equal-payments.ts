@@ -50,5 +50,5 @@ export function equalPaymentsRow(crash: (scene: Scene) => Promise<unknown>): Row
     return `tab/${key} gets ${ids.size} equal payments, and ${trouble}`
   }
   // It may pause the runtime, so it is never drawn: the tests of sources add it to their plans.
-  return { weight: 0, needsNewNames: true, run }
+  return { weight: 0, run }
 }

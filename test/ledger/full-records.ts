@@ -1,4 +1,4 @@
-/** Under the new names a `fill` suspends its run. The operator gives it up, so it must compensate like any failed run. */
+/** A `fill` suspends its run. The operator gives it up, so it must compensate like any failed run. */
 import type { Scene } from './scene.js'
 
 /** @param note gets what the operator has dealt with */

@@ -25,8 +25,7 @@ import { type Stream, sourceOf } from './stream.js'
 
 export type HostKind = 'virtual' | 'directory' | 'cluster'
 
-export interface Setup
-  extends Pick<Settings, 'hasNewNames' | 'hasOneSlot' | 'isSlotShared' | 'hasRetention'> {
+export interface Setup extends Pick<Settings, 'hasOneSlot' | 'isSlotShared' | 'hasRetention'> {
   readonly host: HostKind
   readonly limits: NonNullable<RuntimeOptions['limits']>
 }

@@ -7,7 +7,7 @@ for (const host of ['virtual', 'directory'] as const)
   test(`the six promises hold for queued messages and calls (${host})`, async () => {
     const { lines, findings } = await play({
       ...drawPlan(1, host),
-      ...{ hasNewNames: true, limits: {}, groups: [] },
+      ...{ limits: {}, groups: [] },
       moves: (['sendsNotes', 'queuedCalls', 'quarantinedCalls'] as const).flatMap(row =>
         [0, 1].map(choice => ({ row, key: 'a', step: 'a', choice })),
       ),
@@ -22,7 +22,7 @@ for (const host of ['virtual', 'directory'] as const)
 test('calls that a quarantined actor has no room to hold are queued, and each gets its reply', async () => {
   const { lines, findings } = await play({
     ...drawPlan(1, 'virtual'),
-    ...{ hasNewNames: true, limits: { heldCommandsMax: 1 }, groups: [] },
+    ...{ limits: { heldCommandsMax: 1 }, groups: [] },
     moves: [{ row: 'quarantinedCalls', key: 'a', step: 'a', choice: 0 }],
   })
   assert.deepEqual(findings, [], lines.join('\n'))

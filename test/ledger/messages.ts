@@ -15,7 +15,6 @@ export function messageRows(
 ): Record<'sendsNotes' | 'queuedCalls' | 'quarantinedCalls', Row> {
   const rowOf = (verb: 'sends' | 'calls', isQuarantined = false): Row => ({
     weight: 0.5,
-    needsNewNames: true,
     async run(scene, draw) {
       const { activitiesRunningMax, deployCommandsMax } = scene.host.setup.limits
       // The tally's activity would wait for the slots of late responses.

@@ -6,7 +6,6 @@ export function onceToolRow(crash: Row['run']): Row {
   return {
     weight: 0.5,
     hosts: ['virtual', 'directory'],
-    needsNewNames: true,
     async run(scene, draw) {
       const { host, outside, findings } = scene
       const key = scene.newId('refunder')

@@ -48,9 +48,7 @@ export function drawPlan(
     return { type, key, program: type === 'wallet' ? [] : drawProgram(random, type, key) }
   })
   const actors: Actor[] = [...roots, { type: 'account', key: ACCOUNT, program: [] }]
-  const hasNewNames = random.chance(0.5)
-  const usable = (name: RowName) =>
-    (ROWS[name].hosts?.includes(host) ?? true) && (hasNewNames || !ROWS[name].needsNewNames)
+  const usable = (name: RowName) => ROWS[name].hosts?.includes(host) ?? true
   // Each seed does without some rows, so that the others meet more often.
   const names = (Object.keys(ROWS) as RowName[]).filter(name => usable(name) && random.chance(0.7))
   const weights = Object.fromEntries(names.map(name => [name, ROWS[name].weight]))
@@ -65,7 +63,7 @@ export function drawPlan(
     ...Array.from({ length: random.between(0, 2) }, () =>
       move(random.pick(FAULT_ROWS.filter(usable)), actor),
     ),
-    ...(hasNewNames && random.chance(0.25) ? [move('bug', actor)] : []),
+    ...(random.chance(0.25) ? [move('bug', actor)] : []),
     move('start', actor),
   ])
   const others = Array.from({ length: random.between(6, 18) }, () =>
@@ -73,7 +71,6 @@ export function drawPlan(
   )
   return {
     host,
-    hasNewNames,
     limits: {
       ...Object.fromEntries(Object.entries(LOW_LIMITS).filter(() => random.chance(0.12))),
       ...(seed % 11 === 0 && { activeActorBytesMax: 16 * 1024 }),

@@ -29,5 +29,5 @@ export function rescheduledTimerRow(
     if (keys !== 1) findings.push(`promise 2: ${key} has made its call under ${keys} keys`)
     return `${deployed}; ${type}/${key} is rescheduled, ${trouble}, and it makes ${keys} call`
   }
-  return { weight: 2, hosts: ['directory', 'cluster'], needsNewNames: true, run }
+  return { weight: 2, hosts: ['directory', 'cluster'], run }
 }

@@ -56,7 +56,6 @@ export interface Row {
   readonly weight: number
   /** Default: all. */
   readonly hosts?: readonly HostKind[]
-  readonly needsNewNames?: true
   /** Resolves with a line that says what happened, or with nothing if the row does not apply now. */
   run(scene: Scene, draw: Draw): Promise<string | undefined>
 }
@@ -376,7 +375,7 @@ const operators = {
   },
   retrySelected: operation(1, 'retries twice', operator.retrySelected),
   retry: operation(2, 'retries', operator.retry),
-  retrySuspended: { ...retryAll(2, 'suspended'), needsNewNames: true },
+  retrySuspended: retryAll(2, 'suspended'),
   retryWaiting: retryAll(0.5, 'retrying'),
   retryDeadLetters: retryAll(1, 'deadLetter'),
   reset: {
@@ -440,7 +439,6 @@ const operators = {
   startAgainAfterRestore: {
     weight: 6,
     hosts: ['directory'],
-    needsNewNames: true,
     run: startsAgainAfterRestore,
   },
   move: moveRow,
@@ -461,7 +459,6 @@ const deploys = {
   editedMachine: {
     weight: 8,
     hosts: REAL,
-    needsNewNames: true,
     run(scene) {
       const isEdited = !scene.host.code.isEdited
       const what = isEdited ? 'an edited machine' : 'the machine before its edit'
@@ -476,19 +473,7 @@ const deploys = {
   changedList: changed(1.5, 'list'),
   changedFlag: changed(1, 'flag'),
   changedStep: changed(0.5, 'step'),
-  bug: { weight: 4, needsNewNames: true, run: deploysBug },
-  newNames: {
-    weight: 8,
-    hosts: REAL,
-    async run(scene) {
-      if (scene.host.setup.hasNewNames) return undefined
-      // It also changes what a machine does about a failed item.
-      scene.hasRunChanges ||= scene.actors.some(({ program }) =>
-        nodesOf(program).some(({ kind }) => kind === 'each'),
-      )
-      return deploy(scene, 'the new names', { isRenamed: true })
-    },
-  },
+  bug: { weight: 4, run: deploysBug },
   yieldedTwice: { weight: 1.5, run: yieldsTwice },
   refused: { weight: 6, hosts: REAL, run: breaksOrder },
   newVersion: {
@@ -617,7 +602,6 @@ const movesIn: Row = {
 
 const lateEvent: Row = {
   weight: 1,
-  needsNewNames: true,
   run: (scene, draw) =>
     sendLate(scene, () => (draw.pick([true, false]) ? machine.crash.run(scene) : sends(scene, draw))),
 }
@@ -642,7 +626,6 @@ const uploads: Row = {
 
 const beginsWork: Row = {
   weight: 1.5,
-  needsNewNames: true,
   run(scene, draw) {
     const canEdit = scene.host.kind !== 'virtual' && !scene.host.code.isEdited
     return beginWork(scene, canEdit ? () => deploys.editedMachine.run(scene) : undefined, () =>
@@ -681,13 +664,11 @@ const PAYROLL_SEEDS = Array.from({ length: 1_000 }, (_, seed) => seed)
 
 const payroll: Row = {
   weight: 2,
-  needsNewNames: true,
   run: (scene, { pick }) => playPayroll(scene, pick(PAYROLL_SEEDS)!),
 }
 
 const debts: Row = {
   weight: 1,
-  needsNewNames: true,
   // A move of its shard may interrupt an erasure, whose repeat finds an actor that has ended.
   run: (scene, { pick }) =>
     dropDebts(scene, pick(scene.host.kind === 'cluster' ? DROPPING.slice(0, 2) : DROPPING)!),

@@ -56,7 +56,7 @@ function sagaPlan(seed: number): Plan {
     ...plan.actors.filter(({ type }) => type === 'account'),
   ]
   const verifies = seed % 40 === 0 || seed === SEEDS
-  return { ...plan, hasNewNames: seed % 7 !== 0, actors, groups: [], moves, verifies }
+  return { ...plan, actors, groups: [], moves, verifies }
 }
 
 const happened: string[] = []

@@ -13,7 +13,7 @@ for (const host of ['virtual', 'directory'] as const)
   test(`mentions finds all actors for an erasure, and a complete search fails or waits for its index (${host})`, async () => {
     const { lines, findings } = await play({
       ...drawPlan(1, host),
-      ...{ hasNewNames: true, limits: {}, groups: [] },
+      ...{ limits: {}, groups: [] },
       moves: [0, 1].map(choice => ({ row: 'searchedErasure', key: 'a', step: 'a', choice })),
     })
     assert.deepEqual(findings, [], lines.join('\n'))

@@ -20,7 +20,7 @@ async function playSeeds(
   for (let seed = 1; seed <= seeds || missing.length > 0; seed++) {
     assert.ok(seed <= SEEDS_MAX, `no line matches ${missing}`)
     const moves = [0, 1, 2].map((index): Move => ({ row, key: 'a', step: 'a', choice: 3 * seed + index }))
-    const plan = { ...drawPlan(seed, host), hasNewNames: true, groups: [], moves, verifies: isFull }
+    const plan = { ...drawPlan(seed, host), groups: [], moves, verifies: isFull }
     const { lines, findings } = await play(plan)
     assert.deepEqual(findings, [], [`seed ${seed}`, ...lines, ...findings].join('\n'))
     missing = missing.filter(pattern => !lines.some(line => pattern.test(line)))

@@ -54,14 +54,13 @@ function* smallerPlans(plan: Plan): Generator<Plan> {
 
 export function report(plan: Plan, { lines, findings }: Result): string {
   const setup = [
-    plan.hasNewNames ? 'the new names' : 'the deprecated names',
     ...Object.entries(plan.limits).map(([name, value]) => `${name} ${value}`),
     ...plan.groups.map(type => `a consumer group on ${type}`),
     ...(plan.hasOneSlot ? [plan.isSlotShared ? 'one shared slot' : 'one slot'] : []),
     ...(plan.hasRetention ? ['retention'] : []),
   ]
   return [
-    `on the ${plan.host} host, with ${setup.join(', ')}`,
+    [`on the ${plan.host} host`, ...setup].join(', with '),
     ...plan.actors
       .filter(({ program }) => program.length > 0)
       .map(actor => `${idOf(actor)} does: ${textOf(actor.program)}`),

@@ -12,7 +12,6 @@ export function staffedChatRow(crash: Row['run']): Row {
   return {
     weight: 0.5,
     hosts: ['virtual', 'directory'],
-    needsNewNames: true,
     async run(scene, draw) {
       const { host, outside, findings } = scene
       const key = scene.newId('helpdesk')

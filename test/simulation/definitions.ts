@@ -17,22 +17,22 @@ export type Definitions = ReturnType<typeof definitionsFor>
 
 export function definitionsFor(
   outside: Outside,
-  { names, snapshotEvery }: Pick<Plan, 'names' | 'snapshotEvery'>,
+  { snapshotEvery }: Pick<Plan, 'snapshotEvery'>,
   impureBody = false,
 ) {
-  const account = accountDefinition(names, snapshotEvery)
-  const excursion = excursionDefinition(names, outside, snapshotEvery)
+  const account = accountDefinition(snapshotEvery)
+  const excursion = excursionDefinition(outside, snapshotEvery)
   return {
-    counter: counterDefinition(names, outside, snapshotEvery),
+    counter: counterDefinition(outside, snapshotEvery),
     account,
-    transfer: transferDefinition(names, outside, account),
-    reminder: reminderDefinition(names, snapshotEvery),
-    family: familyDefinition(names, snapshotEvery),
-    job: jobDefinition(names, outside, snapshotEvery),
-    mailing: mailingDefinition(names, outside, snapshotEvery),
+    transfer: transferDefinition(outside, account),
+    reminder: reminderDefinition(snapshotEvery),
+    family: familyDefinition(snapshotEvery),
+    job: jobDefinition(outside, snapshotEvery),
+    mailing: mailingDefinition(outside, snapshotEvery),
     excursion,
-    subscription: subscriptionDefinition(names, snapshotEvery),
-    tick: tickDefinition(names),
-    tour: tourDefinition(names, outside, excursion, snapshotEvery, impureBody),
+    subscription: subscriptionDefinition(snapshotEvery),
+    tick: tickDefinition(),
+    tour: tourDefinition(outside, excursion, snapshotEvery, impureBody),
   }
 }

@@ -7,7 +7,6 @@ import type { Random } from './random.js'
 import type { MaterializeFault, WriteFault } from './simulated-journal.js'
 
 export interface Plan {
-  readonly names: Names
   readonly limits: Limits
   readonly disk: 'memory' | 'file'
   readonly snapshotEvery: number
@@ -28,11 +27,10 @@ export interface Plan {
   readonly stopAtTask: number
 }
 
-export function planFor(seed: number, random: Random): Plan {
+export function planFor(random: Random): Plan {
   // With a poison command no other crash is injected: it would make an innocent command look like poison.
   const poisonous = random.chance(0.1)
   return {
-    names: namesOfSeed(seed),
     limits: { ...limitsFor(random), poisonAttemptsMax: poisonous ? random.between(2, 3) : 1_000 },
     poisonous,
     disk: random.chance(0.8) ? 'file' : 'memory',

@@ -57,7 +57,7 @@ class RemovalSimulation {
 
   constructor({ seed, onTrace }: SimulationOptions) {
     const random = new Random(seed, 'removal')
-    const plan = planFor(seed, random)
+    const plan = planFor(random)
     const limits = {
       ...plan.limits,
       poisonAttemptsMax: 1_000,
@@ -75,7 +75,7 @@ class RemovalSimulation {
       retainMs: random.pick([0, 200]),
       keep: { entries: random.pick([1, 4]), ms: random.pick([0, 300]) },
     }
-    this.#person = noteTakerWith(this.#policy, plan.names)
+    this.#person = noteTakerWith(this.#policy)
   }
 
   async run(seed: number): Promise<SimulationResult> {

@@ -69,12 +69,6 @@ suite('the simulation', () => {
       assert.equal(traces.size, isSoak ? 3 : 1)
     })
 
-  test('a run under the deprecated names violates no guarantee', async () => {
-    const seed = 3
-    assert.ok(__F)
-    await assertPasses('embedded', seed)
-  })
-
   for (const sabotage of sabotages)
     slowTest(`catches ${sabotage.name}`, async t => {
       const kind = sabotage.in ?? 'embedded'

@@ -99,7 +99,7 @@ class Simulation {
     const { seed } = options
     const stream = (name: string) => new Random(seed, name)
     this.#options = options
-    this.#plan = planFor(seed, stream('plan'))
+    this.#plan = planFor(stream('plan'))
     this.#faults = stream('faults')
     const scheduler = new Scheduler(START_MS, stream('order'))
     this.#scheduler = scheduler
@@ -362,7 +362,6 @@ class Simulation {
     const here = { journal: shard.journal, service, bindings, durableModel: this.#durableModel }
     for (const what of coveredEvents(here)) this.#record.count(what)
     const evidence = {
-      names: this.#plan.names,
       shards: [here],
       of: () => here,
       limits: this.#plan.limits,

@@ -22,7 +22,7 @@ export function generated(part: Generated['content'][number]): Generated {
   }
 }
 
-export function payingAgent(outside: Outside, hasNewNames: boolean): AnyDefinition {
+export function payingAgent(outside: Outside): AnyDefinition {
   const doGenerate: Generate = async ({ prompt, abortSignal }) => {
     const name: string = Object(prompt[0]?.content[0]).text
     const step = `${name}.tool`
@@ -44,7 +44,7 @@ export function payingAgent(outside: Outside, hasNewNames: boolean): AnyDefiniti
     execute: ({ step }, { toolCallId, abortSignal }) =>
       outside.call(step, toolCallId, { signal: abortSignal! }),
   })
-  return (hasNewNames ? defineAgent : agent)({
+  return defineAgent({
     type: 'clerk',
     model: new MockLanguageModelV4({ doGenerate }),
     tools: { pay },

@@ -59,17 +59,14 @@ export type Definitions = Record<
 
 /** The workflows read `code.changes` whenever they run. */
 export function definitions(outside: Outside, code: Code, settings: Settings): Definitions {
-  const hasNewNames = settings.hasNewNames || code.isRenamed === true
-  const asWorkflow = hasNewNames ? defineWorkflow : workflow
-  const asMachine: typeof defineMachine = hasNewNames ? defineMachine : defineActor
   const calls = activities(outside, settings)
   const run = (steps: unknown, input: Input) => follow(steps as Steps, input, code, settings, outside)
   const shared = { types, context: emptyBooks(), run }
-  const child = asWorkflow({ ...shared, type: 'part', actors: calls })
+  const child = defineWorkflow({ ...shared, type: 'part', actors: calls })
   const linked = starts<Receipts, Input>('job')
   const parts = { pay: calls.pay, payEach: calls.payEach, child: child.machine, linked }
-  const machine = shipmentMachine(parts, outside, code, hasNewNames)
-  const agent = payingAgent(outside, hasNewNames)
+  const machine = shipmentMachine(parts, outside, code)
+  const agent = payingAgent(outside)
   const schemas = { events: { NOTE: schemaAdding({}) } }
   const kept = settings.hasRetention
 
@@ -81,21 +78,21 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
     })
     const migrate = old && { migrate: ({ context }: { context: unknown }) => ({ context: context as never }) }
     return {
-      order: asWorkflow({
+      order: defineWorkflow({
         ...shared,
         ...after('order'),
         type: 'order',
         schemas,
         actors: { ...calls, child, children: each(child, { concurrency: 2 }), machine, linked, agent },
       }),
-      job: asWorkflow({
+      job: defineWorkflow({
         ...shared,
         ...after('job'),
         ...(kept && { retainMs: '1d' }),
         type: 'job',
         actors: { ...calls, child },
       }),
-      wallet: asWorkflow({
+      wallet: defineWorkflow({
         ...shared,
         ...after('wallet'),
         ...(old && { upgradeAt: 'continueAsNew' }),
@@ -110,7 +107,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
       refunder: old?.refunder ?? refundingAgent(outside),
       auction: old?.auction ?? auctionWorkflow(),
       errand: old?.errand ?? errandWorkflow(outside),
-      teller: asWorkflow({
+      teller: defineWorkflow({
         ...shared,
         ...after('teller'),
         ...(old && { upgradeAt: 'continueAsNew' }),
@@ -119,22 +116,27 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
         actors: { pay: calls.pay },
         run: (steps: unknown, _: Input) => payForCallers(steps as Steps),
       }),
-      charge: chargeOf(asWorkflow, after('charge')),
-      quote: quoteOf(asWorkflow, after('quote')),
-      letter: letterOf(asWorkflow, { ...after('letter'), ...(kept && { retainMs: 1 }) }),
-      invoice: asWorkflow({ ...after('invoice'), ...invoiceParts, type: 'invoice' }),
-      bill: asMachine({ ...after('bill'), ...migrate, machine: billMachine }),
-      dossier: dossierOf(asWorkflow, after('dossier'), code.version === 2),
-      tally: tallyOf(asWorkflow, after('tally')),
-      courier: courierOf(asWorkflow, after('courier')),
+      charge: chargeOf(after('charge')),
+      quote: quoteOf(after('quote')),
+      letter: letterOf({ ...after('letter'), ...(kept && { retainMs: 1 }) }),
+      invoice: defineWorkflow({ ...after('invoice'), ...invoiceParts, type: 'invoice' }),
+      bill: defineMachine({ ...after('bill'), ...migrate, machine: billMachine }),
+      dossier: dossierOf(after('dossier'), code.version === 2),
+      tally: tallyOf(after('tally')),
+      courier: courierOf(after('courier')),
       payroll: payroll(outside.bank, settings, after('payroll')),
       tab: tabOf({ ...after('tab'), ...migrate }),
-      voucher: asMachine({ ...after('voucher'), ...migrate, machine: voucherMachine, unhandled: 'record' }),
-      parcel: asMachine({ ...after('parcel'), ...migrate, machine: parcelMachine(outside, code) }),
-      renewal: renewalOf(asMachine, after('renewal'), outside),
+      voucher: defineMachine({
+        ...after('voucher'),
+        ...migrate,
+        machine: voucherMachine,
+        unhandled: 'record',
+      }),
+      parcel: defineMachine({ ...after('parcel'), ...migrate, machine: parcelMachine(outside, code) }),
+      renewal: renewalOf(after('renewal'), outside),
       lease: leaseOf(after('lease'), outside),
-      shipment: asMachine({ ...after('shipment'), ...migrate, machine, schemas }),
-      account: asMachine({
+      shipment: defineMachine({ ...after('shipment'), ...migrate, machine, schemas }),
+      account: defineMachine({
         ...after('account'),
         ...migrate,
         ...(kept && { keep: { entries: 3 } }),
@@ -162,10 +164,10 @@ function tabOf(versioned: { version: string }) {
 }
 
 /** Each version keeps the person's name in another field. */
-function dossierOf(define: typeof defineWorkflow, versioned: { version: string }, isIndexed: boolean) {
+function dossierOf(versioned: { version: string }, isIndexed: boolean) {
   const field = `name${versioned.version}`
   const nameIn = ({ context }: { context: Record<string, string> }) => context[field]
-  return define({
+  return defineWorkflow({
     ...versioned,
     type: 'dossier',
     context: { [field]: '' },
@@ -178,9 +180,9 @@ function dossierOf(define: typeof defineWorkflow, versioned: { version: string }
   })
 }
 
-function chargeOf(define: typeof defineWorkflow, versioned: { version: string }) {
+function chargeOf(versioned: { version: string }) {
   const debit = activity(async () => 'not by a worker', { queue: 'cards', attemptMs: '1d', overallMs: '9d' })
-  return define({
+  return defineWorkflow({
     ...versioned,
     type: 'charge',
     actors: { debit },
@@ -191,8 +193,8 @@ function chargeOf(define: typeof defineWorkflow, versioned: { version: string })
 }
 
 /** Its call never gets a result. */
-function quoteOf(define: typeof defineWorkflow, versioned: { version: string }) {
-  return define({
+function quoteOf(versioned: { version: string }) {
+  return defineWorkflow({
     ...versioned,
     type: 'quote',
     emitChanges: true,
@@ -203,8 +205,8 @@ function quoteOf(define: typeof defineWorkflow, versioned: { version: string }) 
   })
 }
 
-function letterOf(define: typeof defineWorkflow, options: { version: string; retainMs?: number }) {
-  return define({
+function letterOf(options: { version: string; retainMs?: number }) {
+  return defineWorkflow({
     ...options,
     type: 'letter',
     types: { events: {} as { type: 'END' } },

@@ -3,7 +3,7 @@ import { type ActivityArguments, type Step, step, undo } from 'perdure'
 import { type Outside, receiptOf } from '../outside.js'
 import type { Code, Receipts, Settings } from './parts.js'
 
-export function inlineNodes(outside: Outside, code: Code, { attemptMs, hasNewNames }: Settings) {
+export function inlineNodes(outside: Outside, code: Code, { attemptMs }: Settings) {
   const options = { retry: { attempts: 2, initialMs: 1 }, attemptMs, overallMs: '1000d' } as const
   // The steps share a name and have no input, so only their functions tell them apart.
   const call = (name: string) => (attempt: ActivityArguments<undefined>) =>
@@ -18,14 +18,12 @@ export function inlineNodes(outside: Outside, code: Code, { attemptMs, hasNewNam
       return { [name]: yield* step('inline', call(name), { attemptMs }) }
     } catch (error) {
       // The judge reports that as a wrong result.
-      if (hasNewNames && Object(error).status === 503) return { [name]: 'error of an outage' }
+      if (Object(error).status === 503) return { [name]: 'error of an outage' }
       throw error
     }
   }
 
   function* unstorable(name: string): Step<Receipts> {
-    // Under the deprecated names such a call fails at every retry.
-    if (!hasNewNames) return yield* pay(name)
     const response = yield* step('fetch', async attempt => new Response(await call(name)(attempt)), options)
     return code.changes[name] === 'bug' && !response.ok ? {} : { [name]: receiptOf(name) }
   }

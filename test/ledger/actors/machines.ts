@@ -60,10 +60,10 @@ const byKind = ['pay', 'each', 'send', 'sendByRef', 'action', 'wait', 'child', '
   target: kind,
 }))
 
-export function shipmentMachine(actors: Parts, outside: Outside, code: Code, hasNewNames: boolean) {
-  // Under the new names a throw on a failed item would be a bug that no deploy fixes.
+export function shipmentMachine(actors: Parts, outside: Outside, code: Code) {
+  // A throw on a failed item would be a bug that no deploy fixes.
   const afterEach = toNext((node, results: PromiseSettledResult<string>[]) =>
-    hasNewNames && results.some(({ status }) => status === 'rejected') ? {} : itemReceipts(node, results),
+    results.some(({ status }) => status === 'rejected') ? {} : itemReceipts(node, results),
   )
   const afterPay = toNext(({ name }, receipt: string) => {
     throwIfBuggy(code, name)

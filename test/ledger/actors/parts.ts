@@ -16,15 +16,11 @@ export interface Code {
   isUnexported?: boolean
   /** Whether the account's machine has another field, transition and tag, under the same version. */
   isEdited?: boolean
-  /** Whether the deprecated names were replaced by the new ones. */
-  isRenamed?: boolean
   /** Changes under the same version, by the name of a `payout` node. `first` names an order's first node, and `bug` any node or a wallet. */
   changes: Record<string, 'list' | 'flag' | 'step' | 'twice' | 'first' | 'bug'>
 }
 
 export interface Settings {
-  /** Whether `defineWorkflow` and its like are used from the start, with their defaults. */
-  readonly hasNewNames: boolean
   /** Whether only one call of the gateway may run at a time. */
   readonly hasOneSlot: boolean
   /** Whether that slot is a tenant's, which all its calls share, instead of one for each name of the activity. */

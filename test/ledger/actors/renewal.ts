@@ -1,5 +1,5 @@
 /** A renewal waits for its date, and is then paid. */
-import { type ActivityArguments, activity, type defineMachine, defineWorkflow, sleep } from 'perdure'
+import { type ActivityArguments, activity, defineMachine, defineWorkflow, sleep } from 'perdure'
 import { setup } from 'xstate'
 import type { Outside } from '../outside.js'
 
@@ -10,9 +10,9 @@ interface Renewal {
 
 const YEAR_MS = 365 * 86_400_000
 
-export function renewalOf(define: typeof defineMachine, versioned: { version: string }, outside: Outside) {
+export function renewalOf(versioned: { version: string }, outside: Outside) {
   const migration = versioned.version === '1' ? {} : { migrate: correctedRenewal }
-  return define({ ...versioned, ...migration, machine: renewalMachine(outside) })
+  return defineMachine({ ...versioned, ...migration, machine: renewalMachine(outside) })
 }
 
 /** The same as a workflow. Its version 2 corrects the date as the guide on upgrades does: by `migrate` and a dated `sleep`. */

@@ -1,5 +1,5 @@
 /** A workflow that reads no note until it is opened, so that notes queue for it, and another that sends it some. */
-import { activity, calls, type defineWorkflow, NonRetryableError, sends } from 'perdure'
+import { activity, calls, defineWorkflow, NonRetryableError, sends } from 'perdure'
 
 /** The keys of the tallies that cannot be opened. */
 export const refusedTallies = new Set<string>()
@@ -9,8 +9,8 @@ const open = activity(async ({ input }: { input: string }) => {
   if (refusedTallies.has(input)) throw new NonRetryableError('the tally is refused')
 })
 
-export function tallyOf(define: typeof defineWorkflow, versioned: { version: string }) {
-  return define({
+export function tallyOf(versioned: { version: string }) {
+  return defineWorkflow({
     ...versioned,
     type: 'tally',
     types: { events: {} as { type: 'OPEN' } | { type: 'NOTE'; name: string } },
@@ -36,8 +36,8 @@ interface Round {
 }
 
 /** Returns the last reply, or 'error'. */
-export function courierOf(define: typeof defineWorkflow, versioned: { version: string }) {
-  return define({
+export function courierOf(versioned: { version: string }) {
+  return defineWorkflow({
     ...versioned,
     type: 'courier',
     actors: { sends: sends('tally'), calls: calls('tally') },

@@ -22,7 +22,6 @@ export interface Evidence {
   readonly shards: readonly ShardEvidence[]
   /** The shard that holds an actor. */
   of(address: Address): ShardEvidence
-  readonly names: Names
   readonly limits: Limits
   readonly given: readonly Submission[]
   readonly effects: EffectLedger

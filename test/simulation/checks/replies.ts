@@ -32,8 +32,8 @@ function checkOrder(evidence: Evidence, given: Submission, entries: readonly Jou
   const name = `${order.id} to ${given.address}`
   const first = entries.filter(entry => entry.command.redriven === undefined)
   const whole = entries.filter(entry => entry.outcome !== 'failed')
-  // Under the new names a refused command leaves its id free, so each repeat of it fails anew.
-  const mayRepeat = !evidence.names.isDeprecated && whole.length === 0 && given.wantsNoReply !== true
+  // A refused command leaves its id free, so each repeat of it fails anew.
+  const mayRepeat = whole.length === 0 && given.wantsNoReply !== true
   if ((first.length > 1 && !mayRepeat) || whole.length > 1)
     fail(`${name} was applied ${entries.length} times`)
   if (answers.length === 0 && refused === undefined && !abandoned && given.wantsNoReply !== true)
@@ -53,17 +53,14 @@ function checkOrder(evidence: Evidence, given: Submission, entries: readonly Jou
 }
 
 function checkRefusal(
-  { names, of, fail }: Evidence,
+  { of, fail }: Evidence,
   { order, address, refused }: Submission,
   entries: readonly JournalEntry[],
 ): void {
   const { intent, id } = order
   const event = 'event' in intent ? intent.event.type : 'start'
-  // Under the new names, an actor that has ended refuses events.
-  const isLate =
-    !names.isDeprecated &&
-    event !== 'start' &&
-    of(address).durableModel.records.get(address)?.status !== 'active'
+  // An actor that has ended refuses events.
+  const isLate = event !== 'start' && of(address).durableModel.records.get(address)?.status !== 'active'
   const expected =
     event === 'BOOM' || event === 'KILL'
       ? 'StepFailed'

@@ -4,7 +4,6 @@ import type { Random } from '../random.js'
 import type { AppendFault } from './member-streams.js'
 
 export interface ClusterPlan {
-  readonly names: Names
   readonly limits: Limits
   readonly shards: number
   readonly members: number
@@ -41,10 +40,9 @@ export interface ClusterPlan {
   readonly losesLog: boolean
 }
 
-export function clusterPlanFor(seed: number, random: Random): ClusterPlan {
+export function clusterPlanFor(random: Random): ClusterPlan {
   const poisonous = random.chance(0.1)
   return {
-    names: namesOfSeed(seed),
     limits: { ...limitsFor(random, poisonous), poisonAttemptsMax: poisonous ? 3 : 1_000 },
     shards: random.between(2, 4),
     members: random.between(2, 3),

@@ -56,7 +56,7 @@ class ClusterSimulation {
     const { seed } = options
     const stream = (name: string) => new Random(seed, `cluster ${name}`)
     this.#options = options
-    const plan = clusterPlanFor(seed, stream('plan'))
+    const plan = clusterPlanFor(stream('plan'))
     this.#plan = plan
     const scheduler = new Scheduler(START_MS, stream('order'))
     this.#scheduler = scheduler
@@ -218,8 +218,8 @@ class ClusterSimulation {
     for (const evidence of shards) for (const what of coveredEvents(evidence)) this.#record.count(what)
     const { given, broken, refusedUnheard } = this.#clients
     const of = (address: string) => shards[this.#shardOf(address)]!
-    const { names, limits } = this.#plan
-    const evidence = { shards, of, names, limits, given, effects: this.#effects, fail }
+    const { limits } = this.#plan
+    const evidence = { shards, of, limits, given, effects: this.#effects, fail }
     deploy.check(evidence)
     checkAll(evidence)
     checkMaintenance(evidence, acknowledged)
