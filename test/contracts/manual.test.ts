@@ -133,7 +133,7 @@ suite('the manual', () => {
   const examples = new ApiReference().examples()
 
   test('has an example for each exported function and each method of a handle', () => {
-    for (const expected of ['createRuntime', 'useActor', 'workflow', 'ActorHandle.send'])
+    for (const expected of ['createRuntime', 'useActor', 'defineWorkflow', 'ActorHandle.send'])
       assert.ok(
         examples.some(({ name }) => name === expected),
         `${expected} is not found`,
