@@ -36,14 +36,28 @@ async function main(path) {
 main(process.argv[2])
 `
 
+const KILLED_SERVICE = `
+import { activity, createRuntime, defineWorkflow } from 'perdure'
+
+const write = activity(({ log }) => {
+  for (let n = 0; n < 2_000; n++) log.info({ n, text: 'x'.repeat(1_000) }, 'many')
+  process.kill(process.pid, 'SIGKILL')
+})
+const job = defineWorkflow({ type: 'job', version: '1', actors: { write }, *run({ write }) { yield* write() } })
+createRuntime({ actors: [job], path: process.argv[2] }).then(runtime => runtime.actor(job, 'j').start())
+`
+
 suite('a bundled service', () => {
   const folder = mkdtempSync(join(tmpdir(), 'perdure-bundled-'))
   after(() => rmSync(folder, { recursive: true, force: true, maxRetries: 20 }))
 
-  async function bundled(file: string, external: string[]): Promise<string> {
+  mkdirSync(join(folder, 'node_modules'))
+  symlinkSync(join(project, 'node_modules', 'better-sqlite3'), join(folder, 'node_modules', 'better-sqlite3'))
+
+  async function bundled(file: string, external: string[], contents = SERVICE): Promise<string> {
     const outfile = join(folder, file)
     await build({
-      stdin: { contents: SERVICE, resolveDir: project },
+      stdin: { contents, resolveDir: project },
       bundle: true,
       platform: 'node',
       format: file.endsWith('.mjs') ? 'esm' : 'cjs',
@@ -58,10 +72,6 @@ suite('a bundled service', () => {
 
   for (const file of ['service.mjs', 'service.cjs'])
     test(`runs as ${file}`, async () => {
-      const modules = join(folder, 'node_modules')
-      mkdirSync(modules, { recursive: true })
-      rmSync(join(modules, 'better-sqlite3'), { force: true })
-      symlinkSync(join(project, 'node_modules', 'better-sqlite3'), join(modules, 'better-sqlite3'))
       const service = await bundled(file, ['better-sqlite3'])
       const { stdout, stderr } = await run(process.execPath, [service, `${service}-data`], {
         timeout: TIMEOUT_MS,
@@ -69,6 +79,15 @@ suite('a bundled service', () => {
       assert.equal(stdout, 'green\n')
       assert.match(stderr, /"msg":"[^"]*listener/)
     })
+
+  test('loses no line of its log when it is killed', async () => {
+    const service = await bundled('killed.mjs', ['better-sqlite3'], KILLED_SERVICE)
+    const options = { timeout: TIMEOUT_MS, maxBuffer: 2 ** 24 }
+    const { stderr } = await run(process.execPath, [service, `${service}-data`], options).catch(
+      killed => killed,
+    )
+    assert.equal(stderr.match(/"msg":"many"/g)?.length, 2_000)
+  })
 
   test('that includes better-sqlite3 fails, and names the esbuild option that fixes it', async () => {
     const service = await bundled('whole.cjs', [])

@@ -1,6 +1,5 @@
 /** The logger that is used if the application passes none: pino, writing warnings and errors to stderr as JSON lines. */
 
-import { createRequire } from 'node:module'
 import { hostname } from 'node:os'
 import { isMainThread } from 'node:worker_threads'
 import type * as Pino from 'pino'
@@ -8,7 +7,7 @@ import { toReplyJson } from '#actors/codec/codec.js'
 import { withoutUrlSecrets } from '#actors/codec/error-fields.js'
 import { isAnyError, loggable } from '#actors/codec/loggable.js'
 import { childLogger, fieldsOfLine } from '#actors/model/logger.js'
-import { here } from '#actors/util/here.js'
+import { loadPino } from './load-pino.js'
 import { SystemClock } from './system-clock.js'
 import { visibleLines } from './visible-text.js'
 
@@ -34,22 +33,12 @@ function now(): number {
 }
 
 function loaded(): HostLogger {
-  shared ??= pinoLogger() ?? plainLogger()
+  shared ??= pinoLogger()
   return shared
 }
 
-/**
- * Creates the pino logger. Returns undefined if pino cannot be loaded, because it is not installed beside a bundle, or
- * the process is out of file descriptors. Bundlers do not follow this `require`. If they did, an ESM bundle without a
- * `require` of its own would fail to load.
- */
-function pinoLogger(): HostLogger | undefined {
-  let pino: typeof Pino.pino
-  try {
-    pino = createRequire(here)('pino')
-  } catch {
-    return undefined
-  }
+function pinoLogger(): HostLogger {
+  const pino = loadPino()
   // Synchronous: it needs no thread, and a line that is logged just before the process ends is not lost.
   const direct = pino.destination({ dest: 2, sync: true })
   const stream = {
@@ -122,20 +111,6 @@ function jsonOf(fields: object): string {
 /** Whether stderr is not simply the file descriptor: in a worker thread, or while a test or a tool intercepts it. */
 function isRedirected(): boolean {
   return !isMainThread || process.stderr.write !== Object.getPrototypeOf(process.stderr).write
-}
-
-/** Writes the same lines as pino. */
-function plainLogger(): HostLogger {
-  const at = (level: number) => (fields: object, msg: string) => {
-    const head = { level, time: now(), pid: process.pid, hostname: hostname(), name: NAME }
-    process.stderr.write(visibleLines(`${jsonOf({ ...head, ...fields, msg })}\n`))
-  }
-  // These are pino's numbers for the levels.
-  const levels = { info: at(30), warn: at(40), error: at(50) }
-  const plain = (write: typeof levels.info) => (fields: object, msg: string) =>
-    write(loggable(fields) as object, msg)
-  const application = { info: plain(levels.info), warn: plain(levels.warn), error: plain(levels.error) }
-  return { ...levels, child: fields => childLogger(application, fields) }
 }
 
 export interface HostLogger {

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { promisify } from 'node:util'
 
 const PRELUDE = `
-import Module, { createRequire } from 'node:module'
+import { createRequire } from 'node:module'
 const url = ${JSON.stringify(new URL('../../../../runtime/core/util/default-logger.js', import.meta.url))}
 const logger = (await import(url)).quietLogger()
 const hasPino = () => createRequire(url).resolve('pino') in createRequire(url).cache
@@ -41,13 +41,6 @@ test('is pino, which is loaded with the first line', async () => {
   assert.deepEqual([error.level, error.nested.cause], [50, error.err])
   assert.match(JSON.stringify(error.err), /broken/)
   assert.doesNotMatch(stderr, /\u202e/)
-})
-
-test('writes the same lines where pino cannot be loaded', async () => {
-  const missing = `Module.prototype.require = () => { throw new Error('not installed') }`
-  const [usual, without] = await Promise.all([run(LOG), run(`${LOG.replace('\n', `${missing}\n`)}`)])
-  const comparable = (stderr: string) => stderr.replace(/"(time|pid)":\d+|:\d+:\d+/g, '')
-  assert.equal(comparable(without.stderr), comparable(usual.stderr))
 })
 
 test("a line at a test's time does not change the time of later lines", async () => {
@@ -89,17 +82,15 @@ test('writes any value, and errors without the requests that are attached to the
     log.info({}, failure)
     log.info({}, Symbol('message'))
     log.info('%s in %o', new Error('GET https://a.test/?key=SECRET'), { failure })`
-  const missing = `Module.prototype.require = () => { throw new Error('not installed') }`
-  for (const { stderr } of await Promise.all([run(program), run(missing + program)])) {
-    const [fields, list, error, own, child, formatted, , symbol] = linesOf(stderr)
-    assert.deepEqual(
-      [fields.cycle, fields.sizes, fields.run, fields.nested[0].status, list.value, own.url],
-      [{ self: '[Circular]' }, [['a', [1]]], '[Function: run]', 402, [1, 2], 'https://a.test/'],
-    )
-    assert.deepEqual([error.msg, error.err.type, error.err.status], ['declined', 'Error', 402])
-    assert.deepEqual([child.order, child.failure.message, child.ids], [1, 'declined', [1]])
-    assert.match(formatted.msg, /declined.*, Error: declined and .*\{\}$/s)
-    assert.equal(symbol.msg, 'Symbol(message)')
-    assert.doesNotMatch(stderr, /SECRET/)
-  }
+  const { stderr } = await run(program)
+  const [fields, list, error, own, child, formatted, , symbol] = linesOf(stderr)
+  assert.deepEqual(
+    [fields.cycle, fields.sizes, fields.run, fields.nested[0].status, list.value, own.url],
+    [{ self: '[Circular]' }, [['a', [1]]], '[Function: run]', 402, [1, 2], 'https://a.test/'],
+  )
+  assert.deepEqual([error.msg, error.err.type, error.err.status], ['declined', 'Error', 402])
+  assert.deepEqual([child.order, child.failure.message, child.ids], [1, 'declined', [1]])
+  assert.match(formatted.msg, /declined.*, Error: declined and .*\{\}$/s)
+  assert.equal(symbol.msg, 'Symbol(message)')
+  assert.doesNotMatch(stderr, /SECRET/)
 })
