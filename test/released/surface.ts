@@ -52,7 +52,6 @@ function listExports(): string[] {
     .split('\n')
 }
 
-/** With aliases and hidden commands, which keep old names working. */
 function listCommands(parent: Command, prefix: string): string[] {
   return parent.commands.flatMap(command =>
     [command.name(), ...command.aliases()].flatMap(name => {
