@@ -2,9 +2,9 @@
  * Warns of a changed SIGNAL_KEY. Profiles are stored under keyed hashes, so with another key no order finds the counts
  * and blocks of its signals.
  *
- * Each period in which one key was used is recorded as a `feed` actor, because members of earlier releases know that
- * type too. Its name is `signal-key.<number of the period>.<fingerprint of the key>`, so members that start at the same
- * time record the same period.
+ * Each period in which one key was used is recorded as a `feed` actor. Its name is
+ * `signal-key.<number of the period>.<fingerprint of the key>`, so members that start at the same time record the same
+ * period.
  */
 import type { Client } from 'perdure'
 import type { markAttributes } from '../actors/fraud/marks.js'

@@ -20,17 +20,12 @@ export interface ImportRecord {
   readonly covered?: Period
 }
 
-export const historyImportType = 'history-import'
-
-/**
- * The key of the `feed` actor whose `since` is the time of the earliest order that was erased. It is a `feed` because
- * cluster members of release 1.1 know that type too.
- */
+/** The key of the `feed` actor whose `since` is the time of the earliest order that was erased. */
 export const erasedOrdersFeed = 'erased-orders'
 
 /** A service has one such actor, from its first import on. */
 export const historyImport = defineStore({
-  type: historyImportType,
+  type: 'history-import',
   version: '1',
   create: () => undefined,
   store: {

@@ -1,7 +1,7 @@
 /** The service's side of `npm run import`: it stores the profiles that the command has computed. */
 import { isDeepStrictEqual } from 'node:util'
 import { Hono } from 'hono'
-import { type Client, PerdureError } from 'perdure'
+import type { Client } from 'perdure'
 import { z } from 'zod'
 import { erasedOrdersFeed, historyImport, type ImportRecord } from '../../actors/fraud/history-import.js'
 import { purchasesMax } from '../../actors/fraud/risk-features.js'
@@ -107,8 +107,7 @@ async function importCustomer(client: Client, entry: CustomerImport): Promise<Im
   if (mayBeErased(before?.context ?? emptyProfile, entry)) return 'withheld'
   // Version 1 of the profile does not handle IMPORT.
   if (before?.version === '1') await actor.upgrade()
-  const { handled, snapshot } = await actor.ask({ type: 'IMPORT', ...entry })
-  assertHandled(handled)
+  const { snapshot } = await actor.ask({ type: 'IMPORT', ...entry })
   if (snapshot.context.imported) return 'written'
   // The customer was erased after the read above, and the event has put their purchases into a new actor's history.
   await actor.erase({ wait: true })
@@ -119,17 +118,8 @@ async function importSignal(client: Client, { key, imported }: SignalEntry): Pro
   const actor = client.actor(signalProfile, key)
   if (isDeepStrictEqual((await actor.getSnapshot())?.context.imported ?? emptySignal, imported))
     return 'unchanged'
-  assertHandled((await actor.ask({ type: 'IMPORT', imported })).handled)
+  await actor.ask({ type: 'IMPORT', imported })
   return 'written'
-}
-
-/** The command checks the members before it begins, but an old one may join later. */
-function assertHandled(handled: boolean): void {
-  if (!handled)
-    throw new PerdureError(
-      'NotHandled',
-      'a member of 1.1 or earlier has ignored a profile: upgrade all members',
-    )
 }
 
 /** It never rejects, since a shard that is away must not stop the service's start. */

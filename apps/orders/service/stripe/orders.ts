@@ -106,10 +106,7 @@ export class Orders {
     }
   }
 
-  /**
-   * Sends a notice, and resolves when it is stored. The command has no id: a member of an earlier release would
-   * remember the id without storing the notice, and a repeat would then be dropped.
-   */
+  /** Sends a notice, and resolves when it is stored. The command needs no id, since the actor recognizes a repeat. */
   async notify(orderId: string, notice: GatewayNotice): Promise<void> {
     const actor = (await this.#client()).actor(afterSale, orderId)
     const type = isAlert(notice) ? 'GATEWAY_ALERT' : 'GATEWAY_NOTICE'
@@ -118,9 +115,7 @@ export class Orders {
     let stored = (await actor.getSnapshot())?.context
     if (isNewNotice(notice, stored?.notices)) stored = (await actor.ask({ type, ...notice })).snapshot.context
     if (isNewNotice(notice, stored?.notices) || stored?.isErasing)
-      throw new PaymentNotReady(
-        `${notice.id} is not recorded yet: its order is being erased, or a member of an earlier release has it`,
-      )
+      throw new PaymentNotReady(`${notice.id} is not recorded yet: its order is being erased`)
   }
 
   /** Sends a message as the shop would. After a conflict the first message stays, so a repeat would not help. */

@@ -1,6 +1,5 @@
 /** The import's requests to the service: its route `/history`, and Perdure's HTTP API. */
 import { ConstantBackoff, handleWhen, retry } from 'cockatiel'
-import { historyImportType } from '../../actors/fraud/history-import.js'
 import type { OrderContext } from '../../actors/order/context.js'
 import type { HistoryStatus } from '../../service/routes/history.js'
 
@@ -15,11 +14,6 @@ export interface ServiceOrder {
   readonly customer: string
   readonly amount?: number
   readonly at: number
-}
-
-interface Member {
-  readonly id: string
-  readonly versions: Readonly<Record<string, string>>
 }
 
 /**
@@ -49,15 +43,7 @@ export class ImportClient {
     this.#headers = { 'content-type': 'application/json', ...(token && { authorization: `Bearer ${token}` }) }
   }
 
-  /** @throws if a member cannot take an import */
   async readStatus(): Promise<HistoryStatus> {
-    const { system } = await this.request<{ system?: { cluster?: { members: Member[] } } }>('/system')
-    // `versions` has the actor types that a member runs. The service of 1.1 and earlier lacks the type for imports.
-    const old = system?.cluster?.members.filter(({ versions }) => !(historyImportType in versions)) ?? []
-    if (old.length > 0)
-      throw new Error(
-        `these members run the service of 1.1 or earlier: ${old.map(({ id }) => id).join(', ')}. Upgrade all members first`,
-      )
     return await this.request('/history')
   }
 
@@ -106,8 +92,7 @@ export class ImportClient {
       })
     const { ok, status, headers } = response
     if (ok && headers.get('content-type')?.includes('json')) return (await response.json()) as Reply
-    if (ok || status === 404)
-      throw new Error('--url is no order service, or one of 1.1 or earlier. Upgrade all members first')
+    if (ok || status === 404) throw new Error('--url is no order service')
     const answer = `the service answers ${status} ${(await response.text()).slice(0, 300)}`
     throw new Error(
       `${answer}. ${status === 401 || status === 403 ? "Set STAFF_TOKEN to the service's" : advice}`,
