@@ -71,8 +71,7 @@ async function logBytes(commits: readonly Commit[]): Promise<number[]> {
 
 for (const kind of KINDS)
   test(`${kind}: a commit of one result writes and dispatches only what has changed`, async t => {
-    const job = job
-    const runtime = await runtimeIn(t, join(directory.path, `commits-${kind}-${names.label}`), 1)
+    const runtime = await runtimeIn(t, join(directory.path, `commits-${kind}`), 1)
     const append = t.mock.method(runtime.shard.journal, 'append')
     const source = t.mock.method(runtime.bindings.current('job').logic, 'source')
     stuckFrom = COUNT
@@ -80,7 +79,7 @@ for (const kind of KINDS)
     assert.deepEqual(await runtime.actor(job, 'j').output(), results)
     const bytes = await logBytes(append.mock.calls.map(call => call.arguments[0]))
     const median = bytes.sort((one, other) => one - other)[bytes.length >> 1]!
-    // For its idempotency keys, a record under the new names has a hash of each of the last calls, up to 256 of them.
+    // For its idempotency keys, a record has a hash of each of the last calls, up to 256 of them.
     const hashBytes = kind === 'all' ? COUNT * HASH_CHARS : 0
     assert.ok(median < 1_000 + hashBytes, `${median} bytes for a commit`)
     assert.ok(source.mock.callCount() < 25 * COUNT, `${source.mock.callCount()} invocations were looked at`)

@@ -136,7 +136,7 @@ async function badMonth(t: TestContext, servers?: string): Promise<void> {
     assert.deepEqual(canceledAt, new Set(CANCEL_POINTS))
     assert.ok(
       ended.some(order => order.paidCents > 0 && order.callsOf('charge').length > 10),
-      'an order was shipped after more attempts than the deprecated names make',
+      'an order was shipped after more than ten attempts',
     )
     t.diagnostic(
       `${title}: ${shipped} shipped, ${ended.length - shipped} undone, ${suspended.length} suspended`,

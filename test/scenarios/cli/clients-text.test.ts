@@ -19,9 +19,9 @@ let runtime: Running
 
 after(() => rmSync(directory, { recursive: true, force: true, maxRetries: 20 }))
 before(async () => {
-  runtime = new Running(data, ['start', shop])
+  runtime = new Running(data, ['run', shop])
   await runtime.printed(/\n/)
-  await perdure(data, 'create', 'order/o-1', json)
+  await perdure(data, 'start', 'order/o-1', json)
   await perdure(data, 'send', 'order/o-1', 'BREAK', json, '--id', hostile)
   await perdure(data, 'quarantine', 'order/o-1', hostile)
 })
@@ -51,7 +51,7 @@ const shown = [
 it('control characters from a client are escaped by every command that shows them', async () => {
   await assertAllPlain(
     ...shown,
-    ['create', 'order/o-2', json],
+    ['start', 'order/o-2', json],
     ['send', 'order/o-1', 'APPROVE', '--id', hostile],
   )
   const { stdout } = await perdure(data, 'get', 'order/o-1', '--json')
@@ -66,7 +66,7 @@ it('control characters are escaped in error messages, including those about argu
     [hostile],
     ['list', `--${hostile}`],
     ['list', '--status', hostile],
-    ['start', join(directory, hostile)],
+    ['run', join(directory, hostile)],
   )
   const throws = join(directory, 'throws.mjs')
   writeFileSync(throws, `throw new Error(${JSON.stringify(hostile)})`)

@@ -50,14 +50,19 @@ async function letters(): Promise<string[]> {
     .map(line => (JSON.parse(line) as { id: string }).id)
 }
 
+/** A sender that waits gets the error instead of a dead letter, so the event is sent with a delay. */
+async function makeDeadLetter(id: string): Promise<string> {
+  const before = await letters()
+  await run('send', 'order/o-4', 'BREAK', '--delay', '1ms', '--id', id)
+  return await until(async () => (await letters()).find(letter => !before.includes(letter)))
+}
+
 after(async () => {
   if (runtime?.process.exitCode === null) await runtime.stop('SIGKILL')
   rmSync(directory, { recursive: true, force: true, maxRetries: 20 })
 })
 
 before(async () => {
-  // Under these names a refused event leaves a dead letter. The last suite has what differs under the new ones.
-  process.env.SHOP_NAMES = 'deprecated'
   runtime = new Running(data, ['run', shop, '--http', '0', '--metrics', '--stately', '0'])
   await runtime.printed(/\n/)
 })
@@ -131,7 +136,7 @@ describe('against a running runtime, commands that change actors', () => {
   })
 
   it('dead list, show, retry and drop', async () => {
-    const [first = ''] = await letters()
+    const first = await makeDeadLetter('break-4a')
     names[first] = 'letter-1'
     await golden('live/dead-list', ['dead', 'list'], ['dead', 'list', '--json'])
     await golden(
@@ -145,13 +150,12 @@ describe('against a running runtime, commands that change actors', () => {
     assert.notEqual(second, first, 'it failed again, as a new letter')
     names[second] = 'letter-2'
     assertGolden('live/dead-retry', transcript(retried, names))
-    await run('send', 'order/o-4', 'BREAK', '--id', 'break-4b')
+    const third = await makeDeadLetter('break-4b')
     await goldenInTurn(
       'live/dead-drop',
       ['dead', 'drop', second, '--reason', 'known'],
       ['dead', 'drop', second, '--json'],
     )
-    const [third = ''] = await letters()
     names[third] = 'letter-3'
   })
 })
@@ -248,10 +252,6 @@ describe('against a running runtime, long-running commands', () => {
     await until(async () =>
       (await run('history', 'order/o-1', '--json')).stdout.includes('"no-2"') ? true : undefined,
     )
-    await run('ask', 'order/w-1', 'NOPE', '--id', 'nope-w')
-    await started[0]!.printed(/w-1 {2}3 /)
-    await started[1]!.printed(/"seq":3/)
-    await started[2]!.printed(/NOPE/)
     const seen = await Promise.all(started.map(one => one.stop('SIGINT')))
     assert.deepEqual(
       seen.map(({ code }) => code),
@@ -260,7 +260,7 @@ describe('against a running runtime, long-running commands', () => {
     assertGolden('live/watch', seen.map(one => transcript(one, names)).join('\n'))
   })
 
-  it('start serves HTTP, metrics and the inspector at the printed URLs', async () => {
+  it('run serves HTTP, metrics and the inspector at the printed URLs', async () => {
     const url = /HTTP at (\S+?),/.exec(runtime.seen.stdout)?.[1]
     const metrics = await (await fetch(`${url}/metrics`)).text()
     assert.match(metrics, /^perdure_\w+/m)
@@ -269,12 +269,12 @@ describe('against a running runtime, long-running commands', () => {
     assert.equal((await fetch(`${url}/actors/order/o-1`)).status, 200)
   })
 
-  it('start shuts down cleanly on SIGTERM', async () => {
+  it('run shuts down cleanly on SIGTERM', async () => {
     const { code, stderr } = await runtime.stop('SIGTERM')
     // Only the failures of the BREAK events are logged.
     const others = stderr
       .split('\n')
-      .filter(line => line !== '' && !/"event":"BREAK"|became dead letters/.test(line))
+      .filter(line => line !== '' && !/this order cannot take it|became dead letters/.test(line))
     assert.deepEqual([code, others], [0, []])
   })
 })
@@ -409,15 +409,14 @@ describe('against a runtime whose code was fixed', () => {
       ['dead', 'retry', letter],
       ['dead', 'list'],
       ['dead', 'list', '--json'],
-      ['history', 'order/o-4', '--after', '4'],
+      ['history', 'order/o-4', '--after', '7'],
     )
     assert.equal((await runtime.stop('SIGINT')).code, 0)
   })
 })
 
-describe('against a runtime that has changed to the new names', () => {
+describe('against a runtime that refuses commands', () => {
   it('a second start, an event for an ended actor and a failing event are refused, without a dead letter', async () => {
-    delete process.env.SHOP_NAMES
     delete process.env.SHOP_IS_FIXED
     runtime = new Running(data, ['run', shop])
     await runtime.printed(/\n/)

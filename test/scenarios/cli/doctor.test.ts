@@ -15,15 +15,13 @@ import { perdure } from './in-process.js'
 import { cart, order } from './shop.js'
 import { shop } from './terminal.js'
 
-const SEVERITIES: Record<string, string> = { good: 'ok', note: 'info', poor: 'warning', bad: 'error' }
-
 function directory(t: TestContext) {
   const { path, remove } = temporaryDirectory()
   t.after(remove)
   return {
     path,
     start: (...actors: AnyDefinition[]) => createRuntime({ actors, path, logger: listeningLogger() }),
-    /** The exit code, and verdict and text by subject. */
+    /** The exit code, and severity and text by subject. */
     async doctor(...args: string[]) {
       const { code, stdout, stderr } = await perdure(undefined, 'doctor', '--path', path, '--json', ...args)
       assert.equal(stderr, '')
@@ -31,8 +29,10 @@ function directory(t: TestContext) {
         .trim()
         .split('\n')
         .map(line => JSON.parse(line))
-      for (const { verdict, severity } of findings) assert.equal(severity, SEVERITIES[verdict])
-      return { code, ...Object.fromEntries(findings.map(one => [one.about, `${one.verdict}: ${one.found}`])) }
+      return {
+        code,
+        ...Object.fromEntries(findings.map(one => [one.about, `${one.severity}: ${one.found}`])),
+      }
     },
   }
 }
@@ -61,14 +61,14 @@ test('dead letters, quarantined actors and retrying activities are reported, run
   const atRest = await doctor()
   for (const found of [running, atRest]) {
     assert.equal(found.code, 0)
-    assert.match(found.journal, /^good: intact up to position \d+/)
-    assert.match(found.disk, /^good: [\d,]+ bytes free; commits need/)
-    assert.match(found['dead letters'], /^poor: 1, the oldest from/)
-    assert.equal(found['quarantined actors'], 'poor: 1 (cart/c-1)')
-    assert.equal(found['retrying activities'], 'poor: 1 (caller/a)')
+    assert.match(found.journal, /^ok: intact up to position \d+/)
+    assert.match(found.disk, /^ok: [\d,]+ bytes free; commits need/)
+    assert.match(found['dead letters'], /^warning: 1, the oldest from/)
+    assert.equal(found['quarantined actors'], 'warning: 1 (cart/c-1)')
+    assert.equal(found['retrying activities'], 'warning: 1 (caller/a)')
   }
-  assert.equal(atRest.runtime, 'note: not running')
-  assert.match(atRest.versions, /^note: not compared/)
+  assert.equal(atRest.runtime, 'info: not running')
+  assert.match(atRest.versions, /^info: not compared/)
 })
 
 test('a missing version is bad, by the running runtime or by --actors', async t => {
@@ -86,7 +86,7 @@ test('a missing version is bad, by the running runtime or by --actors', async t 
   const running = await doctor()
   await runtime.stop()
   for (const found of [running, await doctor('--actors', shop)])
-    assert.deepEqual([found.code, found.versions], [1, 'bad: no definition of cart@0 (1 active)'])
+    assert.deepEqual([found.code, found.versions], [1, 'error: no definition of cart@0 (1 active)'])
 })
 
 test('a damaged record is poor; a damaged commit and a lost end are bad; no journal is wrong input', async t => {
@@ -109,16 +109,16 @@ test('a damaged record is poor; a damaged commit and a lost end are bad; no jour
   const repairable = await doctor()
   assert.deepEqual(
     [repairable.code, repairable['records in the journal']],
-    [0, 'poor: damaged: 1 (cart/c-1)'],
+    [0, 'warning: damaged: 1 (cart/c-1)'],
   )
   change('UPDATE segment_entries SET bytes = zeroblob(length(bytes)) WHERE number = 1')
   const damaged = await doctor()
   assert.equal(damaged.code, 1)
-  assert.match(damaged.journal, /^bad: .*journal\.db/)
+  assert.match(damaged.journal, /^error: .*journal\.db/)
   writeFileSync(file, older)
   const truncated = await doctor()
   assert.equal(truncated.code, 1)
-  assert.match(truncated.journal, /^bad: .*ends at position 3, but position 5 was committed/)
+  assert.match(truncated.journal, /^error: .*ends at position 3, but position 5 was committed/)
 })
 
 test('too little space to commit is bad, too little to compact is poor', () => {

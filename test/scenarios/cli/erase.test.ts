@@ -42,7 +42,7 @@ test('commands for root actors refuse a child and leave its parent alone, with a
     assert.equal((await perdure(path, 'history', 'parcel/p', '--json')).stdout, before)
   }
   const atRest = [['erase'], ['quarantine', 'why'], ['release']]
-  await refuse([...atRest, ['reset', '1', 'why'], ['fork', 'copy'], ['upgrade'], ['create']])
+  await refuse([...atRest, ['reset', '1', 'why'], ['fork', 'copy'], ['upgrade'], ['start']])
   await runtime.stop()
   await refuse(atRest)
 })

@@ -107,7 +107,7 @@ describe('perdure --help', () => {
   })
 
   it('of each command has examples and exit codes', async () => {
-    for (const name of [...commands, 'create']) {
+    for (const name of commands) {
       const seen = await helpOf(name)
       assert.equal(seen.code, 0)
       assert.match(seen.stdout, /Exit codes: 0 done/, name)

@@ -19,7 +19,7 @@ import { fileURLToPath } from 'node:url'
 import { isSoak } from '#test/support/effort.js'
 import { until } from '#test/support/until.js'
 import { perdure } from './in-process.js'
-import { Running, shop } from './terminal.js'
+import { Running } from './terminal.js'
 
 const directory = realpathSync(mkdtempSync(join(tmpdir(), 'perdure-modules-')))
 const PACKAGE = new URL('../../../bundle/index.js', import.meta.url)
@@ -107,13 +107,13 @@ describe('perdure run', () => {
   it('reports the process that holds a directory, and a port that is in use', async () => {
     const module = userPackage('held', { type: 'module' }, ANY_FILE)
     const data = join(directory, 'data-held')
-    const one = started(data, 'start', module, '--http', '0')
+    const one = started(data, 'run', module, '--http', '0')
     await one.printed(/runs counter@1 on .*\n/)
     const port = /127\.0\.0\.1:(\d+)/.exec(one.seen.stdout)?.[1] ?? ''
-    const sharing = await started(join(directory, 'data-sharing'), 'start', module, '--http', port).ended()
+    const sharing = await started(join(directory, 'data-sharing'), 'run', module, '--http', port).ended()
     assert.equal(sharing.code, 3, sharing.stderr)
     assert.match(sharing.stderr, new RegExp(`^perdure: --http: cannot listen on 127.0.0.1:${port} .*\n$`))
-    const other = await started(data, 'start', module).ended()
+    const other = await started(data, 'run', module).ended()
     assert.equal(other.code, 3, other.stderr)
     assert.match(other.stderr, new RegExp(`^perdure: .*${one.process.pid}.*\n$`))
     await one.stop('SIGTERM')
@@ -142,34 +142,6 @@ describe('perdure run', () => {
     await one.printed(/paying/)
     const { code, stdout } = await one.stop('SIGTERM')
     assert.deepEqual([code, stdout.split('\n').at(-2)], [0, 'paid'])
-  })
-})
-
-describe('perdure start', () => {
-  it('runs an existing file, and starts an actor otherwise', async () => {
-    const home = dirname(userPackage('either', { type: 'module' }))
-    // `bin/serve` has the form of an actor's address.
-    mkdirSync(join(home, 'bin'))
-    symlinkSync(shop, join(home, 'bin/serve'))
-    const inHome = (...args: string[]) => new Running(join(home, 'data'), args, home)
-    const runtime = inHome('start', '--http', '0', 'bin/serve')
-    runs.push(runtime)
-    await runtime.printed(/ runs .*HTTP at/)
-    const cases = [
-      [['start', 'cart/a'], 0, /^cart\/a is started/],
-      [['start', 'cart/b.js', '{}'], 0, /^cart\/b%2Ejs is started/],
-      [['create', 'cart/c.js'], 0, /^cart\/c%2Ejs is started/],
-      [['start', 'cart/c%2Ejs'], 0, /already exists/],
-      [['start', 'cart/d.js'], 2, /cart\/d.js cannot be loaded/],
-      [['start', 'cart/e', '--http', '0'], 2, /unknown option '--http'/],
-      [['start', 'bin/serve', '--id', 'x'], 2, /unknown option '--id'/],
-    ] as const
-    for (const [args, code, text] of cases) {
-      const seen = await inHome(...args).ended()
-      assert.match(seen.stdout + seen.stderr, text)
-      assert.equal(seen.code, code)
-    }
-    await runtime.stop('SIGTERM')
   })
 })
 
@@ -203,8 +175,8 @@ describe('perdure dev', () => {
     const data = join(directory, 'data-dev-replay')
     const dev = started(data, 'dev', module)
     await dev.printed(/pid \d+/)
-    assert.equal((await perdure(data, 'create', 'steady/a')).code, 0)
-    assert.match((await perdure(data, 'create', 'fickle/a')).stderr, /not replayed/)
+    assert.equal((await perdure(data, 'start', 'steady/a')).code, 0)
+    assert.match((await perdure(data, 'start', 'fickle/a')).stderr, /not replayed/)
     await dev.stop('SIGINT')
   })
 
@@ -224,9 +196,8 @@ describe('perdure dev', () => {
     await dev.stop('SIGINT')
   })
 
-  it('restarts after a kill, gives a changed defineActor a new version, and leaves no child behind', async () => {
+  it('restarts after a kill, and leaves no child behind', async () => {
     const module = userPackage('dev-killed', { type: 'module' }, ANY_FILE)
-    writeFileSync(module, readFileSync(module, 'utf8').replaceAll('defineMachine', 'defineActor'))
     const data = join(directory, 'data-dev-killed')
     const dev = started(data, 'dev', module)
     await dev.printed(/pid \d+/)
@@ -235,15 +206,6 @@ describe('perdure dev', () => {
     process.kill(before, 'SIGKILL')
     await dev.printed(/pid \d+[\s\S]*pid \d+/)
     assert.equal(await countedBy(data), 2)
-
-    writeFileSync(module, readFileSync(module, 'utf8').replace('on: {', 'on: { RESET: {},'))
-    await dev.printed(/runs counter@1-[0-9a-f]{6} on /)
-    const { stdout } = await perdure(data, 'create', 'counter/new', '--json')
-    assert.match(
-      (JSON.parse(stdout) as { snapshot: { version: string } }).snapshot.version,
-      /^1-[0-9a-f]{6}$/,
-    )
-    assert.match((await perdure(data, 'ask', 'counter/c', 'INC')).stderr, /pinned to counter@1/)
 
     const now = pidIn(dev)
     dev.process.kill('SIGKILL')

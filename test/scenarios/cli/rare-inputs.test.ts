@@ -23,7 +23,7 @@ async function running(t: TestContext) {
 
 test('a batch with an empty state or tag matches no actor, and succeeds', async t => {
   const { path } = await running(t)
-  for (const flag of ['--state', '--tag']) {
+  for (const flag of ['--in', '--tag']) {
     const { code, stdout } = await perdure(
       path,
       'batch',

@@ -3,11 +3,10 @@
  * on one event; and a cart, which is a store.
  */
 import { assign, setup } from 'xstate'
-import { activity } from '#runtime/index.js'
+import { activity, defineMachine, defineStore } from '#runtime/index.js'
 
 /** Simulates a deploy that fixes the failure on BREAK. */
 const isFixed = process.env.SHOP_IS_FIXED === 'yes'
-const { defineMachine, defineStore } = process.env.SHOP_NAMES === 'deprecated' ? DEPRECATED_NAMES : NEW_NAMES
 
 const charge = activity(async ({ input }: { input: { amount: number } }) => ({
   receipt: `r-${input.amount}`,

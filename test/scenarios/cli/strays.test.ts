@@ -34,7 +34,7 @@ describe('a runtime without a control socket', () => {
     const data = place('no-socket')
     // The socket's path is blocked by a directory that cannot be removed, and the fallback in TMPDIR fails too.
     mkdirSync(join(data, 'control.sock', 'in-the-way'), { recursive: true })
-    const runtime = new Running(data, ['start', shop], undefined, { TMPDIR: place('nowhere') })
+    const runtime = new Running(data, ['run', shop], undefined, { TMPDIR: place('nowhere') })
     await runtime.printed(/\n/)
     const sent = await perdure(data, 'send', 'cart/c', 'add', '{"item":"tea"}')
     assert.equal(sent.code, 3)
@@ -63,7 +63,7 @@ it('verify requires --actors for a journal that is not from a demo', async () =>
 
 describe('the HTTP API of perdure run', () => {
   it('refuses requests whose Host or Origin is not local', async () => {
-    const runtime = new Running(place('http'), ['start', shop, '--http', '0', '--metrics'])
+    const runtime = new Running(place('http'), ['run', shop, '--http', '0', '--metrics'])
     await runtime.printed(/\n/)
     const url = /http:\/\/127\.0\.0\.1:\d+/.exec(runtime.seen.stdout)![0]
     const { port } = new URL(url)
@@ -101,7 +101,7 @@ describe('perdure when a command cannot be carried out', () => {
       for (const command of [
         ['send', 'order/o-1', 'CANCEL'],
         ['ask', 'order/o-1', 'CANCEL'],
-        ['create', 'order/o-1', '{}'],
+        ['start', 'order/o-1', '{}'],
       ]) {
         const { code, stderr } = await perdure(data, ...command)
         assert.equal(code, 3)

@@ -30,9 +30,8 @@ export function devCommand(): Command {
         .summary('like run, with a restart after each change or crash')
         .description(
           "Run a module's definitions during development, with the console, and with a restart after each change of its files and after a crash. " +
-            'Actors continue where they were, with the changed code. Only if active actors cannot follow a change, such as ' +
-            'the removal of their state, does the definition get a new version for new actors. The earlier actors then ' +
-            'wait until you undo that change.',
+            'Actors continue where they were, with the changed code. An actor that cannot follow a change, such as the ' +
+            'removal of its state, is suspended until you undo that change.',
         ),
     ).action(dev),
     ['dev ./orders.ts', 'dev ./orders.ts --http 3000'],

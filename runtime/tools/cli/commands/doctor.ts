@@ -52,7 +52,7 @@ export function doctorCommand(): Command {
   return withHelp(withClusterOptions(command), [
     'doctor --path ./data --actors ./orders.ts',
     'doctor --nats nats://nats-1:4222',
-    `doctor --json | jq -r 'select(.verdict == "bad") | .about'`,
+    `doctor --json | jq -r 'select(.severity == "error") | .about'`,
   ])
 }
 
@@ -137,9 +137,10 @@ async function doctor(flags: Flags, command: Command): Promise<void> {
   const findings = await findingsOf(flags, command)
   if (findings.some(finding => finding.verdict === 'bad')) process.exitCode = exitCodes.no
   if (flags.json)
-    return findings.map(finding => ({ ...finding, severity: SEVERITY[finding.verdict] })).forEach(printJson)
+    return findings
+      .map(({ verdict, ...finding }) => ({ ...finding, severity: SEVERITY[verdict] }))
+      .forEach(printJson)
   printTable(findings, { '': finding => finding.verdict, ...fields('about', 'found') })
-  // Scripts match the verdict at the beginning of a line, so the table keeps that word.
   if (findings.some(finding => finding.verdict === STORED_NAME.warning))
     printLine(`('${STORED_NAME.warning}' is a warning)`)
   const advised = findings.filter(finding => finding.advice !== undefined && finding.verdict !== 'good')

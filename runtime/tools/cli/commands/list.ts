@@ -85,10 +85,9 @@ async function list(type: string | undefined, flags: Flags, command: Command): P
  * and only while they wait for their next attempt.
  */
 async function noteOtherRetries(api: Api, type: string | undefined): Promise<void> {
-  // An older runtime may not know problems.
-  const reply = await api.problems({ type }).catch(() => undefined)
-  const total = reply?.problems.reduce((sum, { kind, count }) => sum + (kind === 'retrying' ? count : 0), 0)
-  if (total && total > (await api.count({ type, retrying: true })))
+  const { problems } = await api.problems({ type })
+  const total = problems.reduce((sum, { kind, count }) => sum + (kind === 'retrying' ? count : 0), 0)
+  if (total > 0 && total > (await api.count({ type, retrying: true })))
     printError(
       `--retrying leaves out children and attempts that run or are queued: 'perdure problems' has all ${total}`,
     )

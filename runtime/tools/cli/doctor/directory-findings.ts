@@ -40,13 +40,7 @@ import {
 import { storedSystem } from '#runtime/api/verbs/system/shard-system.js'
 import { SOURCES } from '#runtime/api/verbs/system/sources.js'
 import { gapFindings, VERSION_GAPS } from '#runtime/api/verbs/system/version-gaps.js'
-import {
-  type Bindings,
-  checkDefinitions,
-  failedLetters,
-  lettersExpireAt,
-  QueuedLetters,
-} from '#runtime/core/engine/index.js'
+import { type Bindings, failedLetters, lettersExpireAt, QueuedLetters } from '#runtime/core/engine/index.js'
 import { MEMBER_FILE, readMemberFile, shardsIn } from '#runtime/core/shard/directory-mode.js'
 import { readPause } from '#runtime/core/shard/pause-file.js'
 import { SystemClock } from '#runtime/core/util/system-clock.js'
@@ -80,7 +74,6 @@ export async function directoryFindings(path: string, actors: string | undefined
   const ofActors = (journal: Journal) => [
     ...actorFindings(actorFigures(journal)),
     ...versionFindings(journal.counts(), types),
-    ...(bindings === undefined ? [] : definitionFindings(bindings, journal)),
     ...gapFindings(bindings, journal.counts()),
   ]
   const shards = shardsIn(path).map(shard => checkShard(shard, path, bindings))
@@ -96,8 +89,6 @@ export async function directoryFindings(path: string, actors: string | undefined
     // may lack a version during a rolling deploy.
     ...(isEmbedded || bindings === undefined ? [] : versionFindings(totalCounts(shards), types)),
     ...(isEmbedded ? [] : gapFindings(bindings, totalCounts(shards))),
-    // Several shards may refuse the definitions. Only the first refusal is reported.
-    ...shards.flatMap(({ refusals }) => refusals).slice(0, 1),
     // The first check is that of the embedded journal, and has an `integrity` only if the journal could be read.
     ...(isEmbedded && checks[0]?.integrity !== undefined
       ? await groupFindings(path, running !== undefined)
@@ -203,25 +194,19 @@ function checkJournal(about: string, path: string, more: (journal: Journal) => F
 
 interface ShardCheck extends JournalCheck {
   readonly counts: readonly ActorCount[]
-  /** The reasons why a runtime would refuse to start on this shard with the given definitions. */
-  readonly refusals: readonly Finding[]
 }
 
 function checkShard(shard: number, path: string, bindings: Bindings | undefined): ShardCheck {
   let counts: readonly ActorCount[] = []
-  let refusals: readonly Finding[] = []
-  // The callback adds no findings. It only collects `counts` and `refusals`, which the caller combines over all shards.
+  // The callback adds no findings. It only collects `counts`, which the caller combines over all shards.
   const check = checkJournal(`journal of shard ${shard}`, shardDirectory(shard, { path }), journal => {
-    if (bindings === undefined) return []
-    counts = journal.counts()
-    refusals = definitionFindings(bindings, journal)
+    if (bindings !== undefined) counts = journal.counts()
     return []
   })
   const advice = `stop the member and move shard-${shard} away: the shard is then read again from the cluster's log`
   return {
     ...check,
     counts,
-    refusals,
     findings: check.findings.map(finding => (finding.verdict === 'bad' ? { ...finding, advice } : finding)),
   }
 }
@@ -333,18 +318,6 @@ function actorFigures(journal: Journal): ActorFigures {
     retrying: retryingIn(slice.value.problems, found({ retrying: true })),
     failed: found({ roots: true, status: 'error' }),
     batches: recentBatchesIn(journal, new SystemClock().now()),
-  }
-}
-
-/** What a start with these definitions would refuse. */
-function definitionFindings(bindings: Bindings, journal: Journal): Finding[] {
-  try {
-    checkDefinitions(bindings, journal)
-    return []
-  } catch (error) {
-    if (!(error instanceof SetupError) || error.code !== 'InvalidDefinition') throw error
-    const found = 'the runtime would refuse to start with them'
-    return [{ about: 'definitions', verdict: 'bad', found, advice: error.message }]
   }
 }
 

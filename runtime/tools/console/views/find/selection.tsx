@@ -180,7 +180,5 @@ async function apply(
   if ('cancel' in operation) return commands.cancel(address, operation.cancel)
   const { begun } = await commands.call('retry', { address, reason, resume: status === 'error' || undefined })
   if (quarantined && begun === 0) throw new Error('it is not suspended: release it if it is quarantined')
-  // A member of an earlier release does not know `resume`.
-  if (status === 'error' && begun === 0) throw new Error('it was not resumed: retry it in Problems')
   return 'applied'
 }

@@ -34,8 +34,8 @@ describe('JSON on a command line', () => {
   })
 
   it('is recognized when the shell split it into several arguments', () => {
-    assert.match(cutJsonHelp(['create', 'order/o-1', 'a:1', 'b:2'], 'sh') ?? '', /'\{"amount":10\}'$/)
-    assert.equal(cutJsonHelp(['create', 'order/o-1', 'and', 'more'], 'sh'), undefined)
+    assert.match(cutJsonHelp(['start', 'order/o-1', 'a:1', 'b:2'], 'sh') ?? '', /'\{"amount":10\}'$/)
+    assert.equal(cutJsonHelp(['start', 'order/o-1', 'and', 'more'], 'sh'), undefined)
   })
 
   it('detects the shell from environment variables', () => {

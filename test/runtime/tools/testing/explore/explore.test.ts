@@ -226,7 +226,7 @@ test('finds code that does not replay, even if the check does not look', async (
   )
 })
 
-test('a step that always throws hides no other, and fails no run that a label repeats (deprecated names)', async () => {
+test('a step that always throws hides no other, and fails no run that a label repeats', async () => {
   const refuse = () => assert.fail('refused')
   const machine = setup({}).createMachine({ id: 'gate', on: { OPEN: { guard: refuse } } })
   const gate = defineMachine({ machine })
