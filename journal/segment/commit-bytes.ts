@@ -58,10 +58,7 @@ const BASE_PARTS = 3
 /** Follows the buffers if there are patches: the digest of each base state, by record index. */
 type Digests = [index: number, digest: string][]
 
-/**
- * Prefix of a commit with patches. Other commits begin with their frame count, so a release without patch support reads
- * this as an impossible count and rejects the commit.
- */
+/** Prefix of a commit with patches. Other commits begin with their frame count, which can never be this large. */
 const WITH_PATCHES = Buffer.from([0x02, 0xff, 0xff, 0xff])
 
 /** Hex digits of a SHA-256: 128 bits are enough to distinguish states. */

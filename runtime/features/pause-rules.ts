@@ -35,7 +35,7 @@ export const pauseRules: PauseRules = {
 
   /**
    * Refuses a consumer's `SYNC`, unless the consumer holds leases or a claim, and asks for no new leases. After a
-   * refusal, a consumer of any release sends such a `SYNC` to renew its leases and report its results.
+   * refusal, a consumer sends such a `SYNC` to renew its leases and report its results.
    */
   refuses(command, read) {
     if (command.kind !== 'message' || typeOf(command.target) !== GROUP_TYPE) return false

@@ -2,9 +2,8 @@
  * Converts between causes and rows of the table `problem`. A cause describes a group of errors. The errors with one
  * message form a group, and a "detailed" group is a part of that, whose id has one more component.
  *
- * After a downgrade, a release of schema 12 may open the journal, and that release knows no detailed groups. So the key
- * of a detailed group begins with `DETAILED`, which is outside the ranges that the release lists. The JSON has the id
- * that the older release would have given: that of the message's group.
+ * In the stored form, the key of a detailed group begins with `DETAILED`, so that it lies outside the ranges of the
+ * other groups. Its JSON has the id of the message's group.
  */
 
 import { type Cause, isDetailed, messageGroupOf } from '#actors/model/problem.js'

@@ -69,14 +69,10 @@ export function isChunked(record: Buffer): boolean {
   return record.length > CHUNKED_MARKER.length && record.readUInt32LE(0) === CHUNKED_MARKER.readUInt32LE(0)
 }
 
-/** Returns whether the table of chunks exists. It does not while a downgrade to a release without it is possible. */
-export function hasChunkTable(db: Connection, schema = 'main'): boolean {
-  return db.has(`SELECT 1 FROM ${schema}.sqlite_schema WHERE name = 'record_chunk'`)
-}
-
 /** SQL for the whole record of a row of `actor`. With a chunk missing, it fails its checksum. */
 export function wholeRecord(db: Connection, schema = 'main'): string {
-  if (!hasChunkTable(db, schema)) return 'record'
+  // A read-only connection may have a file of an earlier schema, which has no chunks.
+  if (!db.has(`SELECT 1 FROM ${schema}.sqlite_schema WHERE name = 'record_chunk'`)) return 'record'
   return `iif(${isChunkedIn('actor')}, (
     SELECT CAST(coalesce(group_concat(bytes, '' ORDER BY named.key), '') AS BLOB) FROM ${chunksNamedIn('actor')} AS named
     CROSS JOIN ${schema}.record_chunk AS chunk ON chunk.actor = actor.no AND chunk.hash = named.value), record)`

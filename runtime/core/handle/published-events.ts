@@ -1,10 +1,9 @@
 /** The method `events` of a handle: follows the published events of one actor, each with its id. */
 
 import { ownCopy } from '#actors/codec/codec.js'
-import { LaterEntryError, PerdureError } from '#actors/errors/errors.js'
+import { InvalidEventError, LaterEntryError, PerdureError } from '#actors/errors/errors.js'
 import type { Address } from '#actors/model/address.js'
 import type { ActorEvent } from '#actors/model/command.js'
-import { warnOnce } from '#actors/options/option-names.js'
 import { onAbort } from '#actors/util/listeners.js'
 import { parseEventId } from './events.js'
 import { type EventWithId, eventsUntilEnd } from './events-until-end.js'
@@ -21,18 +20,19 @@ export interface EventsOptions {
 
 /**
  * The events that an actor publishes after an id, without gaps. A reader that falls behind continues from the history.
- * @throws InvalidEventError at once for a malformed id
+ * @throws InvalidEventError at once for a malformed id, or an unknown `until`
  */
 export function eventsOf(
   address: Address,
   service: ActorService,
   { after, until, signal }: EventsOptions,
 ): AsyncIterable<EventWithId> {
-  if (until !== undefined && until !== 'done') {
-    // Earlier releases ignored this option, so another value is not refused.
-    const message = "events() ignores an 'until' other than 'done'"
-    warnOnce(message, message, { actor: address }, service.logger)
-  }
+  if (until !== undefined && until !== 'done')
+    throw new InvalidEventError(
+      address,
+      "'until' to be 'done'",
+      typeof until === 'string' ? `'${until}'` : typeof until,
+    )
   const { seq } = parseEventId(address, after ?? '0')
   // The starting point is the state at the call, even if the first item is requested later.
   const start = service.getState(address).then(committed => {

@@ -1,13 +1,10 @@
 /**
- * Supports groups and consumers from before format 6. In a cluster, such older consumers read the stream `EVENTS`,
- * whose offsets are in their idempotency keys, and they know nothing of actors that are behind. A group stays as they
- * need it for as long as one of them is at work.
+ * Supports the groups that were stored before format 6, and the replay of their entries. In a cluster, the *older
+ * consumers* of that time read the stream `EVENTS`, and knew nothing of actors that are behind.
  *
- * Afterwards a newer consumer stores a *cut*: an offset in each shard's journal, after all that the group has read. The
- * group *drains* the stream of the events before the cut, and then continues in the journals.
+ * A consumer that finds such a group stores a *cut*: an offset in each shard's journal, after all that the group has
+ * read. The group *drains* the stream of the events before the cut, and then continues in the journals.
  */
-import { PerdureError } from '#actors/errors/errors.js'
-import type { Address } from '#actors/model/address.js'
 import { isAfter, isOfStream, type LoggedEvent, shardIn, startOfLog } from '#actors/ports/event-log.js'
 import type { GroupState, Sync } from './group-state.js'
 
@@ -17,11 +14,6 @@ const AT_WORK_MS = 60_000
 /** Whether an older consumer may be at work. A group without `legacy` has not noted yet who its consumers are. */
 export function hasOlderConsumer({ legacy }: GroupState, now: number): boolean {
   return legacy === undefined || (legacy.syncedAt !== undefined && now < legacy.syncedAt + AT_WORK_MS)
-}
-
-/** Whether an older consumer was the last to work on a group of an embedded runtime. */
-export function belongsToOlderConsumer({ legacy, syncedAt, behind }: GroupState): boolean {
-  return syncedAt !== undefined && (legacy === undefined || legacy.syncedAt === syncedAt) && !behind?.length
 }
 
 /** A new group that begins at the end of the stream has passed all earlier events, so its cut must come after them. */
@@ -53,25 +45,6 @@ export function mayAwaitInStream({ shards, readAt, legacy }: GroupState, at: num
  */
 function mayReadStream({ syncedAt, offset }: GroupState): boolean {
   return syncedAt === undefined && isOfStream(offset)
-}
-
-/**
- * Refuses the `SYNC` of an older consumer, which is one without `ranges`, if the group has offsets in the shards or
- * actors that are behind. That consumer could read neither.
- */
-export function refusalOfOlderConsumer(
-  state: GroupState,
-  sync: Sync,
-  group: Address,
-): PerdureError | undefined {
-  if (sync.ranges !== undefined || sync.generation !== state.generation || mayReadStream(state))
-    return undefined
-  if (state.shards === undefined && !state.behind?.length) return undefined
-  return new PerdureError(
-    'InvalidEvent',
-    `${group}: consumers of a newer version of Perdure have taken this group over, and its events wait for them: upgrade this consumer`,
-    { actorId: group },
-  )
 }
 
 /** Notes who has sent the `SYNC`, and stores its cut unless the group has read on meanwhile. */

@@ -21,7 +21,7 @@ import {
 import { actorHashOf, GROUP_TYPE, type GroupEvent, isWanted, restoredKeyOf } from './group-actor.js'
 import { acknowledgedOffsets } from './group-offsets.js'
 import type { GroupSource, GroupState } from './group-state.js'
-import { belongsToOlderConsumer, isAfterCut, mayAwaitInStream } from './legacy.js'
+import { isAfterCut, mayAwaitInStream } from './legacy.js'
 
 /** `id` gives an event's place in a former log, and `originalId` its idempotency keys. */
 interface Ids {
@@ -98,10 +98,8 @@ export class OffsetTranslation {
     const { source, shards, pending } = state
     if (source === undefined) return
     const { isFromCluster, start, cluster } = this.#logs
-    // Older consumers know only a cluster's stream. So in a new cluster, a group gets an offset in the stream if it
-    // read only the stream before, or if an older consumer was the last to work on it in an embedded runtime.
-    const staysInStream =
-      cluster !== undefined && (isFromCluster ? shards === undefined : belongsToOlderConsumer(state))
+    // A group that has read only a cluster's stream (legacy.ts) gets an offset in the stream of the new cluster.
+    const staysInStream = cluster !== undefined && isFromCluster && shards === undefined
     const starts =
       cluster === undefined
         ? [start]

@@ -2,8 +2,8 @@
  * Prepares the state with which a consumer group continues after a reset, or with which its fork begins.
  *
  * Suppose an operator resets a group to entry 5 while its consumers are running. They have dropped the events that the
- * group has read since then. So the state gets a new `restore`, on which consumers of all releases end their work, and
- * read the log again from the group's offsets. The state is stored in the reset's command, so any release replays it.
+ * group has read since then. So the state gets a new `restore`, on which consumers end their work, and read the log
+ * again from the group's offsets. The state is stored in the reset's command, so a replay gets the same one.
  */
 import { PerdureError } from '#actors/errors/errors.js'
 import type { ActorLogic } from '#actors/model/logic.js'

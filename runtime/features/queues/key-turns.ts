@@ -68,11 +68,6 @@ export class KeyTurns {
   /** By shard, then by the id of the activity. */
   readonly #lines: readonly Map<string, Line>[]
   readonly #wakes = new TinyQueue<{ readonly at: number; readonly key: Key }>([], (a, b) => a.at - b.at)
-  /**
-   * The shards whose owners run an earlier release, and report no scopes. While there is such a shard, every key is
-   * counted by the name of its activity, as that release does.
-   */
-  readonly #legacyShards = new Set<number>()
   #turn = 0
 
   constructor(shards: number) {
@@ -91,12 +86,6 @@ export class KeyTurns {
   /** Takes in the reply of a shard. */
   update(shard: number, { backlogs, isReset }: Omit<SyncReply, 'tasks'>, now: number): void {
     const lines = this.#lines[shard]!
-    const wasByName = this.#legacyShards.size > 0
-    if (backlogs.some(({ activity }) => activity.throttle?.isPerKey && activity.scope === undefined))
-      this.#legacyShards.add(shard)
-    else this.#legacyShards.delete(shard)
-    // The first shard of an earlier release has appeared, or the last one is gone.
-    if (wasByName !== this.#legacyShards.size > 0) this.#countAgain(now)
     // The shard begins to report all its keys again. Setting the counts of its known keys to 0 removes them.
     if (isReset === true)
       for (const line of lines.values())
@@ -109,16 +98,6 @@ export class KeyTurns {
       for (const backlog of keys) this.#set(line, backlog, now)
     }
     for (const [id, line] of lines) if (line.keys.size === 0) lines.delete(id)
-  }
-
-  /** Removes all keys and adds them again, after the rule for their scopes has changed. */
-  #countAgain(now: number): void {
-    for (const lines of this.#lines)
-      for (const line of lines.values())
-        for (const { name: key, waiting, running, since, priorities } of [...line.keys.values()]) {
-          this.#set(line, { key, waiting: 0, running: 0, waitedMs: 0 }, now)
-          this.#set(line, { key, waiting, running, waitedMs: now - since, priorities }, now)
-        }
   }
 
   /** Returns the keys whose rates allow a start again to their lines, and forgets idle keys. */
@@ -201,7 +180,7 @@ export class KeyTurns {
 
   #add(line: Line, name: string, now: number): ShardKey {
     const { src, scope = src } = line.activity
-    const id = JSON.stringify([this.#legacyShards.size > 0 ? src : scope, name])
+    const id = JSON.stringify([scope, name])
     const key = this.#keys.get(id) ?? {
       id,
       running: 0,

@@ -5,8 +5,8 @@
  * - Runs are started, one activity at a time. Where `overlap` makes ticks wait, the schedule watches the active actor,
  *   which reports its end as a linked actor does.
  *
- * Invariant: state values and the fields of `ScheduleContext` are those of format 4, which clients of every release
- * read.
+ * Invariant: state values and the fields of `ScheduleContext` are those of format 4, since the state is stored as
+ * a snapshot of that format's machine.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { ErrorValue } from '#actors/errors/errors.js'

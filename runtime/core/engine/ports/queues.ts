@@ -25,7 +25,7 @@ export interface QueuedActivity {
   readonly queueOptions: QueueOptions
   /** With `isPerKey`, the limits apply separately to each key that `limitKey` computes. */
   readonly throttle: (Throttle & { readonly key: string; readonly isPerKey?: true }) | undefined
-  /** The namespace of those keys. Members of older releases omit it, and count keys by `src`. */
+  /** The namespace of those keys. Without `isPerKey` it is absent, and `src` takes its place. */
   readonly scope?: string
   /**
    * A constant priority. It is omitted if the priority is the default of 0, or is computed from the input.

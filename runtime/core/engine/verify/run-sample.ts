@@ -8,7 +8,6 @@
 
 import type { Api, Input } from '#actors/contract/contract.js'
 import { filledList } from '#actors/contract/filled-page.js'
-import type { StateCount } from '#actors/contract/problems.js'
 import type { Address } from '#actors/model/address.js'
 import type { Clock } from '#actors/ports/clock.js'
 import type { ActorCount } from '#actors/ports/journal.js'
@@ -32,15 +31,9 @@ export async function* sampleOf(
 ): AsyncGenerator<SampledRun> {
   const active = { type, version, status: 'active' } as const
   if (count <= size) return yield* listed(owner, { ...active, limit: size })
-  let waiting: readonly StateCount[]
-  try {
-    // Sample by period first, since counting by state reads every actor while the journal lacks its indexes.
-    yield* byPeriod(owner, active, size / 2, clock)
-    waiting = (await owner.states({ type, version, withTags: true })).filter(point => point.active > 0)
-  } catch {
-    // Owners before format 5 know neither start times nor states.
-    return yield* listed(owner, { ...active, limit: size }, count)
-  }
+  // Sample by period first, since counting by state reads every actor while the journal lacks its indexes.
+  yield* byPeriod(owner, active, size / 2, clock)
+  const waiting = (await owner.states({ type, version, withTags: true })).filter(point => point.active > 0)
   // The periods have had half of the sample. The oldest and the newest runs at the waiting points get a quarter each.
   const limit = Math.ceil(size / 4 / waiting.length)
   for (const { state } of waiting) {
