@@ -1,7 +1,7 @@
 /** Makes the event `answered`, which an agent with `emitAnswers` emits at the end of each answer. */
 
 import { FORMAT_OF, tryRecordFormat } from '#actors/model/formats.js'
-import type { Effect, LogLine, StepContext } from '#actors/model/logic.js'
+import type { Effect, StepContext } from '#actors/model/logic.js'
 import { callerOf } from './call-ids.js'
 import { lastTextOf } from './messages.js'
 import type { Rules } from './open-calls.js'
@@ -20,13 +20,6 @@ export function emitsAnswers({ emitAnswers }: Rules, context: StepContext): bool
     return false
   // `adoptsChange` records the decision in the entry. In a replay, it returns what was recorded.
   return tryRecordFormat(context, FORMAT_OF.answerEvents) && (formats?.adoptsChange(CHANGE) ?? true)
-}
-
-/** Returns a warning if an answer should have been emitted, but the cluster's format does not allow that yet. */
-export function unemittedWarnings({ emitAnswers }: Rules, context: StepContext): LogLine[] {
-  if (emitAnswers !== true || tryRecordFormat(context, FORMAT_OF.answerEvents)) return []
-  const message = `an answer was not emitted: emitAnswers needs format ${FORMAT_OF.answerEvents}. Upgrade all members of the cluster`
-  return [{ level: 'warn', fields: {}, message }]
 }
 
 export function answeredEffect(data: AgentData, { id, steps, end, error, options }: EndedAnswer): Effect {

@@ -60,9 +60,8 @@ function idleTimerAfterUpgrade(
   }
   if (idleMs === undefined || !timerKeys(readWorkflowState(record.state).data.context as AgentData).idle)
     return {}
+  // An entry of edition 1, or from before that format, replays without the timer.
   if (decideEdition(step) === 2 && tryRecordFormat(step, FORMAT_OF.upgradedIdleTimers))
     return { effects: [{ type: 'timer', id: 'idle', delayMs: idleMs, event: { type: 'idle' } }] }
-  return {
-    notes: () => [{ message: "the conversation gets the timer of 'idleMs' only after its next answer" }],
-  }
+  return {}
 }

@@ -3,14 +3,12 @@
  * the HTTP handler.
  */
 
-import { newerFilterIn } from '#actors/contract/legacy.js'
 import { type Behavior, behavior, type Definition } from '#actors/model/definition.js'
-import { FORMAT_OF } from '#actors/model/formats.js'
 import { Bindings, type ShardFeatures } from '#runtime/core/engine/index.js'
 import { lazyBehavior, noRuntime } from '#runtime/core/handle/lazy-behavior.js'
 import type { ActorService } from '#runtime/core/handle/service.js'
 import type { OfflineFeatures } from '#runtime/core/shard/offline-operations.js'
-import { BATCH_TYPE, type BatchInput, batchActor } from './batches/batch-workflow.js'
+import { BATCH_TYPE, batchActor } from './batches/batch-workflow.js'
 import { admitBatch, batchAccess, batchBehavior, type OwnClient } from './batches/client.js'
 import { childEventWarning } from './consumer-groups/child-events.js'
 import { eraseEvents } from './consumer-groups/erased-events.js'
@@ -46,22 +44,9 @@ export function builtInDefinitions(own: () => OwnClient = noRuntime): readonly D
   const batch = lazyBehavior(() => batchActor(() => batchAccess(own())))
   return [
     builtIn(scheduleBehavior(), schedule),
-    builtIn({ ...batchBehavior(), newerInput: input => newerFieldIn(input as BatchInput) }, batch),
+    builtIn(batchBehavior(), batch),
     builtIn(groupBehavior(), groupBehavior),
   ]
-}
-
-/** Returns a field of a batch's input that older members do not know, with the format from which they all do. */
-function newerFieldIn({ query, order }: BatchInput): { field: string; format: number } | undefined {
-  // `order` is the stored name of the operation. A `retry` or an `upgrade` that is not `true` is an object with
-  // options.
-  if ('retry' in order && order.retry !== true) return { field: 'harmless', format: FORMAT_OF.batchResumes }
-  if ('retry' in order && query.status === 'error') return { field: 'status', format: FORMAT_OF.batchResumes }
-  if ('upgrade' in order && order.upgrade !== true) return { field: 'begin', format: FORMAT_OF.workMarks }
-  if ('cancel' in order) return { field: 'cancel', format: FORMAT_OF.batchCancels }
-  if (query.withChildren !== undefined) return { field: 'withChildren', format: FORMAT_OF.batchChildren }
-  const field = newerFilterIn(query)
-  return field === undefined ? undefined : { field, format: FORMAT_OF.batchFilters }
 }
 
 /** Checks a request to a schedule or a batch against the definitions of the process that takes it. @throws InvalidEventError */

@@ -85,15 +85,11 @@ function isIn(value: unknown, [key, ...deeper]: readonly string[]): boolean {
   return Object.hasOwn(Object(value), key) && isIn(Object(value)[key], deeper)
 }
 
-/**
- * Returns a sentence for each piece of marked work, which says why it has not begun and how to begin it.
- * @param areKept whether the cluster's format can store marks
- */
-export function markNotes(marks: readonly WorkMark[] = [], areKept = true): string[] {
+/** Returns a sentence for each piece of marked work, which says why it has not begun and how to begin it. */
+export function markNotes(marks: readonly WorkMark[] = []): string[] {
   const notes = marks.flatMap(({ kind, state, status }) => {
     const work = `an '${kind}' of ${stateName(state)}`
     if (status === 'removed') return []
-    if (!areKept) return `${work} begins only when the state is entered again`
     return status === 'unbegun'
       ? `${work} has not begun: 'upgrade' with 'begin' begins it`
       : `${work} cannot be told from one that has run, so it begins only when the state is entered again`

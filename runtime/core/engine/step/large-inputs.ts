@@ -11,7 +11,6 @@
 import { toErrorValue } from '#actors/codec/codec.js'
 import { TooLargeError } from '#actors/errors/errors.js'
 import type { ResultCommand } from '#actors/model/command.js'
-import { FORMAT_OF } from '#actors/model/formats.js'
 import type { Effect } from '#actors/model/logic.js'
 import { carried } from '#actors/model/trace-context.js'
 import { activeEventTypes, isStatechart, listsEvent } from '#machines/index.js'
@@ -37,7 +36,7 @@ export function failIfInputIsLarge(
   const { command, deps, record, sends, afterCommit, outgoingBytes } = draft
   const { id } = call
   const isOfInput = thrown instanceof TooLargeError && thrown.details?.what === `the input of '${id}'`
-  if (!isOfInput || command.kind !== 'result' || deps.format < FORMAT_OF.failureHints) throw thrown
+  if (!isOfInput || command.kind !== 'result') throw thrown
 
   // Apply the effect again under limits that let this input pass, and then take back what it has sent. The input of
   // a child also counts toward all that the step sends, and may exceed that limit too.
@@ -50,8 +49,6 @@ export function failIfInputIsLarge(
   const count = Number(FAILURE_COUNT.exec(command.commandId)?.[1] ?? 0) + 1
   // The input stays in the record until the error arrives. If the record cannot hold it, the step cannot be kept.
   if (count > FAILURES_IN_A_ROW_MAX || !handlesError(draft, id) || !draft.fits()) {
-    // Edition 1 has no suspension.
-    if (draft.decisions.edition() === 1) throw thrown
     const message = `${thrown.message}. To resume the actor, shorten that input or raise limits.payloadBytesMax`
     throw Object.assign(new Error(message), { name: thrown.name })
   }

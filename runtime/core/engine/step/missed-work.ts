@@ -7,10 +7,7 @@ import { FORMAT_OF } from '#actors/model/formats.js'
 import { markNotes, marksAfter } from '#machines/index.js'
 import { type Draft, log } from './draft.js'
 
-/**
- * Removes the marks that no longer apply. Every step with marks ends with this call, so this is the only place that
- * must check whether the cluster's format can store them.
- */
+/** Removes the marks that no longer apply. Every step with marks ends with this call, which also records their format. */
 export function updateMarks(draft: Draft): void {
   const { record, binding, effects } = draft
   const marks =
@@ -30,8 +27,7 @@ export function missedWarning(cause: string): string {
  * @param unmarked further causes, which the record does not keep as marks
  */
 export function warnOfMissed(draft: Draft, unmarked: readonly string[] = []): void {
-  const areKept = draft.deps.format >= FORMAT_OF.workMarks
-  const marked = markNotes(draft.record.marks, areKept).map(cause => (areKept ? missedWarning(cause) : cause))
+  const marked = markNotes(draft.record.marks).map(missedWarning)
   for (const message of [...unmarked, ...marked])
     log(draft, { level: 'warn', fields: {}, message, isOnce: 'type' })
 }
