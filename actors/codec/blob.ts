@@ -11,7 +11,7 @@ import { createHash } from 'node:crypto'
 import { BlobNotFoundError, UnavailableError } from '../errors/errors.js'
 import { limits } from '../limits/limits.js'
 import { required } from '../util/invariant.js'
-import { isLazy, lazyBlob, lazyBlobs, range } from './lazy-blob.js'
+import { isLazy, lazyBlob, range } from './lazy-blob.js'
 
 /** Where stored blobs are read. */
 export interface BlobSource {
@@ -35,8 +35,6 @@ interface Registry {
   readonly sources: Set<BlobSource>
   /** For each blob that is stored: its hash, and the native blob whose memory it shares. */
   readonly stored: WeakMap<Blob, { readonly hash: string; readonly content?: Blob }>
-  /** Unused here. A copy of an earlier release in the same process looks for the lazy blobs in this field. */
-  readonly lazy: WeakSet<Blob>
   areUsed: boolean
 }
 
@@ -45,7 +43,6 @@ const REGISTRY = Symbol.for('perdure.blobs')
 const registry: Registry = Reflect.get(globalThis, REGISTRY) ?? {
   sources: new Set(),
   stored: new WeakMap(),
-  lazy: lazyBlobs,
   areUsed: false,
 }
 Reflect.defineProperty(globalThis, REGISTRY, { value: registry })

@@ -30,8 +30,8 @@ interface Origin {
 export function withDefinedClass(error: Error): Error {
   storedErrors.add(error)
   const instance: unknown = Reflect.get(error, CLASS_INSTANCE)
-  // The field holds no error if this process lacks the class. A step of an older storage format (`hasLegacyValues`)
-  // gets no instance either, as in the release that wrote that format.
+  // The field holds no error if this process lacks the class. The replay of an older storage format
+  // (`hasLegacyValues`) gets no instance either.
   if (typeof instance !== 'object' || instance === null || !isError(instance) || hasLegacyValues())
     return error
   Reflect.deleteProperty(error, CLASS_INSTANCE)

@@ -2,12 +2,11 @@
  * Converts anything that was thrown into plain data: errors of any library with their causes and collected errors, or
  * values that are not errors. The result is bounded in parts, depth and bytes.
  *
- * Every release reads `code` as a text and `errors` as a list of errors. Other values of these two fields are called
+ * The stored form has `code` as a text and `errors` as a list of errors. Other values of these two fields are called
  * irregular. They are stored apart, and `withIrregularFields` puts them back for the user's code.
  *
- * `hasLegacyValues()` is true while a step of an older storage format runs or is replayed. Such a step must give the
- * same result as in the release that wrote that format. So by these legacy rules, an error keeps only its standard
- * fields, and has neither its class name nor fields of its own.
+ * `hasLegacyValues()` is true while a step of an older storage format is replayed, which must give the stored result.
+ * By these legacy rules, an error keeps only its standard fields, and has neither its class name nor fields of its own.
  *
  * Invariant: nothing here throws. A property whose getter throws counts as missing.
  */
@@ -105,7 +104,7 @@ function storedForm(thrown: unknown, budget: Budget, depth: number): ErrorValue 
   }
 }
 
-/** Converts the fields that every release reads: name, message, code, details, cause and collected errors. */
+/** Converts the standard fields: name, message, code, details, cause and collected errors. */
 function standardFields(thrown: object, budget: Budget, depth: number): ErrorValue {
   const name = textOf(nameOf(thrown))
   const code = read(thrown, 'code')

@@ -2,11 +2,7 @@
 
 /** Global, because the command line and a program may each load a copy of Perdure. */
 const REGISTRY = Symbol.for('perdure.lazyBlobs')
-export const lazyBlobs: WeakSet<Blob> =
-  Reflect.get(globalThis, REGISTRY) ??
-  // A copy of an earlier release keeps the set in the registry of blob.ts.
-  Reflect.get(globalThis, Symbol.for('perdure.blobs'))?.lazy ??
-  new WeakSet()
+const lazyBlobs: WeakSet<Blob> = Reflect.get(globalThis, REGISTRY) ?? new WeakSet()
 Reflect.defineProperty(globalThis, REGISTRY, { value: lazyBlobs })
 
 /**

@@ -153,12 +153,12 @@ export const Suggestions = object(
   {
     /**
      * Whether the attributes of idle actors have been indexed by the present code. It is absent without a running
-     * runtime, and in a response of release 1.2.
+     * runtime.
      */
     isIndexed: boolean,
     /**
      * Whether the index has the present attributes of all actors whose version is listed. It is absent without a
-     * running runtime, and if any shard's owner is older than release 1.6.
+     * running runtime.
      */
     index: oneOf(...INDEX_STATES),
   },

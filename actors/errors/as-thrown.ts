@@ -1,6 +1,5 @@
 /**
- * Lets a machine's `onError` get what was really thrown, as in XState. This applies to definitions of edition 2, such
- * as those of `defineMachine`.
+ * Lets a machine's `onError` get what was really thrown, as in XState.
  *
  * The stored form of an error loses some of that: its code is always a string, it has no `response`, and it has a name
  * and a message even if a plain value was thrown. `withThrownForm` keeps the lost parts in the field `asThrown`, and

@@ -2,7 +2,7 @@
 import { encodedLength } from '../codec/codec.js'
 import type { Command } from './command.js'
 
-/** In edition 2 the SQL view `history` omits larger payloads, since it would hold a second, uncompressed copy of them. */
+/** The SQL view `history` omits larger payloads, since it would hold a second, uncompressed copy of them. */
 export const SHOWN_PAYLOAD_BYTES_MAX = 4 * 1024
 
 /** The encoded size of the payload; 0 for a command without one. */

@@ -95,7 +95,6 @@ export class AnswerChunks {
     const live = this.#live
     if (!step.startsWith(`${this.#id}/`)) return
     if ('blocks' in event || count === 1) {
-      // For the sake of older readers, a block that is not text arrives as empty text, with the real block in `other`.
       const blocks = ('blocks' in event ? event.blocks : [event.delta]).map(block => this.#shown(block))
       this.#live = { step, attempt, count, blocks, compared: new Set() }
     } else if (live?.attempt === attempt && live.count + 1 === count) {
@@ -110,6 +109,7 @@ export class AnswerChunks {
   }
 
   #shown(sent: SentBlock): Block {
+    // Until 2.1: only a member of 1.7 sends `other`.
     const block = sent.other ?? sent
     if (isHiddenWhileLive(block, this.#privacy)) return { type: 'hidden', text: '' }
     return publicBlock(block, this.#privacy.privateTools)

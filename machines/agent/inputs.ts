@@ -37,7 +37,7 @@ export function inputProblem(input: unknown, limits: Limits): string | undefined
 
 /**
  * Says what is wrong with the event, or returns undefined. It checks only the fields that storage format 4 has, since
- * an agent that runs by that format ignores the others. `newFieldsProblem` checks those.
+ * the replay of an entry of that format ignores the others. `newFieldsProblem` checks those.
  */
 export function eventProblem(event: ActorEvent, limits: Limits): string | undefined {
   switch (event.type) {
@@ -96,10 +96,7 @@ export function modeProblem({ mode, interrupts }: Readonly<Record<string, unknow
   return interrupts === true ? `mode: ${found} cannot be combined with interrupts` : undefined
 }
 
-/**
- * Returns the mode of a message, if it is one of the two that need `FORMAT_OF.messageModes`. A mode that has a problem
- * is ignored and not refused, because programs for 1.5 may use the field for another purpose.
- */
+/** Returns the mode of a message, unless that is the default. A mode that has a problem is ignored. */
 export function storedModeOf(event: Readonly<Record<string, unknown>>): 'steer' | 'append' | undefined {
   const { mode } = event
   return (mode === 'steer' || mode === 'append') && modeProblem(event) === undefined ? mode : undefined

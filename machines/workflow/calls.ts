@@ -25,7 +25,7 @@ export interface StoredCall {
   readonly status: 'pending' | 'replied' | 'unanswered' | 'expired'
   /** The reply; absent for a reply of `undefined`. */
   readonly value?: unknown
-  /** Of a rejected call. Its status is `unanswered`, so that the callers of earlier releases get an error too. */
+  /** Of a rejected call. Such a call is stored with the status `unanswered`. */
   readonly error?: ErrorValue
   /** The encoded size of the reply or error. */
   readonly bytes?: number

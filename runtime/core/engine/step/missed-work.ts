@@ -7,7 +7,7 @@ import { FORMAT_OF } from '#actors/model/formats.js'
 import { markNotes, marksAfter } from '#machines/index.js'
 import { type Draft, log } from './draft.js'
 
-/** Removes the marks that no longer apply. Every step with marks ends with this call, which also records their format. */
+/** Removes the marks that no longer apply. Every step with marks ends with this call, which records their format. */
 export function updateMarks(draft: Draft): void {
   const { record, binding, effects } = draft
   const marks =

@@ -2,11 +2,12 @@
  * Lets a replay use the retry policies and deadlines that were in force at its step, although they may change within a
  * version.
  *
- * The journal keeps the **original** policies, with which the version first ran. An entry holds the values that its
- * step read and that differ from those. So entries of an unchanged definition, and of earlier releases, hold none.
+ * An entry holds the values that its step read and that differ from a baseline. For an activity, the baseline is
+ * `DEFAULT_POLICY`. For an ask, it is the **original** policy, with which the version first ran and which the journal
+ * keeps.
  *
- * For an activity, that holds only in entries of edition 1, so its original policy has the defaults of that edition.
- * Any other entry holds the values that differ from `DEFAULT_POLICY`.
+ * Entries of edition 1 have the original policy as the baseline of an activity too. So the original policy of an
+ * activity has the defaults of that edition.
  */
 
 import { digest } from '#actors/codec/digest.js'

@@ -19,8 +19,8 @@ export function timerCommand(record: ActorRecord, { number, trace }: Timer): Tim
 }
 
 /**
- * Whether the command's timer is still set. A replay does not check the incarnation, because earlier releases
- * also applied the timers of a previous child at the same address.
+ * Whether the command's timer is still set. A replay does not check the incarnation, because an old entry may have
+ * applied the timer of a previous child at the same address.
  */
 export function isTimerSet(
   record: ActorRecord,
