@@ -34,6 +34,7 @@ export function clientOperationsContract(name: string, fixture: FixtureMaker): v
     test('counts, reads, retries and drops dead letters, and quarantines an actor', async () => {
       await using w = await fixture([counter], { pageRowsMax: 2 })
       const { deadLetters } = w.client
+      // No sender waits for the step of a delayed event, so its failure leaves a dead letter.
       for (const key of ['a', 'b', 'c'])
         await w.client.actor(counter, key).send({ type: 'BREAK', why: key }, { delayMs: 1 })
       await until(async () => (await w.client.stats()).deadLetters === 3 || undefined)

@@ -39,7 +39,6 @@ interface Ending {
   /** What the newest version of the definition has. */
   readonly upgrade?: object
   readonly isOnDirectory?: true
-  readonly names?: Names
   end(scene: Scene): Promise<unknown>
 }
 
@@ -86,7 +85,6 @@ const ENDINGS = {
       ({ handle }) => handle.terminate('it waits for a new call'),
     ),
   ),
-  'run: full record': by('loop', go, { names: DEPRECATED_NAMES }),
   'run: full record, dropped': by(
     'loop',
     inTurn(go, listed, ({ handle }) => handle.release({ drop: true })),
@@ -156,7 +154,6 @@ const TABLE = `
   run: upgrade by replay       | done    | runs    | reply         | reply           | received         | returns                        | ended        | free | none              | none
   run: upgrade by migrate      | done    | skipped | NotHandled    | reply           | received         | returns                        | ended        | free | none              | none
   run: reset                   | stopped | skipped | NotHandled    | NotHandled      | undone           | is aborted                     | ended        | free | none              | none
-  run: full record             | error   | runs    | failed        | failed          | unreceived       | is aborted                     | ended        | free | failed            | actor
   run: full record, dropped    | error   | runs    | failed        | failed          | unreceived       | is aborted                     | ended        | free | suspended, then failed | actor, suspended
   branch: result               | done    | runs    | reply         | reply           | received         | returns                        | ended        | free | none              | none
   branch: error                | done    | runs    | reply         | reply           | received         | throws                         | ended        | free | none              | activity
@@ -277,8 +274,8 @@ function errorCell({ code, details = {}, cause }: PerdureError): string {
 const unsupported = () => Promise.reject(new Error('this row needs the other kind of runtime'))
 const limits = { ...testLimits, ...faultTestLimits, activitiesRunningMax: 1, recordBytesMax: 32_768 }
 
-async function inVirtualTime(t: TestContext, subject: Subject, { shape, upgrade, names }: Ending) {
-  const first = subject.definition({})
+async function inVirtualTime(t: TestContext, subject: Subject, { shape, upgrade }: Ending) {
+  const first = subject.definition()
   const definition = upgrade ? subject.definition({ ...upgrade, version: '2', previous: [first] }) : first
   const client = new VirtualTimeRuntime({
     ...subject.hooks,

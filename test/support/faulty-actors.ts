@@ -27,7 +27,7 @@ export const worker = workerOf(async ({ input }) => {
   await sleep(input === 'deadly' ? 20 : 300)
   if (input === 'deadly' && process.env.FAULT_FIXED !== 'yes') process.kill(process.pid, 'SIGKILL')
   return input
-}, {})
+})
 
 export const dice = defineMachine({
   machine: fickleDice(() => Number(process.env.FAULT_SALT)),

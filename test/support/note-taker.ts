@@ -1,5 +1,4 @@
 /** An actor that stores the text it receives in every part of a journal. */
-
 import { assign, emit, forwardTo, setup } from 'xstate'
 import { defineMachine } from '#runtime/index.js'
 

@@ -33,11 +33,7 @@ export interface VersionOptions {
 }
 
 /** The context that the subscription starts with says that it renews after 30 days. `CHANGE` sets fields of it. */
-export function subscriptionWith(
-  wait: Wait,
-  options: VersionOptions = {},
-  define = defineMachine,
-): Subscription {
+export function subscriptionWith(wait: Wait, options: VersionOptions = {}): Subscription {
   const [key, delays] = typeof wait === 'number' ? [wait, {}] : [wait[0], { [wait[0]]: wait[1] }]
   const after = { [key]: 'charging' }
   const machine = setup({ delays, actors: { charge: activity(async () => {}) } } as never).createMachine({
@@ -58,7 +54,7 @@ export function subscriptionWith(
       paid: {},
     },
   } as never)
-  return define({ version: '1', ...options, machine } as never) as Subscription
+  return defineMachine({ version: '1', ...options, machine } as never) as Subscription
 }
 
 export function renewingOn(day: number): (plan: Plan) => Plan {

@@ -140,7 +140,7 @@ test('an error arrives at a workflow, a machine, a parent, a caller and a client
       await causeOf(rt.actor(throwing, key).send({ type: 'FAIL', index })),
     ]
     assert.equal(arrived.length, 12)
-    // Under the new names a machine gets values as they were thrown, which the tests of the executors compare with XState.
+    // A machine gets values as they were thrown, which the tests of the executors compare with XState.
     for (const [path, error] of arrived.entries())
       if (path !== 7) assert.deepEqual({ index, path, error: fieldsIn(error) }, { index, path, error: kept })
   }

@@ -5,7 +5,6 @@ import { mkdtemp, readdir, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { NEW_NAMES } from '#actors/limits/legacy-names.js'
 import { limits, limitsWith } from '#actors/limits/limits.js'
 import { createRuntime } from '#runtime/index.js'
 
@@ -16,13 +15,6 @@ test('given limits override their defaults and leave the others unchanged', () =
     commitCommandsMax: 7,
     idleMsMax: 0,
   })
-})
-
-test('a limit can be set by its former name', () => {
-  assert.deepEqual(limitsWith({ batchCommandsMax: 7 }), { ...limits, commitCommandsMax: 7 })
-  assert.deepEqual(limitsWith({ imageLookMs: '2s' }), { ...limits, checkpointCheckMs: 2_000 })
-  for (const [former, name] of Object.entries(NEW_NAMES)) assert.equal(limitsWith({ [former]: 7 })[name], 7)
-  assert.throws(() => limitsWith({ batchCommandsMax: 0 }), { message: /batchCommandsMax/ })
 })
 
 test('an invalid or unknown limit is refused, and the error names it', () => {
@@ -40,13 +32,6 @@ test('an invalid or unknown limit is refused, and the error names it', () => {
 test('pauseAfterMs may not be 0 like other durations, and one crash may not make a command poison', () => {
   assert.throws(() => limitsWith({ pauseAfterMs: 0 }), /'pauseAfterMs': expected a number of at least 1/)
   assert.throws(() => limitsWith({ poisonAttemptsMax: 1 }), /expected a number of at least 2, found 1/)
-})
-
-test('a limit that is a constant is accepted, has no effect, and is warned of once', () => {
-  const warnings: string[] = []
-  const logger = { warn: (_: object, message: string) => void warnings.push(message) }
-  for (const _ of [1, 2]) assert.deepEqual(limitsWith({ imagesKept: 5 }, logger), limits)
-  assert.deepEqual(warnings, ['limits.imagesKept is ignored: it is fixed and cannot be set anywhere'])
 })
 
 test('a member refuses a poisonAttemptsMax so low that it would drop harmless commands', async t => {

@@ -1,12 +1,11 @@
-/** A step uses a newer format only if all members read it, and a replay makes the same decision. */
+/** A step uses a newer format only if it may write it, and a replay makes the same decision. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { limits } from '#actors/limits/limits.js'
 import type { Command } from '#actors/model/command.js'
 import type { JournalEntry } from '#actors/model/commit.js'
 import { type Behavior, behavior, type Definition } from '#actors/model/definition.js'
-import { CURRENT_FORMAT, schemaFormats, tryRecordFormat } from '#actors/model/formats.js'
-import { schemaVersion } from '#journal/index.js'
+import { tryRecordFormat } from '#actors/model/formats.js'
 import type { ActorInstance } from '#runtime/core/engine/step/actor-instance.js'
 import { applyCommand } from '#runtime/core/engine/step/apply-command.js'
 import { Bindings } from '#runtime/core/engine/step/bindings.js'
@@ -91,7 +90,7 @@ for (const [format, expected] of [
   [2, 2],
   [3, 3],
 ] as const)
-  test(`a step in a cluster that reads format ${format}`, () => {
+  test(`a step that may write format ${format} records the format that it has used`, () => {
     const applied = step(born, message('ADD'), format)
     assert.equal(applied.published.at(-1)?.event.newest, format)
     assert.equal(applied.entry.format, expected)
@@ -105,12 +104,4 @@ test('the entry of a step that used no newer format has no format field', () => 
   const applied = step(born, message('NOTE'), 3)
   assert.ok(!('format' in applied.entry))
   assertReplays(applied)
-})
-
-test('the current journal schema is mapped to a known format', () => {
-  const format = schemaFormats[schemaVersion]
-  assert.ok(
-    format !== undefined && format <= CURRENT_FORMAT,
-    `actors/model/formats.ts: say in schemaFormats with which format schema ${schemaVersion} came, a new one unless older members read it`,
-  )
 })

@@ -25,8 +25,8 @@ async function shownEvents(path: string, address: string): Promise<Record<string
   return rows.map(({ event }) => JSON.parse(event as string))
 }
 
-function loader(define: typeof workflow, type: string, results: readonly unknown[]) {
-  return define({
+function loader(type: string, results: readonly unknown[]) {
+  return defineWorkflow({
     type,
     version: '1',
     actors: { load: activity(async ({ input }: { input: number }) => results[input]) },
@@ -36,63 +36,51 @@ function loader(define: typeof workflow, type: string, results: readonly unknown
   })
 }
 
-test('the view omits results of more than 4 KiB, except under the deprecated names', async t => {
+test('the view omits results of more than 4 KiB', async t => {
   const path = directory(t)
   const rows = rowsOf(200)
   // A string has a header of three bytes.
   const results = ['x'.repeat(4093), 'x'.repeat(4094), rows, { rows, at: new Date(0) }]
-  const actors = [loader(defineWorkflow, 'new', results), loader(workflow, 'old', results)]
-  const runtime = await createRuntime({ actors, path })
-  for (const definition of actors) await runtime.actor(definition, 'a').start(undefined, { until: 'done' })
+  const report = loader('report', results)
+  const runtime = await createRuntime({ actors: [report], path })
+  await runtime.actor(report, 'a').start(undefined, { until: 'done' })
   await runtime.stop()
 
-  const outputs = async (address: string) =>
-    (await shownEvents(path, address)).slice(1).map(({ output }) => output)
-  assert.deepEqual(await outputs('new/a'), [results[0], ...results.slice(1).map(omitted)])
-  assert.deepEqual(
-    await outputs('old/a'),
-    results.with(3, { rows, at: { $date: '1970-01-01T00:00:00.000Z' } } as never),
-  )
+  const outputs = (await shownEvents(path, 'report/a')).slice(1).map(({ output }) => output)
+  assert.deepEqual(outputs, [results[0], ...results.slice(1).map(omitted)])
 })
 
 test('the view omits large inputs and events of a machine, and the API has them', async t => {
   const path = directory(t)
   const machine = createMachine({ on: { ADD: {} } })
-  const actors = [
-    defineMachine({ machine, type: 'new', version: '1' }),
-    defineMachine({ machine, type: 'old', version: '1' }),
-  ]
+  const table = defineMachine({ machine, type: 'table', version: '1' })
+  const actors = [table]
   const input = rowsOf(200)
   const [large, small] = [
     { rows: input, type: 'ADD' },
     { type: 'ADD', count: 1 },
   ]
   const first = await createRuntime({ actors, path })
-  for (const definition of actors) {
-    await first.actor(definition, 'a').start(input)
-    for (const event of [large, small]) await first.actor(definition, 'a').send(event)
-  }
+  await first.actor(table, 'a').start(input)
+  for (const event of [large, small]) await first.actor(table, 'a').send(event)
   await first.stop()
 
-  const whole = [{ type: '$start', input }, large, small]
-  assert.deepEqual(await shownEvents(path, 'old/a'), whole)
-  assert.deepEqual(await shownEvents(path, 'new/a'), [
+  assert.deepEqual(await shownEvents(path, 'table/a'), [
     { type: '$start', input: omitted(input) },
     { type: 'ADD', ...omitted(large) },
     small,
   ])
   const second = await createRuntime({ actors, path })
   const events = []
-  for await (const { command } of second.actor(actors[0]!, 'a').history())
-    events.push(commandAsEvent(command))
+  for await (const { command } of second.actor(table, 'a').history()) events.push(commandAsEvent(command))
   await second.stop()
-  assert.deepEqual(events, whole)
+  assert.deepEqual(events, [{ type: '$start', input }, large, small])
 })
 
 test('a journal of large results is less than half the size of their JSON', async t => {
   const path = directory(t)
   const results = [1000, 1001, 1002, 1003].map(rowsOf)
-  const report = loader(defineWorkflow, 'report', results)
+  const report = loader('report', results)
   const runtime = await createRuntime({ actors: [report], path })
   for (let run = 0; run < 20; run++)
     await runtime.actor(report, `r-${run}`).start(undefined, { until: 'done' })

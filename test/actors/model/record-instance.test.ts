@@ -131,7 +131,7 @@ for (const executor of ['compiled', 'reference'] as const)
     assertReplays(runtime)
   })
 
-/** Applies commands one at a time, as a cluster whose members read `format` would. */
+/** Applies commands one at a time, and writes at most `format`. */
 class Steps {
   format = FIRST_FORMAT
   readonly #instances = new Map<string, ActorInstance>()

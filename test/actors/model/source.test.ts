@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { InboxPosition } from '#actors/model/commit.js'
-import { CURRENT_FORMAT } from '#actors/model/formats.js'
 import { isAfter, LETTER_INDEX, markAfter, markIn, markPosition } from '#actors/model/source.js'
 
 /** Returns a function that offers messages, written as `sequence@time`, to a new shard, and returns those that were taken. */
@@ -13,7 +12,7 @@ function shard(): (messages: string, generation?: number) => string {
     const offset = { sequence: Number(sequence), index: 0, time: time!.padStart(19, '1') }
     const mark = markIn(positions, 'orders', generation)
     if (!isAfter(offset, mark)) return false
-    positions = [markPosition('orders', generation, markAfter(offset, mark), CURRENT_FORMAT)]
+    positions = [markPosition('orders', generation, markAfter(offset, mark))]
     return true
   }
   return (messages, generation = 1) =>
@@ -66,10 +65,7 @@ test("a shard's last command of a message marks all its commands, but not its de
   assert.equal(isAfter({ ...first, index: LETTER_INDEX }, after(true)), true)
 })
 
-test('the sequence of a truncation is stored from format 8 on', () => {
+test('the sequence of a truncation is stored', () => {
   const mark = { sequence: 2, index: 0, time: '50', truncatedAt: '30', truncatedSequence: 3 }
-  assert.deepEqual(
-    [7, 8].map(format => markPosition('orders', 1, mark, format).hash),
-    ['1:50:30', '1:50:30:3'],
-  )
+  assert.equal(markPosition('orders', 1, mark).hash, '1:50:30:3')
 })

@@ -93,7 +93,7 @@ test('a string that is no duration is refused with an example', async () => {
   await assert.rejects(runtime.list(waiter, { idleMs: soon })[Symbol.asyncIterator]().next(), /idleMs.*'30s'/)
 })
 
-test('attempts: Infinity retries beyond the default deadline, and after a crash', async () => {
+test('attempts: Infinity retries for weeks, and after a crash', async () => {
   const work = activity(
     async ({ attempt }) => {
       if (attempt < 15) throw new Error('down')
@@ -107,7 +107,7 @@ test('attempts: Infinity retries beyond the default deadline, and after a crash'
   await handle.start()
   await runtime.advance('8d')
   await runtime.crash()
-  // Under the new names, the waits grow beyond a long first wait.
+  // The waits grow beyond a long first wait.
   await runtime.advance('300w')
   assert.equal(await handle.output(), 15)
 })

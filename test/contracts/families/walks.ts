@@ -2,7 +2,6 @@
  * Walks of random machines with children, under Perdure's engine and under XState itself. After each event and the timers
  * that become due, the observable state must be the same.
  */
-
 import { isDeepStrictEqual } from 'node:util'
 import { type AnyActor, type AnyMachineSnapshot, type AnyStateMachine, createActor } from 'xstate'
 import { childAddress } from '#actors/model/address.js'

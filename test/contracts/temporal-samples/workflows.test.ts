@@ -1,7 +1,7 @@
 /** What Temporal's samples about workflow code show, as Perdure workflows. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, defineWorkflow, type Task } from '#runtime/index.js'
+import { activity, type BackgroundTask, defineWorkflow } from '#runtime/index.js'
 import { createTestRuntime } from '#runtime/tools/testing/index.js'
 
 const step = activity(async ({ input }: { input: string }) => input)
@@ -92,8 +92,8 @@ test('a sliding window of children', async () => {
     actors: { record },
     *run({ record, begin, race, all }, durations: number[]) {
       const began = Date.now()
-      const window: Record<string, Task<number>> = {}
-      const tasks: Task<number>[] = []
+      const window: Record<string, BackgroundTask<number>> = {}
+      const tasks: BackgroundTask<number>[] = []
       for (const [index, seconds] of durations.entries()) {
         if (index >= 2) delete window[(yield* race(window)).first]
         window[index] = yield* begin(record(seconds))

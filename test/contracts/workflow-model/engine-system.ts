@@ -51,8 +51,7 @@ export function bindingsOf(root: Program, changed?: string): Bindings {
       Object.assign(actors, { [child.name]: definition, [`start_${child.name}`]: starts(definition) })
     }
     const run = new Function('step', 'saga', 'undo', `return ${sourceOf(program, changed)}`)(step, saga, undo)
-    const defineIt = program.edition === 2 ? defineWorkflow : workflow
-    all.push(defineIt({ type: program.name, version: '1', actors: actors as never, run }))
+    all.push(defineWorkflow({ type: program.name, version: '1', actors: actors as never, run }))
     return all.at(-1)!
   }
   define(root)
@@ -214,9 +213,8 @@ export class EngineSystem implements System {
     const { address } = this.#record(actor)
     const command = this.#overflows.get(address)!
     this.#overflows.delete(address)
-    // Such a run would be suspended. It gets the operation with which an operator gives it up.
-    const isDropped = this.#instances.get(address)!.binding.edition === 2 && this.format >= 8
-    this.#handle(isDropped ? { ...command, order: { ...Object(command).order, type: 'fail' } } : command)
+    // The run would be suspended. It gets the operation with which an operator gives it up.
+    this.#handle({ ...command, order: { ...Object(command).order, type: 'fail' } })
   }
 
   deploy(changed: string): void {

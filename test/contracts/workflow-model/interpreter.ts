@@ -983,11 +983,7 @@ class Actor {
       thread.kept = { value: given.value, events: [] }
     const own: Completion = finishing ? { type: 'stop' } : given
     thread.completion = thread.failure === undefined ? own : { type: 'throw', error: thread.failure }
-    if (
-      this.#program.edition === 2 &&
-      thread.completion.type === 'throw' &&
-      this.#bugs.has(thread.completion.error)
-    )
+    if (thread.completion.type === 'throw' && this.#bugs.has(thread.completion.error))
       throw new Mistake(MISTAKES.bug)
     this.#sparesCleanUps = this.#isFull
     for (const task of thread.tasks) if (task.end === undefined) this.#stop(task)

@@ -42,8 +42,6 @@ export type Statement =
 /** Its input is the number of its round. */
 export interface Program {
   name: string
-  /** 1: defined by `workflow`. 2: by `defineWorkflow`. */
-  edition: 1 | 2
   block: Block
   children: Program[]
 }
@@ -88,7 +86,6 @@ export function generateProgram(random: Random, mayCall = true): Program {
   function program(depth: number): Program {
     const made: Program = {
       name: label('w'),
-      edition: mayCall && random.chance(0.8) ? 2 : 1,
       block: [],
       children: [],
     }

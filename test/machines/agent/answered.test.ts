@@ -3,7 +3,6 @@ import { test } from 'node:test'
 import { tool } from 'ai'
 import { MockLanguageModelV4 } from 'ai/test'
 import { z } from 'zod'
-import { behavior } from '#actors/model/definition.js'
 import { type Answered, defineAgent } from '#machines/agent/index.js'
 import { generated } from '#test/ledger/actors/agent.js'
 import { Deploys } from '#test/support/edited-code.js'
@@ -67,20 +66,6 @@ test('entries replay as they were when the setting is turned on and off', async 
   for await (const { event } of site.actor('k').events({ after: '0' }))
     if (seen.push(`${event.text}: ${event.usage.totalTokens}`) === 2) break
   assert.deepEqual(seen, ['re 1: 2', 're 3: 2'])
-})
-
-test('before format 9 an answer is not emitted, and the log says so', () => {
-  const { logic } = defineAgent(settings)[behavior]
-  const formats = { mayUse: (format: number) => format < 9, adoptsChange: () => true }
-  const context = { self: 'bot/k', parent: undefined, seq: 1, at: 0, seed: 1, formats }
-  const { state } = logic.initial({ prompt: 'one' }, context)
-  const { effects, logs } = logic.step(
-    state,
-    { type: 'fatal', error: { name: 'Error', message: 'down' } },
-    context,
-  )
-  assert.ok(effects.every(({ type }) => type !== 'publish'))
-  assert.match(logs![0]!.message, /emitAnswers needs format 9/)
 })
 
 test('an error in onFinish is logged, and fails nothing', async () => {

@@ -23,20 +23,14 @@ const CASES = [
     endsAfter: 1,
     note: /keeps the timer of its old 'idleMs'/,
   },
-  {
-    name: 'a new idleMs is named in edition 1',
-    define: agent,
-    to: 2 * HOUR,
-    note: /only after its next answer/,
-  },
 ]
 
-for (const { name, define = defineAgent, from, to, endsAfter, note } of CASES)
+for (const { name, from, to, endsAfter, note } of CASES)
   test(name, async () => {
     await using server = await startModelServer([says('Hello.')])
     const shared = { type: 'chat', model: modelAt(server.url) }
-    const old = define({ ...shared, version: '1', ...(from && { idleMs: from }) })
-    const next = define({ ...shared, version: '2', previous: [old], ...(to && { idleMs: to }) })
+    const old = defineAgent({ ...shared, version: '1', ...(from && { idleMs: from }) })
+    const next = defineAgent({ ...shared, version: '2', previous: [old], ...(to && { idleMs: to }) })
     await using runtime = await createTestRuntime({
       actors: [old],
       logger: { warn() {}, error() {} },
@@ -49,8 +43,8 @@ for (const { name, define = defineAgent, from, to, endsAfter, note } of CASES)
     const chat = runtime.actor(next, 'ann')
     const { notes = [] } = await chat.upgrade({ timeoutMs: 0 })
     assert.match(notes.map(({ message }) => message).join(), note ?? /^$/)
-    await runtime.advance((endsAfter ?? 24) * HOUR - 1)
+    await runtime.advance(endsAfter * HOUR - 1)
     assert.equal((await chat.getSnapshot())?.status, 'active')
     await runtime.advance(1)
-    assert.equal((await chat.getSnapshot())?.status, endsAfter === undefined ? 'active' : 'done')
+    assert.equal((await chat.getSnapshot())?.status, 'done')
   })

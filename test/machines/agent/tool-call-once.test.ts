@@ -136,7 +136,7 @@ test('a test replaces such a tool by its ordinary name', async () => {
   assert.deepEqual([runs, server.prompts[1]!.at(-1)!.content], [[], 'replaced'])
 })
 
-test('until all members read format 12, the call has the source that they know', () => {
+test('an entry from before format 12 replays with the source that the call had then', () => {
   const { logic } = defineAgent({ type: 'clerk', version: '1', model: 'openai/gpt-5' })[behavior]
   const sourcesAt = (written: number) => {
     const formats = { mayUse: (format: number) => format <= written, adoptsChange: () => true }

@@ -9,6 +9,7 @@ import { assign, createMachine } from 'xstate'
 import { runDeterministically } from '#machines/index.js'
 import { defineMachine, defineWorkflow } from '#runtime/index.js'
 import { createTestRuntime } from '#runtime/tools/testing/index.js'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 
 const FILLS: Record<string, (size: number) => Buffer> = {
   getRandomValues: size => crypto.getRandomValues(Buffer.alloc(size)),
@@ -99,7 +100,7 @@ test('a pool that is kept as a string is recognized in a file that a loader has 
   assert.notEqual(first?.after, second?.after)
 })
 
-test('a service gets other ids from the pool after a workflow was replayed, with one warning (deprecated names)', async () => {
+test('a service gets other ids from the pool after a workflow was replayed, with one warning', async () => {
   let newId = library(FILLS.getRandomValues!)
   const order = defineWorkflow({
     type: 'order',
@@ -113,7 +114,8 @@ test('a service gets other ids from the pool after a workflow was replayed, with
     },
   })
   const { messages, logger } = warnings()
-  await using runtime = await createTestRuntime({ actors: [order], logger })
+  // As in production, no step is compared with its replay, which would suspend this workflow.
+  await using runtime = new VirtualTimeRuntime({ actors: [order], logger, isFrozen: false })
   await runtime.actor(order, 'o').start()
   const tokens = [newId()]
   await runtime.actor(order, 'o').send({ type: 'GO' })
@@ -186,7 +188,7 @@ test("a large buffer in a machine's context keeps the bytes of its step, without
   assert.deepEqual(messages, [])
 })
 
-/** The warnings of a workflow that keeps a value in its context, and is replayed. */
+/** The warnings of a workflow that keeps a value in its context, and is replayed as in production. */
 async function warningsOf(draw: () => unknown): Promise<string[]> {
   const keeping = defineWorkflow({
     type: 'keeping',
@@ -199,7 +201,7 @@ async function warningsOf(draw: () => unknown): Promise<string[]> {
     },
   })
   const { messages, logger } = warnings()
-  await using runtime = await createTestRuntime({ actors: [keeping], logger })
+  await using runtime = new VirtualTimeRuntime({ actors: [keeping], logger, isFrozen: false })
   await runtime.actor(keeping, 'k').start()
   await runtime.crash()
   await runtime.actor(keeping, 'k').ask({ type: 'GO' })
@@ -225,16 +227,16 @@ test('a TypeScript file that a loader has transformed fills a Buffer without a w
   assert.deepEqual(await warningsOf(runInThisContext(code, { filename })), [])
 })
 
-test('a replay that changes the context of a workflow causes one warning (deprecated names)', async () => {
+test('a replay that changes the context of a workflow causes one warning', async () => {
   const span: { id?: number } = {}
   const messages = await warningsOf(() => {
     span.id ??= Math.random()
     return Math.random()
-  }, DEPRECATED_NAMES)
+  })
   assert.equal(messages.length, 1)
   assert.match(messages.join(), /a replay has changed the workflow's context/)
   const same = () => [randomBytes(256), new Date(), new Map([[1, new RangeError('late')]]), undefined]
-  assert.doesNotMatch((await warningsOf(same, DEPRECATED_NAMES)).join(), /a replay has changed/)
+  assert.doesNotMatch((await warningsOf(same)).join(), /a replay has changed/)
 })
 
 test('a condition of receive sees the bytes that its workflow has drawn', async () => {

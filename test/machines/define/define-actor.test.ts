@@ -27,7 +27,8 @@ test('a definition takes its type from the machine, and has a complete default b
     version: '2',
     selectors: { n: snapshot => snapshot.context.n },
   })
-  assert.deepEqual([definition.type, definition.version, definition.machine], ['counter', '2', machine])
+  assert.deepEqual([definition.type, definition.version], ['counter', '2'])
+  assert.equal(definition.machine.config, machine.config)
   const carried = behaviorOf(definition)
   assert.deepEqual(
     [
@@ -179,12 +180,7 @@ test("a store's version is its structure: event types and static context", () =>
 
 const older = defineMachine({ machine, version: '1' })
 const refused: readonly [what: string, definition: object, message: RegExp][] = [
-  ['neither machine nor store', { type: 't' }, /definition 't': expected either a machine or a store/],
-  [
-    'both machine and store',
-    { type: 't', machine, store: { context: {}, on: {} } },
-    /expected either a machine or a store/,
-  ],
+  ['a definition without a machine', { type: 't' }, /defineMachine needs the option 'machine'/],
   [
     'an invalid machine',
     { type: 't', machine: { config: {} } },
@@ -284,7 +280,7 @@ const refused: readonly [what: string, definition: object, message: RegExp][] = 
 for (const [what, definition, message] of refused)
   test(`${what} is refused`, () => {
     assert.throws(
-      () => defineMachine(definition as { machine: typeof machine }),
+      () => ('store' in definition ? defineStore(definition as never) : defineMachine(definition as never)),
       (error: SetupError) =>
         error instanceof SetupError && error.code === 'InvalidDefinition' && message.test(error.message),
     )

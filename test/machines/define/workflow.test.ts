@@ -75,8 +75,6 @@ suite('a workflow', () => {
     assert.ok((await actor.getSnapshot())?.hasTag('YES'))
     assert.equal((await actor.waitFor('#YES')).value, 'receive')
     assert.equal((await actor.waitFor('receive')).value, 'receive')
-    // Under the new names, any name may be that of an inline step.
-
     await actor.send({ type: 'LATER' })
     await runtime.crash()
     await actor.send({ type: 'YES', by: 'ann' })

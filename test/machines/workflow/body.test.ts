@@ -7,11 +7,11 @@ import {
   type ActivityOptions,
   type AnyDefinition,
   activity,
+  type BackgroundTask,
   defineMachine,
   defineWorkflow,
   each,
   starts,
-  type Task,
 } from '#runtime/index.js'
 import { assertReplays, engineFixture, gate, historyOf } from '#test/support/engine-fixture.js'
 import { until } from '#test/support/until.js'
@@ -46,7 +46,7 @@ suite('begin', () => {
       type: 'flow',
       *run({ begin, sleep }, how: 'stop' | 'await' | 'async') {
         if (how === 'async') yield* begin((async () => {}) as never)
-        const task: Task<void> = yield* begin(function* () {
+        const task: BackgroundTask<void> = yield* begin(function* () {
           yield* sleep(1)
           if (how === 'await') yield* task
           task.stop()

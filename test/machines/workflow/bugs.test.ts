@@ -10,8 +10,8 @@ const nothing = () => {}
 const broken = () => Object(undefined).zip.trim()
 
 /** Runs `code` after the step `work`, beside the step `work.2`. */
-function running(place: 'all' | 'allSettled' | 'task', code: () => unknown, define = defineWorkflow) {
-  return define({
+function running(place: 'all' | 'allSettled' | 'task', code: () => unknown) {
+  return defineWorkflow({
     ...common,
     *run(steps) {
       function* branch() {
@@ -54,26 +54,25 @@ test('a bug in code that a run has passed is found by the replay, although allSe
 })
 
 test('a TypeError that was recorded in edition 1 stays a failure, and a later one is a bug', () => {
-  const released = running('task', broken, workflow)
-  const present = running('task', broken)
-  for (const start of [() => new SteppedWorkflow(released), () => new SteppedWorkflow(present, 6)]) {
-    const [before, after] = [start(), start()]
-    before.finish('work')
-    for (const run of [before, after]) Object.assign(run, { definition: present, format: 7 })
-    before.finish('work.2')
-    assert.equal((before.snapshot.error as Error).name, 'TypeError')
-    assert.throws(() => after.finish('work'), /TypeError/)
-  }
+  // Format 6 has only edition 1.
+  const start = () => new SteppedWorkflow(running('task', broken), 6)
+  const [before, after] = [start(), start()]
+  before.finish('work')
+  for (const run of [before, after]) run.format = 7
+  before.finish('work.2')
+  assert.equal((before.snapshot.error as Error).name, 'TypeError')
+  assert.throws(() => after.finish('work'), /TypeError/)
 })
 
 test('an error from an activity or a child is no bug, whatever its class', async t => {
   class Declined extends RangeError {}
   const retry = { nonRetryable: [TypeError, Declined] }
+  const thrown = activity(async () => broken(), { retry })
   const actors = {
-    thrown: activity(async () => broken(), { retry }),
+    thrown,
     listed: activity(() => Promise.reject(new Declined('no')), { retry }),
     returned: activity(async () => new TypeError('no')),
-    child: running('all', broken, workflow),
+    child: defineWorkflow({ ...common, actors: { thrown }, run: ({ thrown }) => thrown() }),
   }
   const order = defineWorkflow({
     type: 'order',

@@ -304,26 +304,15 @@ test('a repeated call gets its reply from the history if its result has only the
 })
 
 test('a step that failed between a call and its reply does not hide that reply in the history', async t => {
-  const older = defineWorkflow({
-    ...options,
-    *run({ receive, reply, race, sleep }) {
-      const held = yield* receive('HOLD')
-      function* replyToCopy() {
-        yield* sleep('1s')
-        reply({ ...held })
-      }
-      yield* race({ mistake: replyToCopy(), asked: receive('DO') })
-      reply(held, 'answered')
-      for (;;) reply(yield* receive('ECHO'))
-    },
-  })
-  const { rt } = await fixture(t, [older])
-  const handle = rt.actor(older, 'd')
+  const rt = await engineFixture([desk], { stateBytesMax: 20_000 })
+  t.after(() => rt.stop())
+  const handle = rt.actor(desk, 'd')
   const hold = () => handle.call({ type: 'HOLD' }, { id: 'h' })
-  const first = assert.rejects(hold(), /not a copy/)
-  await rt.advance('2s')
-  await first
+  const first = hold()
+  await assert.rejects(handle.ask({ type: 'LATER', text: 'x'.repeat(30_000) } as never), /its state has/)
+  assert.equal(entriesAt(rt, 'desk/d').at(-1)?.outcome, 'failed')
   await handle.send({ type: 'DO', what: 'answer' })
+  assert.equal(await first, 1)
   for (let value = 0; value < 70; value++) await handle.call({ type: 'ECHO', value })
-  assert.equal(await hold(), 'answered')
+  assert.equal(await hold(), 1)
 })

@@ -96,7 +96,7 @@ test('changed code must accept the recorded event; a fork is compared under the 
   await using run = await started(function* ({ receive, key }) {
     const where = ({ place }: Scan) => places.some(one => place === `${one} of ${key}`)
     return [yield* receive('SCAN', { where }), yield* receive('SCAN', { where })].map(({ place }) => place)
-  }, undefined)
+  })
   for (const place of ['van of p', 'door of p']) await run.scan(place)
   await run.at('p').fork('q')
   places = ['van']
@@ -113,9 +113,17 @@ test('changed code must accept the recorded event; a fork is compared under the 
   assert.deepEqual(await run.at('q').output(), ['door of p', 'door of q'])
 })
 
-test('a condition that throws or has an effect fails that event, and the workflow goes on (deprecated names)', async () => {
-  await using run = await started(
-    function* ({ receive, emit, patched, log }) {
+test('a condition that throws or has an effect is a mistake that names its cause', async () => {
+  const tools = ['random', 'emit', 'log', 'patched'].map(tool => `use ${tool}`)
+  for (const text of [
+    'not a function',
+    'read only',
+    'random values',
+    ...tools,
+    'a promise',
+    'then refused',
+  ]) {
+    await using run = await started(function* ({ receive, emit, patched, log }) {
       let count = 0
       const conditions: Record<string, (event: Scan) => unknown> = {
         'not a function': event => (event as unknown as () => void)(),
@@ -127,21 +135,14 @@ test('a condition that throws or has an effect fails that event, and the workflo
         'use patched': () => patched('change'),
         'a promise': async () => true,
         'then refused': () => ++count === 1,
-        door: () => true,
       }
-      return (yield* receive('SCAN', { where: event => conditions[event.place]?.(event) as boolean })).place
-    },
-    undefined,
-    DEPRECATED_NAMES,
-  )
-  const tools = ['random', 'emit', 'log', 'patched'].map(tool => `use ${tool}`)
-  for (const text of ['not a function', 'read only', 'random values', ...tools, 'a promise', 'then refused'])
-    await assert.rejects(run.scan(text), {
-      code: 'StepFailed',
-      message: new RegExp(`condition of 'receive'.*${text}`),
+      yield* receive('SCAN', { where: event => conditions[event.place]?.(event) as boolean })
     })
-  await run.scan('door')
-  assert.equal(await run.at('p').output(), 'door')
+    await assert.rejects(
+      run.at('p').ask({ type: 'SCAN', place: text }),
+      new RegExp(`condition of 'receive'.*${text}`),
+    )
+  }
 })
 
 test('invalid options are named', async () => {

@@ -99,8 +99,8 @@ test('with two tasks for a call, of which one fails, it is rejected only if the 
   assertReplays(rt)
 })
 
-test('a caller that a task has left waiting in format 5 gets its error at the next step in format 6 (deprecated names)', t => {
-  const run = new SteppedWorkflow(shop(t, DEPRECATED_NAMES).cart as AnyDefinition, 5)
+test('a caller that a task has left waiting in format 5 gets its error at the next step in format 6', t => {
+  const run = new SteppedWorkflow(shop(t).cart as AnyDefinition, 5)
   const call = (id: string) =>
     run.step({ type: 'event', event: { type: 'ADD', sku: id }, call: { id, hash: id } })
   call('gone')

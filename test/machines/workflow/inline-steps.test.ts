@@ -48,12 +48,12 @@ test('a step waits out an outage under one key, and gets its function back after
   assert.deepEqual([...intercepted], ['price', 'charge'])
 })
 
-test('each call has its own options, and the defaults of its edition', async t => {
+test('each call has its own options, and is by default retried without a limit', async t => {
   const order = defineWorkflow({
     ...named,
     *run({ allSettled }) {
       yield* allSettled([
-        step('charge', down, { input: 'default' }),
+        step('charge', ({ attempt }) => (attempt < 12 ? down() : undefined), { input: 'default' }),
         step('charge', down, { input: 'limited', retry: { attempts: 3 } }),
         step('charge', down, { input: 'once', once: true }),
         step('charge', () => Promise.reject(new NonRetryableError('declined')), { input: 'declined' }),
@@ -65,7 +65,7 @@ test('each call has its own options, and the defaults of its edition', async t =
   await rt.actor(order, 'o-1').start()
   await rt.actor(order, 'o-1').output()
   const attempts = Object.fromEntries(rt.calls<string>('charge').map(call => [call.input, call.attempt]))
-  assert.deepEqual(attempts, { default: 10, limited: 3, once: 1, declined: 1 })
+  assert.deepEqual(attempts, { default: 12, limited: 3, once: 1, declined: 1 })
 })
 
 test('a test replaces a step by its name, and is warned of a replacement that nothing has used', async () => {

@@ -38,7 +38,7 @@ test('a finally block right after the shield gets its result, and only that bloc
   assert.equal(run.snapshot.status, 'stopped')
 })
 
-test('a shield that ended in format 5 replays without its result, and one that ends later has it (deprecated names)', () => {
+test('a shield that ended in format 5 replays without its result, and one that ends later has it', () => {
   const flow = defineWorkflow({
     type: 'flow',
     actors,

@@ -225,16 +225,13 @@ test('durations may change, and a receive may take more types, but not lose that
   assert.match(run.problemUnder(waiting(5, ['OTHER']))!.message, /'receive' another input/)
 })
 
-test('steps of format 5 are not compared, and later steps of the same run are (deprecated names)', () => {
-  const run = new SteppedWorkflow(fanOut([1, 2, 3], { concurrency: 1 }, DEPRECATED_NAMES), 5)
+test('steps of format 5 are not compared, and later steps of the same run are', () => {
+  const run = new SteppedWorkflow(fanOut([1, 2, 3], { concurrency: 1 }), 5)
   run.finish('echo')
   run.format = 6
   run.finish('echo.2')
-  assert.equal(run.problemUnder(fanOut([8, 9, 3], { concurrency: 1 }, DEPRECATED_NAMES)), undefined)
-  assert.match(
-    run.problemUnder(fanOut([1, 2, 9], { concurrency: 1 }, DEPRECATED_NAMES))!.message,
-    /'echo\.3' another input/,
-  )
+  assert.equal(run.problemUnder(fanOut([8, 9, 3], { concurrency: 1 })), undefined)
+  assert.match(run.problemUnder(fanOut([1, 2, 9], { concurrency: 1 }))!.message, /'echo\.3' another input/)
 })
 
 test('a hash takes five bytes, and is written once however long its step is pending', () => {

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { activity, defineWorkflow, type Step, type WorkflowSteps } from '#runtime/index.js'
 import { SteppedWorkflow } from '#test/support/stepped-workflow.js'
 
-const restartingUnder = defineWorkflow({
+const restartingInRace = defineWorkflow({
   type: 'w',
   types: { events: {} as { type: 'WIN' | 'NEVER' | 'CLEANED' } },
   *run({ all, begin, continueAsNew, race, receive }) {
@@ -25,7 +25,7 @@ const restartingUnder = defineWorkflow({
 })
 
 function afterRestart(format: number): SteppedWorkflow {
-  const run = new SteppedWorkflow(restartingUnder, format)
+  const run = new SteppedWorkflow(restartingInRace, format)
   run.send('WIN')
   run.send('CLEANED')
   return run
@@ -37,8 +37,8 @@ test('the error of a clean-up is not lost when another clean-up continues as new
   assert.match(Object(error).message, /the refund failed/)
 })
 
-test('a run of format 5 that has lost such an error still continues as new (deprecated names)', () => {
-  assert.equal(afterRestart(5, DEPRECATED_NAMES).snapshot.status, 'active')
+test('a run of format 5 that has lost such an error still continues as new', () => {
+  assert.equal(afterRestart(5).snapshot.status, 'active')
 })
 
 /** Its task has called `continueAsNew`, which waits for a shield and then for the clean-up of another task. */

@@ -183,14 +183,3 @@ test('an `each` of many items is measured against the limit of the record, and f
   await assert.rejects(exceeds.output(), /its record/)
   assertReplays(rt)
 })
-
-test('a workflow whose recorded steps fill its record ends in an error that names the limit (deprecated names)', async () => {
-  await using rt = await engineFixture([long(DEPRECATED_NAMES)], { recordBytesMax: 20_000 })
-  const handle = rt.actor(long(DEPRECATED_NAMES), 'one')
-  await handle.start(150)
-  await rt.advance(0)
-  const { status, error } = (await handle.getSnapshot())!
-  assert.equal(status, 'error')
-  assert.match((error as Error).message, /its record .*20,?000.*continueAsNew/)
-  assertReplays(rt)
-})

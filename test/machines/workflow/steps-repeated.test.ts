@@ -17,7 +17,7 @@ const defined = (run: (steps: Steps) => Step<unknown>) =>
   defineWorkflow({ type: 'w', types, actors: { charge }, run })
 const AGAIN = /yielded a second time.*yield\* begin\(/
 
-const retryingUnder = defined(function* ({ charge }) {
+const retrying = defined(function* ({ charge }) {
   const attempt = charge()
   for (;;)
     try {
@@ -33,8 +33,8 @@ const auction = defined(function* ({ race, receive, sleep }) {
 })
 
 test('a declined charge that a retry loop yields again does not succeed, and the loop cannot catch the mistake', async () => {
-  await using runtime = await engineFixture([retryingUnder])
-  const actor = runtime.actor(retryingUnder, 'a')
+  await using runtime = await engineFixture([retrying])
+  const actor = runtime.actor(retrying, 'a')
   await actor.start()
   await assert.rejects(actor.output(), {
     code: 'StepFailed',
@@ -102,7 +102,7 @@ test('a declined payment in a generator function does not succeed when a retry l
     }
 })
 
-test('a run of format 5 that has repeated the call of a generator function still replays (deprecated names)', () => {
+test('a run of format 5 that has repeated the call of a generator function still replays', () => {
   const polling = defined(function* (steps) {
     const once = payOrThrow(steps)
     for (let round = 0; round < 3; round++) {
@@ -110,7 +110,7 @@ test('a run of format 5 that has repeated the call of a generator function still
       yield* steps.receive('BID')
     }
     return 'over'
-  }, DEPRECATED_NAMES)
+  })
   const run = new SteppedWorkflow(polling, 5)
   run.finish('charge', 'accepted')
   run.send('BID')
@@ -166,7 +166,7 @@ test('a task may be yielded any number of times', () => {
   assert.equal(run.snapshot.output, 3)
 })
 
-test('a run of format 5 that has repeated a step goes on doing so, with a warning (deprecated names)', () => {
+test('a run of format 5 that has repeated a step goes on doing so, with a warning', () => {
   const polling = defined(function* ({ charge, receive }) {
     const once = charge()
     for (let round = 0; round < 4; round++) {
@@ -174,7 +174,7 @@ test('a run of format 5 that has repeated a step goes on doing so, with a warnin
       yield* receive('BID')
     }
     return 'over'
-  }, DEPRECATED_NAMES)
+  })
   const run = new SteppedWorkflow(polling, 5)
   run.finish('charge')
   assert.deepEqual(run.send('BID').logs, [])
@@ -184,8 +184,8 @@ test('a run of format 5 that has repeated a step goes on doing so, with a warnin
   assert.equal(run.snapshot.output, 'over')
 })
 
-test('a run of format 5 that has not repeated its step yet is stopped when it does (deprecated names)', () => {
-  const run = new SteppedWorkflow(retryingUnder(DEPRECATED_NAMES), 5)
+test('a run of format 5 that has not repeated its step yet is stopped when it does', () => {
+  const run = new SteppedWorkflow(retrying, 5)
   run.format = 6
   const error = { name: 'Error', message: 'declined' }
   assert.throws(() => run.step({ type: 'error', id: 'charge', error }), AGAIN)

@@ -212,15 +212,6 @@ test('what was thrown loses its credentials, and what cannot be stored becomes a
   }
 })
 
-test('under defineActor an error stays plain data, also that of a newer child', async () => {
-  const src = fromPromise(() => Promise.reject(Object.assign(new Error('duplicate'), { code: 11000 })))
-  const child = defineMachine({ machine: createMachine({ id: 'child', invoke: { src } }) })
-  const definition = defineMachine({ machine: catching(child.machine) })
-  await using runtime = new VirtualTimeRuntime({ actors: [definition], logger })
-  const { snapshot } = await runtime.actor(definition, 'a').start(undefined, { until: 'done' })
-  assert.deepEqual(snapshot.output, { name: 'Error', message: 'duplicate', code: '11000' })
-})
-
 test('an error from a worker reaches onError as it was thrown', async () => {
   const charge = activity<never, number>(({ input }) => Promise.reject(REASONS[input]), {
     queue: 'cards',

@@ -5,7 +5,6 @@ import { limits } from '#actors/limits/limits.js'
 import { noteText } from '#actors/model/upgrade-note.js'
 import { openJournal } from '#journal/index.js'
 import { Bindings, checkDefinitions, verifyJournal } from '#runtime/core/engine/index.js'
-import type { defineMachine } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { unpack } from '#test/released/archives.js'
 import {
@@ -34,7 +33,6 @@ interface Case {
   /** Default: 20. */
   readonly deployedOn?: number
   readonly deploy?: 'as an edit' | 'without the old version'
-  readonly define?: typeof defineMachine
 }
 
 const MONTH = 30 * DAY
@@ -49,7 +47,6 @@ const KEPT = /keeps its time/
 const AT_ONCE = /is due at once/
 const RANDOM: Wait = ['renewal', () => MONTH + Math.floor(Math.random() * 1_000_000)]
 const unlisted = 'without the old version'
-const define = defineActor as typeof defineMachine
 
 const CASES: Readonly<Record<string, Case>> = {
   'a fixed delay becomes a date': { from: MONTH, to: DATE, chargedOn: 30 },
@@ -201,22 +198,6 @@ const CASES: Readonly<Record<string, Case>> = {
     to: ['term', () => assert.fail('no such event')],
     chargedOn: 30,
   },
-  'in edition 1, a renamed delay begins again': { define, from: DAYS, to: ['term', forDays], chargedOn: 50 },
-  'in edition 1, a named fixed delay changes': {
-    define,
-    from: ['renewal', MONTH],
-    to: ['renewal', 14 * DAY],
-    chargedOn: 30,
-    note: KEPT,
-  },
-  'in edition 1, migrate reschedules': {
-    define,
-    from: DATE,
-    to: DATE,
-    migrate: renewingOn(60),
-    reschedule: ['renewal'],
-    chargedOn: 60,
-  },
 }
 
 const logger = { warn() {}, error() {} }
@@ -224,7 +205,7 @@ const logger = { warn() {}, error() {} }
 for (const [name, given] of Object.entries(CASES))
   test(`if ${name}, the charge is on day ${given.chargedOn}`, async () => {
     const { from, to, value, reschedule, deploy, migrate = plan => plan } = given
-    const old = subscriptionWith(from, {}, given.define)
+    const old = subscriptionWith(from)
     await using runtime = new VirtualTimeRuntime({ actors: [old], logger, limits: { digestEvery: 1 } })
     const ann = runtime.actor(old, 'ann')
     const plan: Plan = (await ann.start(given.input)).snapshot.context
@@ -240,7 +221,7 @@ for (const [name, given] of Object.entries(CASES))
         ...(reschedule && { reschedule }),
       }),
     }
-    const next = subscriptionWith(to, deploy === 'as an edit' ? {} : upgrade, given.define)
+    const next = subscriptionWith(to, deploy === 'as an edit' ? {} : upgrade)
     await runtime.deploy({ actors: [next] })
     const { notes = [] } = await runtime.actor(next, 'ann').upgrade()
     assert.equal(notes.length, given.note === undefined ? 0 : 1, JSON.stringify(notes))

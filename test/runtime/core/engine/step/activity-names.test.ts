@@ -24,7 +24,7 @@ const parcel = setup({ actors: { printLabel: fromPromise(nothing) } }).createMac
   id: 'parcel',
   invoke: { src: 'printLabel' },
 })
-const beforeUnder = defineWorkflow({
+const before = defineWorkflow({
   type: 'order',
   version: '1',
   actors: { sendFax: activity(nothing) },
@@ -33,9 +33,15 @@ const beforeUnder = defineWorkflow({
 const order = defineWorkflow({
   type: 'order',
   version: '2',
-  previous: [beforeUnder],
+  previous: [before],
   actors: { chargeCard, parcel, notifyAll: each(activity(nothing)), stock: asks('stock', 'left') },
   *run() {},
+})
+/** Unlike a workflow, a machine has no inline steps, so all names of its activities are known. */
+const checkout = defineMachine({
+  machine: setup({ actors: { chargeCard, parcel, stock: asks('stock', 'left') } }).createMachine({
+    id: 'checkout',
+  }),
 })
 const inline = defineMachine({ machine: createMachine({ id: 'inline', invoke: { src: activity(nothing) } }) })
 
@@ -63,9 +69,9 @@ test('activities of children, older versions, an each and an inline invoke can b
   assert.equal(runtime.calls('xstate.invoke.0.inline').length, 1)
 })
 
-test('a replacement that would replace nothing is refused (deprecated names)', async () => {
+test('a replacement that would replace nothing is refused', async () => {
   const replacing = (activities: object) =>
-    createTestRuntime({ actors: [order(DEPRECATED_NAMES)], activities: activities as never })
+    createTestRuntime({ actors: [checkout], activities: activities as never })
   await assert.rejects(replacing({ charge: nothing }), {
     code: 'InvalidDefinition',
     message: /^activities\.charge replaces nothing.*expected one of 'chargeCard', /,
@@ -75,9 +81,9 @@ test('a replacement that would replace nothing is refused (deprecated names)', a
   await assert.rejects(replacing({ chargeCard }), /activities\.chargeCard: expected a function/)
 })
 
-test('the calls of a misspelled activity are not an empty list (deprecated names)', async () => {
+test('the calls of a misspelled activity are not an empty list', async () => {
   const logger = logged()
-  await using runtime = await createTestRuntime({ actors: [order(DEPRECATED_NAMES)], logger })
+  await using runtime = await createTestRuntime({ actors: [checkout], logger })
   assert.deepEqual(runtime.calls('chargeCard'), [])
   assert.throws(() => runtime.calls('chargeCrad'), /did you mean 'chargeCard'/)
   runtime.calls('refund')

@@ -213,7 +213,7 @@ for (const commitCommandsMax of [512, 1])
       assertReplays(rt)
     })
 
-    test(`that throws while it starts ${'suspends'} its parent`, async () => {
+    test('that throws while it starts suspends its parent', async () => {
       await using rt = await fixture()
       const { p } = await raised(rt, 'startFailed')
       const { value, context } = (await p.getSnapshot())!

@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { limits } from '#actors/limits/limits.js'
 import type { Command, MemberSession, Operation } from '#actors/model/command.js'
 import type { JournalEntry } from '#actors/model/commit.js'
+import { CURRENT_FORMAT } from '#actors/model/formats.js'
 import { plainRecord } from '#actors/model/record.js'
 import type { ActorInstance } from '#runtime/core/engine/step/actor-instance.js'
 import { applyCommand } from '#runtime/core/engine/step/apply-command.js'
@@ -14,12 +15,13 @@ const target = 'worker/w'
 const at: MemberSession = { member: 'a', life: '1@today' }
 
 for (const [what, once, format, expected] of [
-  ['is repeated with the same number', false, 2, ['ready', 1, undefined]],
-  ['is counted while a member reads only format 1', false, 1, ['ready', 2, undefined]],
-  ['has an unknown outcome with `once`', true, 2, ['parked', 1, undefined]],
+  ['is repeated with the same number', false, CURRENT_FORMAT, ['ready', 1, undefined]],
+  ['is counted in an entry of format 1', false, 1, ['ready', 2, undefined]],
+  ['has an unknown outcome with `once`', true, CURRENT_FORMAT, ['parked', 1, undefined]],
 ] as const)
   test(`a detached attempt that an orderly stop aborted ${what}`, () => {
-    const bindings = new Bindings([workerOf(() => new Promise(() => {}), { once })])
+    // The default of `overallMs` differs in the replay of format 1.
+    const bindings = new Bindings([workerOf(() => new Promise(() => {}), { once, overallMs: '1d' })])
     let instance: ActorInstance | undefined
     const apply = (command: Command) => {
       const position = (instance?.record.position ?? 0) + 1

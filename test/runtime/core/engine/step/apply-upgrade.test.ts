@@ -343,9 +343,8 @@ suite('a workflow that ran in format 5', () => {
     assert.equal(charging(900, 'PAY').upgrade(6), '2')
   })
 
-  test('stays on its version while a member could not replay the upgrade', () => {
-    assert.throws(() => charging(900, 'PAY').upgrade(5), { code: 'Unavailable', message: /newer Perdure/ })
+  test('moves to the newest version when it continues as new', () => {
     const { send } = charging(900, 'PAY', { upgradeAt: 'continueAsNew' })
-    assert.deepEqual([send(5, 'NEXT'), send(6, 'NEXT')], ['1', '2'])
+    assert.equal(send(6, 'NEXT'), '2')
   })
 })

@@ -65,7 +65,7 @@ suite('an attempt that is completed externally', () => {
   })
 
   test('can fail with a cause and with retryAfterMs', async () => {
-    const { rt, w, api, tokens } = await fixture({ retry: { attempts: 2, initialMs: 1 } }, {})
+    const { rt, w, api, tokens } = await fixture({ retry: { attempts: 2, initialMs: 1 } })
     const error = { message: 'no', cause: { message: 'busy', code: 429 } }
     const badly = api.complete({ token: tokens[0]!, error: { message: 'no', retryAfterMs: Number.NaN } })
     await assert.rejects(badly, { code: 'InvalidEvent', message: /retryAfterMs/ })
@@ -75,7 +75,6 @@ suite('an attempt that is completed externally', () => {
     await rt.advance(1)
     await api.complete({ token: tokens[1]!, error })
     const seen = (await w.getSnapshot())!.context.error
-    const cause = { name: 'Error', message: 'busy', code: '429' }
     assert.ok(seen instanceof Error && seen.cause instanceof Error)
     assert.deepEqual([seen.message, seen.cause.message], ['no', 'busy'])
     assertReplays(rt)

@@ -39,13 +39,3 @@ test('a refused reset names the initial value that has changed, its likely cause
 test('after a real edit, the error does not blame the time', async () => {
   assert.match(await resetAfterDeploy(roomMachine(2, { LEAVE: {} })), /use the definition that it ran$/)
 })
-
-test('under the deprecated name, the refused start has the same advice', async () => {
-  const first = defineMachine({ machine: roomMachine(1), version: '1' })
-  await using rt = await engineFixture([first])
-  await rt.actor(first, 'r').start(undefined)
-  await assert.rejects(
-    async () => rt.deploy({ actors: [defineMachine({ machine: roomMachine(2), version: '1' })] }),
-    /context\.createdAt changed from 1 to 2.*Make the context a function/,
-  )
-})

@@ -7,7 +7,6 @@ import { limits } from '#actors/limits/limits.js'
 import { FORMAT_OF } from '#actors/model/formats.js'
 import { applyCommand } from '#runtime/core/engine/step/apply-command.js'
 import { Bindings } from '#runtime/core/engine/step/bindings.js'
-import { builtInDefinitions } from '#runtime/features/built-in.js'
 import { calls, defineClass, defineMachine, defineWorkflow, each, type PerdureError } from '#runtime/index.js'
 import { assertNoFailedSteps } from '#test/support/engine-fixture.js'
 import { Outside, retryAll, runtimeFor } from '#test/support/retry-fixture.js'
@@ -344,9 +343,9 @@ test('a repeated call does not reopen the workflow that has replied to it', asyn
   assert.deepEqual(outside.done, ['pay', 'ship'])
 })
 
-test('beside older members a call waits, and a batch that cancels is refused', t => {
+test('a call that an entry of an older format has put off is sent by a later step', t => {
   const { order, stock } = shop(t)
-  const bindings = new Bindings([order, stock], { builtIn: builtInDefinitions() })
+  const bindings = new Bindings([order, stock])
   const deps = { now: 0, position: 1, limits, bindings, sendsMax: 10, sendsBytesMax: 100_000 }
   const older = { ...deps, format: FORMAT_OF.actorCalls - 1 }
   const start = { kind: 'start', commandId: 'c', target: 'order/o', input: { count: 1 } } as const
@@ -366,9 +365,6 @@ test('beside older members a call waits, and a batch that cancels is refused', t
     later.sends.map(({ target }) => target),
     ['stock/s'],
   )
-  const input = { query: { type: 'order' }, order: { cancel: 'closed' } }
-  const batch = applyCommand(undefined, { ...start, target: 'perdure:batch/b', input }, older)
-  assert.match(batch.kind === 'refused' ? batch.error.message : batch.kind, /'cancel' is unavailable until/)
 })
 
 test('a machine invokes a call that starts its workflow, and mistakes are named', async t => {

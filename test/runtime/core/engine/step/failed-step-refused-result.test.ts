@@ -12,7 +12,7 @@ import {
   suspendedBy,
 } from '#test/support/engine-fixture.js'
 
-const counterUnder = defineMachine({
+const counter = defineMachine({
   type: 'counter',
   machine: setup({}).createMachine({ on: { ADD: {} } }),
   create: () => undefined,
@@ -64,6 +64,7 @@ function readerOf(src: keyof typeof actors, read: (output: unknown) => unknown, 
 }
 
 const asJson = (output: unknown) => JSON.parse(String(output)) as unknown
+const tooLarge = () => 'x'.repeat(30_000)
 const toFailed = {
   target: 'failed',
   actions: assign({ error: ({ event }: never) => (event as { error: Seen }).error }),
@@ -72,89 +73,44 @@ const toFailed = {
 async function fixture(reader: ReturnType<typeof readerOf>) {
   const logged: string[] = []
   const note = (facts: object, message: string) => void logged.push(`${message} ${JSON.stringify(facts)}`)
-  const rt = await engineFixture(
-    [reader, counterUnder],
-    { stateBytesMax: 20_000 },
-    { warn: note, error: note },
-  )
+  const rt = await engineFixture([reader, counter], { stateBytesMax: 20_000 }, { warn: note, error: note })
   const one = rt.actor(reader, 'r')
   await one.start(undefined)
   await rt.advance(60_000)
   return { rt, one, logged }
 }
 
-suite('a result on which the step throws', () => {
+suite('a result that makes the state too large', () => {
   for (const src of Object.keys(actors) as (keyof typeof actors)[])
-    test(`ends the invocation in its onError: ${src} (deprecated names)`, async () => {
-      const { rt, one, logged } = await fixture(
-        readerOf(src, asJson, toFailed, DEPRECATED_NAMES),
-        DEPRECATED_NAMES,
-      )
+    test(`ends the invocation in its onError: ${src}`, async () => {
+      const { rt, one, logged } = await fixture(readerOf(src, tooLarge, toFailed))
       const { value, context } = (await one.getSnapshot())!
       assert.equal(value, 'failed')
-      assert.deepEqual([context.error?.name, context.error?.code], ['SyntaxError', 'StepFailed'])
-      assert.match(context.error?.message ?? '', /JSON/)
+      assert.match(context.error?.message ?? '', /its state has 30\d+ bytes, at most 20000/)
+      assert.deepEqual([context.error?.code, context.error?.cause?.code], ['StepFailed', 'InvalidEvent'])
       const failed = (await historyOf(one)).filter(entry => entry.outcome === 'failed')
       assert.deepEqual([failed.length, deadLetters(rt).length, failuresIn(logged)], [1, 1, 1])
-      assert.match(logged[0] ?? '', /"actor":"reader\/r","entry":\d+,.*"invocation":.*asJson/)
+      assert.match(logged[0] ?? '', /"actor":"reader\/r","entry":\d+,.*"invocation":/)
       assertReplays(rt)
       await crashFor(rt, 1_000)
       assert.equal((await one.getSnapshot())?.value, 'failed')
       await rt.stop()
     })
 
-  test('because the state is too large also ends in onError, with the size in the message', async () => {
-    const { rt, one } = await fixture(readerOf('activity', () => 'x'.repeat(30_000), toFailed))
-    const { value, context } = (await one.getSnapshot())!
-    assert.equal(value, 'failed')
-    assert.match(context.error?.message ?? '', /its state has 30\d+ bytes, at most 20000/)
-    assert.deepEqual([context.error?.code, context.error?.cause?.code], ['StepFailed', 'InvalidEvent'])
-    assertReplays(rt)
-    await rt.stop()
-  })
-
   const endings: Record<string, object | undefined> = {
     'there is no onError': undefined,
-    'its onError throws too': { actions: assign({ error: () => asJson('{') as Seen }) },
-    'its onError makes the state too large': { actions: assign({ answer: 'x'.repeat(30_000) }) },
+    'its onError does so too': { actions: assign({ answer: 'x'.repeat(30_000) }) },
   }
   for (const [what, onError] of Object.entries(endings))
-    test(`rejects waiting callers with StepFailed if ${what} (deprecated names)`, async () => {
-      const { rt, one, logged } = await fixture(
-        readerOf('activity', asJson, onError, DEPRECATED_NAMES),
-        DEPRECATED_NAMES,
-      )
+    test(`rejects waiting callers with StepFailed if ${what}`, async () => {
+      const { rt, one, logged } = await fixture(readerOf('activity', tooLarge, onError))
       for (const wait of [one.output(), one.waitFor('read')])
-        await assert.rejects(wait, { code: 'StepFailed', actorId: 'reader/r', message: /JSON|its state/ })
+        await assert.rejects(wait, { code: 'StepFailed', actorId: 'reader/r', message: /its state/ })
       assert.equal((await one.getSnapshot())?.status, 'error')
       assert.ok(failuresIn(logged) >= 1 && deadLetters(rt).length === failuresIn(logged))
       assertReplays(rt)
       await rt.stop()
     })
-})
-
-test('a workflow with a bug keeps its result as a dead letter until the code is fixed (deprecated names)', async () => {
-  let isFixed = false
-  const careless = defineWorkflow({
-    type: 'careless',
-    version: '1',
-    actors: { work: actors.activity },
-    *run({ work }) {
-      const first = yield* work(1)
-      if (!isFixed) work(2)
-      return first
-    },
-  })
-  await using rt = await engineFixture([careless])
-  const one = rt.actor(careless, 'c')
-  await one.start()
-  await rt.advance(60_000)
-  const [letter, ...more] = deadLetters(rt)
-  assert.deepEqual([(await one.getSnapshot())?.status, more], ['active', []])
-  isFixed = true
-  await rt.crash()
-  await rt.engine.service.resolveDeadLetter({ type: 'redrive', letter: letter!.id })
-  assert.equal(await one.output(), 'not { json')
 })
 
 test('an actor whose state has no space for an error still ends with that error', async () => {
@@ -183,7 +139,6 @@ test('an actor whose state has no space for an error still ends with that error'
   }
 })
 
-/** Log lines about single failures, without the periodic count of dead letters. */
 for (const src of ['activity', 'ask', 'each', 'child'] as const)
   test(`a result that a machine throws on is held, and applied once the code is fixed: ${src}`, async t => {
     let read = asJson
@@ -198,6 +153,7 @@ for (const src of ['activity', 'ask', 'each', 'child'] as const)
     assertReplays(rt)
   })
 
+/** Log lines about single failures, without the periodic count of dead letters. */
 function failuresIn(logged: readonly string[]): number {
   return logged.filter(line => line.startsWith("an actor's code failed")).length
 }

@@ -79,7 +79,7 @@ const failures: Record<Exclude<Bad['type'], 'FINE' | 'AGAIN'>, RegExp> = {
 
 suite('a step that fails', () => {
   for (const [type, says] of Object.entries(failures))
-    test(`by ${type} gives a typed error, an entry and ${'no'} dead letter, and keeps the state`, async () => {
+    test(`by ${type} gives a typed error, an entry and no dead letter, and keeps the state`, async () => {
       await using rt = await engineFixture([fragile])
       const f = rt.actor(fragile, 'f')
       const emitted: unknown[] = []

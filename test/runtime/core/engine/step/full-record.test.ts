@@ -8,10 +8,21 @@ import {
   engineFixture,
   listeningLogger,
   retryFailed,
+  suspendedBy,
 } from '#test/support/engine-fixture.js'
 
 const LIMIT = 20_000
 const PAGE = 'x'.repeat(3_000)
+
+/** Gives up a workflow that is suspended because its record is full. */
+async function giveUp(
+  rt: VirtualTimeRuntime,
+  handle: { id: string; release(options: { drop: true }): Promise<unknown> },
+) {
+  assert.match(suspendedBy(rt, handle.id) ?? '', /its record is full/)
+  await handle.release({ drop: true })
+  await rt.advance('1m')
+}
 
 /** Fills its record by results, timers or events, in a `try` block or in the `finally` block. */
 async function filled(
@@ -56,20 +67,21 @@ for (const [how, pages] of [
   ['timers', 6],
   ['clean-up', 6],
 ] as const)
-  test(`a workflow that fills its record by ${how} is warned, keeps its last result, cleans up and fails (deprecated names)`, async t => {
-    const { rt, unlocked, logged, failure } = await filled(t, how, DEPRECATED_NAMES)
+  test(`a workflow that fills its record by ${how} is warned, keeps its last result, and cleans up and fails when it is given up`, async t => {
+    const { rt, handle, unlocked, logged, failure } = await filled(t, how)
+    await giveUp(rt, handle)
     await failure()
     assert.deepEqual(unlocked, [pages])
     assert.match(
       logged.join('\n'),
-      /^a workflow has filled half of its record.*\nan actor ended with an error$/,
+      /^a workflow has filled half of its record.*\n.*suspended.*\nan actor ended with an error$/,
     )
     assert.deepEqual(deadLetters(rt), [])
     assert.deepEqual(await retryFailed(rt, 'export'), { applied: 0, failed: 1 })
     assertReplays(rt)
   })
 
-test('a task that is in its finally block when the record fills finishes that block (deprecated names)', async () => {
+test('a task that is in its finally block when the record fills finishes that block', async () => {
   let unlocks = 0
   const exporter = defineWorkflow({
     type: 'export',
@@ -91,15 +103,18 @@ test('a task that is in its finally block when the record fills finishes that bl
   const handle = rt.actor(exporter, 'e')
   await handle.start()
   await rt.advance('1m')
+  await giveUp(rt, handle)
   assert.deepEqual([(await handle.getSnapshot())?.status, unlocks], ['error', 1])
   assertReplays(rt)
 })
 
-test('an event that would only wait in a full record is refused, and one that is received stops the workflow (deprecated names)', async t => {
-  const { rt, handle, unlocked, failure } = await filled(t, 'events', DEPRECATED_NAMES)
+test('an event that would only wait in a full record is refused, and one that is received suspends the workflow', async t => {
+  const { rt, handle, unlocked, failure } = await filled(t, 'events')
   await assert.rejects(handle.send({ type: 'OTHER', page: PAGE }), /its record has/)
   await rt.crash()
   await handle.send({ type: 'PAGE', page: PAGE })
+  await rt.advance(0)
+  await giveUp(rt, handle)
   await failure()
   assert.deepEqual(unlocked, [7])
   await handle.send({ type: 'PAGE', page: PAGE })
@@ -141,8 +156,9 @@ test('a workflow whose mailbox has filled its state can be canceled', async () =
   assertReplays(rt)
 })
 
-test('a clean-up that never ends fails when it has used up the reserve (deprecated names)', async t => {
-  const { rt, handle } = await filled(t, 'endless clean-up', DEPRECATED_NAMES)
+test('a clean-up that never ends fails when it has used up the reserve', async t => {
+  const { rt, handle } = await filled(t, 'endless clean-up')
+  await giveUp(rt, handle)
   await assert.rejects(handle.output(), /its record with the cleanup has \d+ bytes, at most 52768 /)
   assertReplays(rt)
 })
@@ -152,7 +168,7 @@ for (const [stop, by, status] of [
   ['a cancellation', 'results', 'stopped'],
   ['a cancellation', 'a timer', 'stopped'],
 ] as const)
-  test(`a clean-up after ${stop} that outgrows the reserve by ${by} is reported, and a retry with a higher limit finishes it (deprecated names)`, async () => {
+  test(`a clean-up after ${stop} that outgrows the reserve by ${by} is reported, and a retry with a higher limit finishes it`, async () => {
     const done: string[] = []
     const exporter = defineWorkflow({
       type: 'export',
@@ -197,6 +213,7 @@ for (const [stop, by, status] of [
     await handle.start()
     if (stop === 'a cancellation') await handle.cancel('a test')
     await rt.advance(1_000)
+    if (stop === 'a full record') await giveUp(rt, handle)
     assert.match(reported.at(-1)!, /finally blocks have not finished: raise limits.recordBytesMax, and retry/)
     assert.ok(logger.logged.includes("an actor's code failed: its state is unchanged"))
     assert.ok(done.length < 20)
@@ -214,7 +231,7 @@ for (const [stop, by, status] of [
     assertReplays(rt)
   })
 
-/** Another actor sends that many events in one step, so all of them are queued before the operation that stops the workflow. */
+/** Another actor sends that many events in one step, so all of them are queued before the operation that suspends the workflow. */
 async function flooded(
   t: TestContext,
   events: number,
@@ -249,16 +266,17 @@ async function flooded(
   await handle.start()
   await rt.actor(source, 's').start()
   await rt.advance(1_000)
+  if (suspendedBy(rt, handle.id) !== undefined) await giveUp(rt, handle)
   assertReplays(rt)
   return [(await handle.getSnapshot())?.status, unlocks]
 }
 
-test('events that are queued when the record fills leave the clean-up its reserve (deprecated names)', async t => {
-  assert.deepEqual(await flooded(t, 200, 'x'.repeat(120), undefined, DEPRECATED_NAMES), ['error', 1])
+test('events that are queued when the record fills leave the clean-up its reserve', async t => {
+  assert.deepEqual(await flooded(t, 200, 'x'.repeat(120)), ['error', 1])
 })
 
-test('a workflow that has continued as new since its record filled is not stopped (deprecated names)', async t => {
-  assert.deepEqual(await flooded(t, 8, PAGE, 8, DEPRECATED_NAMES), ['active', 0])
+test('a workflow that has continued as new since its record filled is not stopped', async t => {
+  assert.deepEqual(await flooded(t, 8, PAGE, 8), ['active', 0])
 })
 
 for (const [room, length, expected] of [

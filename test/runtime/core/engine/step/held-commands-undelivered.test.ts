@@ -76,7 +76,7 @@ test('the repeat of an event that has started a failed actor again also reports 
 })
 
 test('an event whose sender was told that it was not handled is not delivered, and its id stays free', async t => {
-  const { handle, retry } = await failedSubscription(t, {}, {})
+  const { handle, retry } = await failedSubscription(t)
   await assert.rejects(handle.ask(note('asked'), { id: 'a' }), { code: 'NotHandled', message: /has ended/ })
   await assert.rejects(handle.call(note('called'), { id: 'b' }), { code: 'NotHandled' })
   await retry()
@@ -86,7 +86,7 @@ test('an event whose sender was told that it was not handled is not delivered, a
 })
 
 test('over HTTP a failed actor keeps an event on request', async t => {
-  const { runtime, handle, retry } = await failedSubscription(t, {}, {})
+  const { runtime, handle, retry } = await failedSubscription(t)
   for (const [text, query] of [
     ['told', ''],
     ['first', '?holdIfFailed=true'],

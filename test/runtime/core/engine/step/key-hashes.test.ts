@@ -19,7 +19,7 @@ import { anyCharacter, anyValue } from '#test/support/any-value.js'
 import { BackupFixture, report } from '#test/support/bank.js'
 import { fewRuns } from '#test/support/effort.js'
 import { until } from '#test/support/until.js'
-import { keysOf, pay, signingWallet, wallet, walletUnder } from '#test/support/wallet.js'
+import { keysOf, pay, signingWallet, wallet } from '#test/support/wallet.js'
 
 test('after a restore a call gets a used key only if it is the same call', async t => {
   const fixture = await BackupFixture.open(t, [wallet])
@@ -52,8 +52,8 @@ test('each item has a key of its own, which does not depend on the other items',
 })
 
 test('two data directories share no key, and two test runtimes give the same', async t => {
-  const actors = [walletUnder]
-  const keyIn = async (client: Parameters<typeof keysOf>[0]) => (await keysOf(client, 'pay', 'ann', 'w'))[0]!
+  const actors = [wallet]
+  const keyIn = async (client: Parameters<typeof keysOf>[0]) => (await keysOf(client, 'pay', 'ann'))[0]!
   const fixture = await BackupFixture.open(t, actors)
   const one = await keyIn(await fixture.start('one'))
   assert.notEqual(await keyIn(await fixture.start('other')), one)
@@ -160,7 +160,7 @@ test('a replay gives a call its key, also if the code now computes another input
   assert.equal(keyAfter(replay(undefined, live.entry, paying(2), limits)), keyAfter(live))
 })
 
-test('a call that begins beside members of an earlier release has the key that those derive', () => {
+test('a call that began before format 6 has the key of its position, also in a replay', () => {
   const live = started(FORMAT_OF.storedKeys - 1)
   assert.equal(keyAfter(live), 'order/o:7.1.0')
   assert.equal(keyAfter(replay(undefined, live.entry, paying(1), limits)), 'order/o:7.1.0')

@@ -261,18 +261,16 @@ test('an id that a browser has generated does not count as a start id', async ()
   assert.notEqual(await keyUnder('order-1'), await keyUnder('order-2'))
 })
 
-test('a store without a start id, and a machine of edition 1 with one, get no seed', async () => {
+test('a store without a start id gets no seed, unlike a machine with one', async () => {
   const counter = defineStore({ type: 'counter', store: { context: {}, on: {} } })
-  const idle = setup({}).createMachine({})
-  const older = defineMachine({ type: 'older', machine: idle, version: '1' })
-  const newer = defineMachine({ type: 'newer', machine: idle, version: '1' })
-  await using rt = new VirtualTimeRuntime({ actors: [counter, older, newer] })
+  const idle = defineMachine({ type: 'idle', machine: setup({}).createMachine({}), version: '1' })
+  await using rt = new VirtualTimeRuntime({ actors: [counter, idle] })
   await rt
     .actor(counter, 'k')
     .start(undefined, { id: markedId('00000000-0000-4000-8000-000000000000', 'local') })
-  for (const definition of [older, newer]) await rt.actor(definition, 'k').start(undefined, { id: 'order-1' })
+  await rt.actor(idle, 'k').start(undefined, { id: 'order-1' })
   const hasSeed = (address: string) => rt.engine.shard.journal.read(address)!.record.keys !== undefined
-  assert.deepEqual(['counter/k', 'older/k', 'newer/k'].filter(hasSeed), ['newer/k'])
+  assert.deepEqual(['counter/k', 'idle/k'].filter(hasSeed), ['idle/k'])
 })
 
 test('the next actor at an address has other keys: after a reopening, an erasure or retention', async () => {

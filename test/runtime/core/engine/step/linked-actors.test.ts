@@ -234,7 +234,7 @@ suite('an actor that another starts', () => {
     await again.runtime.stop()
   })
 
-  test('is started only once all members can read the format of its start command', () => {
+  test('that an entry of an older format has put off is started by a later step', () => {
     const bindings = new Bindings([order, shipment])
     const deps = { now: 0, limits, bindings, sendsMax: 10, sendsBytesMax: 100_000 }
     const start = { kind: 'start', commandId: 'c', target: 'order/o', input: 'wait' } as const

@@ -22,7 +22,7 @@ type Options = Pick<DefinitionOptions<never, never>, 'keep' | 'reopen' | 'retain
 
 const counterWith = (options: Options = {}) =>
   defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }), ...options })
-const counter = counterWith({})
+const counter = counterWith()
 const add = (n: number) => ({ type: 'ADD', n }) as const
 
 let floods = 0
@@ -60,7 +60,7 @@ suite('the id of a caller', () => {
       await assert.rejects(fail(), { code: 'StepFailed', message: /declined/ })
     }
     const { context, seq } = (await c.getSnapshot())!
-    // Under the new names a refusal leaves its id free, so each repetition is an entry.
+    // A refusal leaves its id free, so each repetition is an entry.
     assert.deepEqual([context.n, seq], [10, 208])
     assertReplays(rt)
   })

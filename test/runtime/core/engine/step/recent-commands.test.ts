@@ -2,13 +2,13 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { z } from 'zod'
 import { digest } from '#actors/codec/digest.js'
-import { IdConflictError, StepFailedError } from '#actors/errors/errors.js'
+import { IdConflictError } from '#actors/errors/errors.js'
 import type { ActorEvent } from '#actors/model/command.js'
 import { commandHash, isHashOf } from '#runtime/core/engine/step/recent-commands.js'
 
 import { defineMachine, defineWorkflow } from '#runtime/index.js'
 import { counterMachine } from '#test/support/engine-counter.js'
-import { assertReplays, deadLetters, engineFixture, historyOf } from '#test/support/engine-fixture.js'
+import { assertReplays, engineFixture, historyOf } from '#test/support/engine-fixture.js'
 
 const counter = defineMachine({
   machine: counterMachine,
@@ -58,24 +58,6 @@ suite('a repeated command id', () => {
       const answer = await c.ask(nonsense, { id: 'n' })
       assert.deepEqual([answer.handled, answer.duplicate], [false, duplicate])
     }
-  })
-
-  test('fails with the original error, without running the step again (deprecated names)', async () => {
-    await using rt = await engineFixture([counter(DEPRECATED_NAMES)])
-    const c = rt.actor(counter(DEPRECATED_NAMES), 'c')
-    await c.start({ from: 0 })
-    const messages = new Set<string>()
-    for (const crash of [false, false, true]) {
-      if (crash) await rt.crash()
-      await assert.rejects(c.ask({ type: 'BREAK', why: 'no' }, { id: 'b' }), error => {
-        assert.ok(error instanceof StepFailedError)
-        messages.add(error.message)
-        return true
-      })
-    }
-    assert.deepEqual([...messages], ['counter/c failed on entry 2: no'])
-    assert.equal((await historyOf(c)).length, 2)
-    assert.equal(deadLetters(rt).length, 1)
   })
 
   test('with another payload is a conflict, and changes nothing', async () => {

@@ -1,4 +1,4 @@
-/** The defaults of the new names, beside those of the deprecated ones. */
+/** What definitions, activities and consumers do without options. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -9,11 +9,7 @@ import { z } from 'zod'
 import { limits } from '#actors/limits/limits.js'
 import { behavior } from '#actors/model/definition.js'
 import type { ActivitySource } from '#actors/model/logic.js'
-import { openJournal } from '#journal/index.js'
 import { QueueWorker } from '#runtime/addons/worker/queue-worker.js'
-import { Bindings } from '#runtime/core/engine/step/bindings.js'
-import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
-import { checkDefinitions } from '#runtime/core/engine/verify/versions.js'
 import {
   type ActivityOptions,
   type AnyDefinition,
@@ -42,15 +38,15 @@ function open(t: TestContext, ...actors: AnyDefinition[]) {
 }
 
 async function inDirectory(run: (path: string) => Promise<void>): Promise<void> {
-  const path = mkdtempSync(join(tmpdir(), 'perdure-editions-'))
+  const path = mkdtempSync(join(tmpdir(), 'perdure-defaults-'))
   await run(path).finally(() => rmSync(path, { recursive: true, force: true }))
 }
 
 const failing = (options?: ActivityOptions, error = new Error('503')) =>
   activity(() => Promise.reject(error), options)
 
-const calling = (type: string, job: AnyActorLogic | AnyDefinition, define = defineWorkflow) =>
-  define({
+const calling = (type: string, job: AnyActorLogic | AnyDefinition) =>
+  defineWorkflow({
     type,
     version: '1',
     actors: { job: job as AnyActorLogic },
@@ -66,7 +62,7 @@ const invoking = (src: AnyActorLogic) =>
     states: { calling: { invoke: { src, onDone: 'end' } }, end: { type: 'final' } },
   })
 
-test('each new name refuses what belongs to another, and messages name the function that was called', () => {
+test('each function that defines an actor refuses what belongs to another, and messages name the function that was called', () => {
   const machine = createMachine({ id: 'door' })
   const store = { context: {}, on: {} }
   assert.throws(
@@ -75,39 +71,32 @@ test('each new name refuses what belongs to another, and messages name the funct
   )
   assert.throws(() => defineStore({ machine } as never), /defineStore takes no machine: use defineMachine/)
   assert.throws(() => defineMachine(machine as never), /write defineMachine\(\{ machine \}\)/)
-  for (const define of [defineMachine, defineStore, defineWorkflow, defineActor, workflow])
+  for (const define of [defineMachine, defineStore, defineWorkflow])
     assert.throws(() => Reflect.apply(define, undefined, [{ verison: '1' }]), {
       message: new RegExp(`^${define.name} has no option`),
     })
 })
 
-test('a child keeps its edition, and a bare machine or activity takes that of its caller', async t => {
+test('an activity is retried without a limit wherever it is called, unless its options set one', async t => {
   const down = failing()
   const machine = invoking(down)
-  const [older, newer] = [defineMachine({ machine }), defineMachine({ machine })]
-  const cases = [
-    [defineWorkflow, 'waits', [down, machine, each(machine), each(down)]],
-    [workflow, 'ends', [down, machine]],
-    [
-      workflow,
-      'waits',
-      [newer, newer.machine, each(newer), invoking(newer.machine), calling('c', down).machine],
+  const defined = defineMachine({ machine })
+  const cases = {
+    waits: [
+      down,
+      machine,
+      each(machine),
+      each(down),
+      defined,
+      defined.machine,
+      each(defined),
+      invoking(defined.machine),
+      calling('c', down).machine,
     ],
-    [
-      defineWorkflow,
-      'ends',
-      [
-        older,
-        each(older),
-        calling('c', down, workflow).machine,
-        failing({ retry: { attempts: 12 } }),
-        failing({ once: true }),
-        failing({ overallMs: '1m' }),
-      ],
-    ],
-  ] as const
-  const parents = cases.flatMap(([define, expected, jobs], row) =>
-    jobs.map((job, index) => calling(`${expected}-${row}-${index}`, job, define)),
+    ends: [failing({ retry: { attempts: 12 } }), failing({ once: true }), failing({ overallMs: '1m' })],
+  }
+  const parents = Object.entries(cases).flatMap(([expected, jobs]) =>
+    jobs.map((job, index) => calling(`${expected}-${index}`, job)),
   )
   const rt = open(t, ...parents)
   for (const parent of parents) await rt.actor(parent, 'a').start()
@@ -120,8 +109,7 @@ test('a child keeps its edition, and a bare machine or activity takes that of it
     )
   assertReplays(rt)
   const fingerprintWith = (job: AnyActorLogic | AnyDefinition) => calling('p', job)[behavior].fingerprint
-  assert.equal(fingerprintWith(newer), fingerprintWith(older))
-  assert.equal(fingerprintWith(each(older)), fingerprintWith(each(machine)))
+  assert.equal(fingerprintWith(each(defined)), fingerprintWith(each(machine)))
 })
 
 test('no default flattens a long first wait or cuts a long attempt', async t => {
@@ -170,58 +158,6 @@ test('a plain promise has no time limit, and is repeated after a crash but not a
 
 class Declined extends Error {}
 class Stolen extends Declined {}
-
-test('the name can change under a waiting run, and back, and every entry replays under both', () =>
-  inDirectory(async path => {
-    const charge = activity(
-      ({ attempt }) => Promise.reject(attempt < 12 ? new Error('503') : new Declined()),
-      { retry: { initialMs: 0, nonRetryable: [Declined] } },
-    )
-    const refuse = failing({ retry: { nonRetryable: [Declined] } }, new Declined())
-    const [older, newer] = [workflow, defineWorkflow].map(define =>
-      define({
-        type: 'order',
-        types: { events: {} as { type: 'PAY' } },
-        version: '1',
-        actors: { charge, refuse },
-        context: { declined: [] as boolean[] },
-        *run({ charge, refuse, receive, context }) {
-          while (yield* receive('PAY'))
-            for (const call of [charge, refuse])
-              try {
-                yield* call(undefined)
-              } catch (error) {
-                context.declined.push(error instanceof Declined)
-              }
-        },
-      }),
-    )
-    const expected: boolean[] = []
-    for (const order of [older!, newer!, older!]) {
-      await using runtime = await createRuntime({
-        actors: [order],
-        path,
-        logger: quiet,
-        limits: { digestEvery: 1 },
-      })
-      expected.push(order === newer, order === newer)
-      const handle = runtime.actor(order, 'a')
-      await handle.start()
-      const { snapshot } = await handle.ask(
-        { type: 'PAY' },
-        { until: ({ context }) => context.declined.length === expected.length },
-      )
-      assert.deepEqual(snapshot.context.declined, expected)
-    }
-    for (const order of [older!, newer!]) {
-      const journal = openJournal({ path, readOnly: true })
-      const bindings = new Bindings([order])
-      checkDefinitions(bindings, journal)
-      const { differences, actors } = verifyJournal(journal, bindings, limits)
-      journal.close()
-      assert.deepEqual({ differences, actors }, { differences: [], actors: 1 })
-    }
-  }))
 
 const catching = (job: AnyActorLogic | AnyDefinition, expected: typeof Declined) =>
   defineWorkflow({
