@@ -180,7 +180,7 @@ export class ExportedEvents {
     if (source?.incarnation !== incarnation || source.sequence <= (last?.source ?? 0)) return undefined
     if (shardOf(headers.get(HEADER.address), shards) !== this.#shard) return undefined
     const position = Number(headers.get(HEADER.position))
-    // Earlier releases do not number the events of an entry.
+    // The events that earlier releases have stored in the stream have no numbers.
     const number = Number(headers.get(HEADER.number)) || (last?.position === position ? last.number + 1 : 1)
     return { position, number, source: source.sequence }
   }

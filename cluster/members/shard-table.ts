@@ -19,7 +19,7 @@ export interface ShardRecord {
   readonly owner?: string
   /** The owner's session in which it was claimed. */
   readonly life?: string
-  /** Where the owner runs, which decides its successor once it has died or left. Earlier releases neither write nor read it. */
+  /** Where the owner runs, which decides its successor once it has died or left. */
   readonly location?: Location
   readonly epoch: number
   /** When it was claimed or released, ms since 1970 by the writer's clock. */

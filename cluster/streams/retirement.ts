@@ -1,6 +1,6 @@
 /**
  * A **retired** cluster stores no command and no commit, because those two streams listen on other subjects. NATS
- * itself enforces that, so it holds for writers in any language and of any release.
+ * itself enforces that, so it holds for writers in any language.
  *
  * Invariant: the stream of commands is closed first and opened last, so it alone says whether the cluster is retired.
  */
@@ -8,7 +8,7 @@ import type { StreamInfo } from '@nats-io/jetstream'
 import type { ClusterConnection } from '../connection/connection.js'
 import type { Names } from '../connection/names.js'
 
-/** A token of the subjects on which a closed stream listens. Earlier releases print it when they refuse the stream. */
+/** A token of the subjects on which a closed stream listens. */
 const RETIRED = 'retired'
 const RUN_KEY = 'perdure.retiredBy'
 

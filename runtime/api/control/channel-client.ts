@@ -1,6 +1,6 @@
 /**
- * The worker's end of its channel (frames.ts). A request goes by HTTP if it is too long for the channel, or if the runtime is of an
- * earlier release and has none. Errors are those of HTTP on the control socket.
+ * The worker's end of its channel (frames.ts). A request goes by HTTP if it is too long for the channel. Errors are
+ * those of HTTP on the control socket.
  */
 
 import type { Socket } from 'node:net'
@@ -34,11 +34,10 @@ interface Waiting {
  */
 export function overChannel(connection: ControlConnection, byHttp: Verbs, options: ChannelOptions): Verbs {
   const { limits } = options
-  // The channel that all requests share. The promise resolves with undefined if the runtime has no channels.
-  let opening: Promise<Channel | undefined> | undefined
+  // The channel that all requests share.
+  let opening: Promise<Channel> | undefined
   const open = async () => {
     const tunnel = await connection.tunnel(CHANNEL_TARGET)
-    if (tunnel === undefined) return undefined
     tunnel.socket.once('close', () => {
       opening = undefined
     })
@@ -53,12 +52,11 @@ export function overChannel(connection: ControlConnection, byHttp: Verbs, option
   ): Promise<Result> => {
     opening ??= open()
     const used = opening
-    let channel: Channel | undefined
+    let channel: Channel
     try {
       channel = await used
-      if (channel === undefined) return await instead()
     } catch (error) {
-      // The next runtime on the directory may have a channel.
+      // The next request tries again, perhaps with the next runtime on the directory.
       if (opening === used) opening = undefined
       throw error
     }

@@ -119,23 +119,21 @@ export class ControlConnection {
   }
 
   /**
-   * Opens a connection for another protocol. Resolves with undefined if the runtime does not know that protocol.
-   * @throws NotRunningError, SilentError
+   * Opens a connection for another protocol.
+   * @throws NotRunningError, SilentError; ConnectionLostError if the runtime refuses, as it does while it stops
    */
-  tunnel(target: string): Promise<Tunnel | undefined> {
+  tunnel(target: string): Promise<Tunnel> {
     return new Promise((resolve, reject) => {
-      // A runtime that does not know the protocol closes the connection without a response.
-      const outgoing = this.#open({ method: 'CONNECT', path: target, headers: {} }, false, error =>
-        error instanceof ConnectionLostError ? resolve(undefined) : reject(error),
-      )
+      const outgoing = this.#open({ method: 'CONNECT', path: target, headers: {} }, false, reject)
       if (outgoing === undefined) return
       this.#track(outgoing, this.#limits.remoteReplyMsMax)
       outgoing.once('connect', ({ statusCode, headers }, socket) => {
         const close = () => void socket.destroy()
         this.#streams.add(close)
         socket.once('close', () => this.#streams.delete(close))
-        if (statusCode !== 200) close()
-        resolve(statusCode === 200 ? { socket, headers } : undefined)
+        if (statusCode === 200) return resolve({ socket, headers })
+        close()
+        reject(new ConnectionLostError(this.#directory))
       })
       outgoing.end()
     })

@@ -1,7 +1,7 @@
 /**
  * Keeps the order of a client's commands to one root actor, although they travel on several connections. Each request
  * has a header with its own name, and the name of the request before it if that has no response yet. The runtime begins
- * a request only once it has read the one before. A runtime of an earlier release ignores the header.
+ * a request only once it has read the one before.
  *
  * Only the client knows whether the earlier request is late or will never come. So the runtime never begins a request
  * just because time has passed. It refuses that request and those behind it, and the client sends them again.

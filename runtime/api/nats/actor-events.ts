@@ -6,7 +6,6 @@
  */
 
 import type { Api, Input } from '#actors/contract/contract.js'
-import { UnavailableError } from '#actors/errors/errors.js'
 import type { Limits } from '#actors/limits/limits.js'
 import { type Address, typeOf } from '#actors/model/address.js'
 import type { ActorEvent } from '#actors/model/command.js'
@@ -223,7 +222,7 @@ class EventFollower {
         // The actor was removed. The next actor at its address counts its entries from the beginning.
         if (view === undefined)
           this.#deps.logger?.warn({ actor: this.#address, afterSeq: this.#after }, REMOVED)
-        this.#fromFeed(view ?? { seq: 0, events: [] })
+        this.#fromFeed((view as EventsView | undefined) ?? { seq: 0, events: [] })
       },
       ended: () => void this.#queued.then(() => this.#readFeed()),
       lost: this.#fail,
@@ -236,8 +235,6 @@ class EventFollower {
   }
 
   #fromFeed({ seq, events, position }: EventsView): void {
-    if (events === undefined)
-      throw new UnavailableError('the shard has moved to an earlier version of Perdure')
     // The stream may have brought the first events of this entry already.
     const passed = seq === this.#after + 1 ? this.#passed : 0
     for (const [index, event] of events.entries()) if (index >= passed) this.#enqueue(event, seq, index === 0)

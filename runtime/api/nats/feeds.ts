@@ -63,10 +63,10 @@ export function stateMessage(address: string, committed: CommittedState, isWhole
   return packFrame(head, state)
 }
 
-/** What a feed with `isForEvents` has of an entry. An owner before format 6 sends no `events`. */
+/** What a feed with `isForEvents` has of an entry. */
 export interface EventsView {
   readonly seq: number
-  readonly events?: readonly ActorEvent[]
+  readonly events: readonly ActorEvent[]
   /** The position of the journal when the entry was read. */
   readonly position?: number
 }

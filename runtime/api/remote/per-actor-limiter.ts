@@ -1,10 +1,10 @@
 /**
  * Limits how many commands of this client to one actor are in flight, and keeps their order.
  *
- * A command whose response was lost is *in doubt*, and is repeated under its id. But in a cluster of an older format,
- * or with `recentCommandsMax`, an actor may remember only the few ids in its record. So at most half that many commands
- * are in flight, and no newer command is sent while one is in doubt. That way, this client's own commands never push
- * out the id of a command that it repeats.
+ * A command whose response was lost is *in doubt*, and is repeated under its id. But with `recentCommandsMax`, an
+ * actor may remember only the few ids in its record. So at most half that many commands are in flight, and no newer
+ * command is sent while one is in doubt. That way, this client's own commands never push out the id of a command that
+ * it repeats.
  */
 
 import { OverloadedError } from '#actors/errors/errors.js'

@@ -64,7 +64,6 @@ export function throughVerbs(api: Api, { askTimeoutMs }: Limits): Pick<Transport
     async submit(command, until) {
       // With `STORED`, the caller needs no state, and an actor that has failed should keep the event.
       const isSend = until === STORED || undefined
-      // Older runtimes ignore `wantsNoState`.
       const reply = await callVerb(api, command, {
         timeoutMs: askTimeoutMs,
         holdIfFailed: isSend,

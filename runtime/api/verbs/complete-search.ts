@@ -28,9 +28,7 @@ export async function assertComplete(
     )
   const { index } = await api.suggest({ type, limit: 1 })
   if (index === undefined)
-    throw refusal(
-      'its index cannot be checked: that needs a running runtime, or members, of release 1.6 or later',
-    )
+    throw refusal('its index cannot be checked: that needs a running runtime or cluster')
   if (index === 'building') throw refusal('they are still being indexed: try again later', true)
   if (index === 'failed')
     throw refusal(

@@ -2,7 +2,6 @@
 
 import { toErrorValue } from '#actors/codec/codec.js'
 import type { Api, Input } from '#actors/contract/contract.js'
-import type { ProblemsReply } from '#actors/contract/problems.js'
 import type { Finding } from '#actors/contract/system.js'
 import type { Pause, TypeView } from '#actors/contract/views.js'
 import type { UnservedQueue } from '#actors/contract/waits.js'
@@ -65,22 +64,13 @@ export async function findingsOf(
     return { count, first: first.map(({ id }) => id) }
   }
   try {
-    const unchecked: Finding[] = []
     const [{ types }, stats, [letter], quarantined, failed, { problems, queues }] = await Promise.all([
       api.describe(),
       api.stats(),
       api.deadLetters({ limit: 1 }),
       found({ quarantined: true }),
       found({ status: 'error' }),
-      api.problems({}).catch((error: unknown): ProblemsReply => {
-        // An earlier release cannot list them, so this is no warning.
-        unchecked.push({
-          about: 'problems',
-          verdict: 'note',
-          found: `not checked: ${toErrorValue(error).message}`,
-        })
-        return { problems: [], more: 0 }
-      }),
+      api.problems({}),
     ])
     const retrying = retryingIn(problems, await found({ retrying: true }))
     const deadLetters = letter && { count: stats.deadLetters, oldest: new Date(letter.at).toISOString() }
@@ -94,7 +84,6 @@ export async function findingsOf(
         batches: await recentBatches(api),
         problems,
       }),
-      ...unchecked,
       ...(queues ?? []).map(queueFinding),
       ...(await groupFindingsOf(api)),
       ...versionFindings(stats.actors, hasDefinitions ? types : undefined),

@@ -166,7 +166,7 @@ export interface FetchDeps {
 
 /**
  * Fetches a member's journal of a shard into a new directory, and checks it against its manifest. After a failure nothing remains.
- * @throws UnavailableError, also for a member of a release without transfers; the signal's reason.
+ * @throws UnavailableError; the signal's reason.
  */
 export async function fetchJournal(
   member: string,

@@ -18,8 +18,6 @@ export interface MemberCopies {
   readonly requestError?: string
   /** The reason why the member cannot store commits. */
   readonly storageProblem?: string
-  /** Absent if the member's release neither sends nor fetches the histories of shards. */
-  readonly fetchesHistories?: true
   readonly settings?: BackupSettings
   readonly awaited?: Awaited
 }
@@ -36,9 +34,8 @@ export async function copiesOf(
       try {
         const reply = await requestMember(cluster, member, 'shards')
         if (reply.ok && 'shards' in reply) {
-          const { shards: copies, [STORED_NAME.storageProblem]: storageProblem, fetchesHistories } = reply
-          const { settings, awaited } = reply
-          return { member, copies, storageProblem, fetchesHistories, settings, awaited }
+          const { shards: copies, [STORED_NAME.storageProblem]: storageProblem, settings, awaited } = reply
+          return { member, copies, storageProblem, settings, awaited }
         }
         return {
           member,

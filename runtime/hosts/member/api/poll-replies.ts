@@ -11,17 +11,13 @@ import type { Lease } from '#runtime/features/queues/worker-verbs.js'
 
 const POLLERS_MAX = 4_096
 
-export type NumberedPoll = Input<'poll'> & Partial<PollId>
+export type NumberedPoll = Input<'poll'> & PollId
 
 export class PollReplies {
-  readonly #last = new BoundedMap<string, { number: unknown; leases: Promise<readonly Lease[]> }>(POLLERS_MAX)
+  readonly #last = new BoundedMap<string, { number: number; leases: Promise<readonly Lease[]> }>(POLLERS_MAX)
 
-  /**
-   * Answers a poll. A repeated poll claims nothing, and gets only the leases of the first. Older clients name no
-   * poller, so their polls are not remembered.
-   */
+  /** Answers a poll. A repeated poll claims nothing, and gets only the leases of the first. */
   poll({ poller, number, ...request }: NumberedPoll, api: Pick<Api, 'poll'>): Promise<readonly Lease[]> {
-    if (typeof poller !== 'string') return api.poll(request)
     const last = this.#last.get(poller)
     if (last !== undefined && last.number === number) return last.leases
     const reply = api.poll(request)

@@ -74,9 +74,7 @@ async function lossFindings(cluster: CheckedCluster, members: readonly string[])
   ]
 }
 
-/**
- * Asks the members for a sample of the blobs that their actors name, by hash. Members of earlier releases name none.
- */
+/** Asks the members for a sample of the blobs that their actors name, by hash. */
 async function sampleOf(cluster: CheckedCluster, members: readonly string[]): Promise<Map<string, HeldBlob>> {
   const replies = await Promise.all(
     members.map(member => requestMember(cluster, member, 'blobs').catch(() => undefined)),

@@ -124,8 +124,8 @@ export function assertContinues(
   { position, logPosition }: Journal,
   where: { readonly stream: string; readonly shard: number },
 ): void {
-  // Members of earlier releases name no journal. A journal without entries is accepted too, since there is no
-  // checkpoint that could replace it.
+  // A commit that an earlier release has stored names no journal. A journal without entries is accepted too, since
+  // there is no checkpoint that could replace it.
   const hash = taken?.find(isLogStart)?.hash ?? ''
   if (hash === '' || position === 0 || hash === logPosition?.hash) return
   throw new LogMismatchError(

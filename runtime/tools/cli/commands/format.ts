@@ -31,17 +31,10 @@ async function format(action: 'hold' | 'release' | undefined, flags: ClusterFlag
     async ({ connection, layout, clock, tables }) => {
       const found = await tables()
       if (action === undefined) return found
-      // Only a cluster of the first release runs without a stored format. If the members are newer and none is stored
-      // yet, a hold would wrongly keep the cluster at the first release's format.
-      if (
-        found.format === undefined &&
-        found.members.every(member => (member.format ?? FIRST_FORMAT) > FIRST_FORMAT)
-      )
+      const format = await holdFormat({ connection, names: layout.names }, action === 'hold', clock.now())
+      if (format === undefined)
         throw new UnavailableError(`the cluster has no format to ${action} yet: start a member first`)
-      return {
-        ...found,
-        format: await holdFormat({ connection, names: layout.names }, action === 'hold', clock.now()),
-      }
+      return { ...found, format }
     },
   )
   const { written = FIRST_FORMAT, heldSince, at } = format ?? {}
