@@ -107,12 +107,10 @@ async function runSale(path: string): Promise<void> {
     await service.start([
       '--import',
       reportMemory,
-      resolve(flags.checkout, 'dist/examples/orders/service/main.js'),
+      resolve(flags.checkout, 'dist/apps/orders/service/main.js'),
     ])
     await until(async () => (await ask(`${service.url}/readyz`)).status === 200 || undefined)
-    // 1.1 has no PROBE_PORT.
-    const own = `http://127.0.0.1:${PROBE_PORT}/healthz`
-    probeUrls.push((await ask(own)).status ? own : `${service.url}/healthz`)
+    probeUrls.push(`http://127.0.0.1:${PROBE_PORT}/healthz`)
   } while (services.length < Number(flags.members))
 
   await measureCapacity(providers) // to warm up

@@ -105,7 +105,7 @@ suite('connect', () => {
     rmSync(path, { recursive: true })
   })
 
-  test('refuses unknown types, mismatched versions or structures, and invalid options', async () => {
+  test('refuses unknown types, mismatched versions and invalid options, but accepts an edited definition', async () => {
     await using w = await place([counter, lamp2])
     const stranger = defineMachine({ machine: setup({}).createMachine({ id: 'ship' }), version: '1' })
     await assert.rejects(w.client([stranger]), { code: 'NotFound', message: /'ship'.*'lamp', 'counter'/ })
@@ -114,11 +114,6 @@ suite('connect', () => {
       retryable: false,
       message: /runs lamp@2, lamp@1, this client was given lamp@3/,
     })
-    const changed = {
-      code: 'InvalidDefinition',
-      message:
-        /lamp@1 has a different structure here \(fingerprint \w{32}\) than in the runtime on .* \(\w{32}\)/,
-    }
     for (const edited of [lamp('three', '1', []), lamp('three', '2', [lamp('three', '1', [])])])
       await (await w.client([edited]))[Symbol.asyncDispose]()
     await assert.rejects(w.client([]), { code: 'InvalidDefinition' })

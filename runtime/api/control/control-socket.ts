@@ -19,13 +19,7 @@ import { inodeOfSocket, removeSocket } from '#journal/index.js'
 import { type AttemptStanding, isOfAttempt } from '#runtime/core/engine/index.js'
 import type { HostLogger } from '#runtime/core/util/default-logger.js'
 import { http } from '#runtime/core/util/node-http.js'
-import {
-  DETACHED_PATH,
-  DETACHES_HEADER,
-  HANDOVER_PATH,
-  PROCESS_HEADER,
-  STANDINGS_PATH,
-} from '../http/paths.js'
+import { DETACHED_PATH, HANDOVER_PATH, PROCESS_HEADER, STANDINGS_PATH } from '../http/paths.js'
 import { type ChannelDeps, ChannelServer } from './channel-server.js'
 import { inRequestOrder } from './request-order.js'
 import { type ControlFiles, controlFiles, fitsSocket, makeTempDirectory, pipeOf } from './socket-path.js'
@@ -34,13 +28,10 @@ export interface ControlOptions {
   /** The data directory, owned by this runtime. */
   readonly directory: string
   readonly handler: RequestListener
-  /** Serves the channels of workers. Absent: they use HTTP. */
-  readonly api?: ChannelDeps['api']
-  /**
-   * Called when the given process asks for the directory. `takesDetached` says whether that process accepts the
-   * outcomes of attempts that this one keeps running afterwards. Absent: that route does not exist.
-   */
-  readonly onHandover?: ((process: string, takesDetached: boolean) => void) | undefined
+  /** Serves the channels of workers. */
+  readonly api: ChannelDeps['api']
+  /** Called when the given process asks for the directory. Absent: that route does not exist. */
+  readonly onHandover?: ((process: string) => void) | undefined
   /** Stores a command of an attempt that a former owner still runs. Absent: that route does not exist. */
   readonly submitDetached?: ((command: Command) => Promise<unknown>) | undefined
   /** Whether the actor still waits for such an attempt. Absent: that route does not exist. */
@@ -60,13 +51,12 @@ export interface ControlSocket {
 /** Opens the control socket. This never fails: if no socket can be created, a warning is logged. */
 export async function openControlSocket(options: ControlOptions): Promise<ControlSocket> {
   const { directory, api, limits, logger } = options
-  const channels = api && new ChannelServer({ api, limits, logger })
+  const channels = new ChannelServer({ api, limits, logger })
   const files = controlFiles(directory)
   const problems: string[] = []
   for (const listen of [besideJournal, inTempDirectory]) {
     const server = serverOf(options)
-    if (channels !== undefined)
-      server.on('connect', (request, socket, head) => channels.accept(request, socket as Socket, head))
+    server.on('connect', (request, socket, head) => channels.accept(request, socket as Socket, head))
     try {
       const remove = await listen(server, files, directory)
       server.on('error', error => logger.warn({ error: toErrorValue(error) }, 'the control socket failed'))
@@ -97,7 +87,7 @@ function serverOf(options: ControlOptions): Server {
     if (onHandover === undefined || request.method !== 'POST' || request.url !== HANDOVER_PATH)
       return handler(request, response)
     response.writeHead(202, { connection: 'close' }).end()
-    onHandover(String(request.headers[PROCESS_HEADER]), request.headers[DETACHES_HEADER] === 'true')
+    onHandover(String(request.headers[PROCESS_HEADER]))
   })
   // Node's own timeout covers only the time between two requests. This one covers connections that never send any. During a request
   // it is off, since waits and streams may be silent for long.
@@ -205,7 +195,7 @@ function listening(server: Server, path: string): Promise<void> {
 
 function socketOn(
   server: Server,
-  channels: ChannelServer | undefined,
+  channels: ChannelServer,
   remove: () => void,
   { clock, limits, logger }: ControlOptions,
 ): ControlSocket {
@@ -213,7 +203,7 @@ function socketOn(
   const retire = () => {
     closed ??= new Promise(resolve => {
       server.close(() => resolve())
-      channels?.retire()
+      channels.retire()
       try {
         remove()
       } catch (error) {
@@ -229,7 +219,7 @@ function socketOn(
       server.closeIdleConnections()
       const cancel = clock.after(limits.controlCloseMsMax, () => {
         server.closeAllConnections()
-        channels?.destroy()
+        channels.destroy()
       })
       await gone
       cancel()

@@ -46,11 +46,10 @@ export interface OwnershipDeps<Owner> {
   readonly process: string
   /**
    * Starts a runtime on the directory.
-   * @param onHandover called when the given process asks for the directory. `takesDetached` says whether that process
-   * accepts the results of attempts that go on running here.
+   * @param onHandover called when the given process asks for the directory
    * @param isTried whether `assertRunsReplay` has just accepted this code
    */
-  open(onHandover: (process: string, takesDetached: boolean) => void, isTried: boolean): Promise<Owner>
+  open(onHandover: (process: string) => void, isTried: boolean): Promise<Owner>
   /** Checks this code against the journal without locking it. @throws SetupError if `open` would refuse the code */
   assertAccepted(): void
   /** Tries this code on runs that wait at the owner. @throws SetupError if it breaks them */
@@ -209,10 +208,7 @@ export class Ownership<Owner extends Resigning> {
   async #open(isTried = false): Promise<boolean> {
     if (lockedError(this.#deps.path) !== undefined) return false
     try {
-      this.owner = await this.#deps.open(
-        (process, takesDetached) => this.#handOver(process, takesDetached),
-        isTried,
-      )
+      this.owner = await this.#deps.open(process => this.#handOver(process), isTried)
       this.#standingBy = undefined
       return true
     } catch (error) {
@@ -221,22 +217,19 @@ export class Ownership<Owner extends Resigning> {
     }
   }
 
-  #handOver(successor: string, takesDetached: boolean): void {
+  #handOver(successor: string): void {
     const { owner } = this
     if (owner === undefined || this.#isStopped || this.#standingBy !== undefined) return
-    this.#released = this.#release(owner, takesDetached)
+    this.#released = this.#release(owner)
     this.#standingBy = this.#released.then(() => this.#resign(successor))
   }
 
-  async #release(owner: Owner, takesDetached: boolean): Promise<void> {
+  async #release(owner: Owner): Promise<void> {
     const { limits, logger } = this.#deps
     try {
-      const mayDetach = takesDetached && owner.handOver !== undefined
       // If the attempts cannot be left running, the successor, and with it every request, waits for them to end.
-      if (!mayDetach) await owner.stop({ graceMs: takeoverGraceMsOf(limits) })
-      const detached = mayDetach
-        ? await owner.handOver?.({ ...this.#deps, onUnreachable: this.used })
-        : undefined
+      if (owner.handOver === undefined) await owner.stop({ graceMs: takeoverGraceMsOf(limits) })
+      const detached = await owner.handOver?.({ ...this.#deps, onUnreachable: this.used })
       if (detached !== undefined) this.#detached.add(detached)
       void detached?.ended().then(() => this.#detached.delete(detached))
     } catch (error) {

@@ -1,10 +1,6 @@
-/** The build of Perdure that is measured. The deprecated names are used only if it has no others. */
+/** The build of Perdure that is measured. */
 import * as perdure from 'perdure'
 import type { Setting } from './cases.js'
-
-export const defineMachine: typeof perdure.defineMachine = perdure.defineMachine ?? perdure.defineActor
-export const defineStore: typeof perdure.defineStore = perdure.defineStore ?? perdure.defineActor
-export const defineWorkflow: typeof perdure.defineWorkflow = perdure.defineWorkflow ?? perdure.workflow
 
 export function start(
   { path, servers }: Setting,

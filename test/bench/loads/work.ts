@@ -2,11 +2,12 @@
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
 import * as perdure from 'perdure'
+import { defineMachine, defineWorkflow } from 'perdure'
 import { assign, setup } from 'xstate'
 import { scattered } from '../scattered.js'
 import { services } from '../services.js'
 import { bareInserts, plainOrders } from './baselines.js'
-import { defineMachine, defineWorkflow, start } from './build.js'
+import { start } from './build.js'
 import type { Case, Setting, Work } from './cases.js'
 import { minimalOrders, oldOrders, orders, pendingCharges, recovery } from './orders.js'
 

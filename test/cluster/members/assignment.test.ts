@@ -33,19 +33,6 @@ test('the order of the members does not matter', () => {
   )
 })
 
-test('before format 7 a joining member only gains shards; those of a leaving member go to their standbys', () => {
-  fc.assert(
-    fc.property(idsArb(2), ids => {
-      const [joined, ...others] = ids as [string, ...string[]]
-      const [without, within] = [assign(named(others), 64, 6), assign(named(ids), 64, 6)]
-      for (const [shard, shardAssignment] of within.entries()) {
-        if (shardAssignment.owner === joined) assert.equal(without[shard]?.owner, shardAssignment.standby)
-        else assert.equal(without[shard]?.owner, shardAssignment.owner)
-      }
-    }),
-  )
-})
-
 test("each member's shard count is within six standard deviations of its weighted share", () => {
   const weightArb = fc.constantFrom(1, 1, 2, 3)
   fc.assert(
@@ -110,8 +97,8 @@ const placedArb = fc.uniqueArray(
   }),
   { selector: ({ id }) => id, minLength: 2, maxLength: 7 },
 )
-const pairsOf = (members: readonly Candidate[], format?: number) =>
-  assign(members, 16, format).map(({ owner, standby }) => [owner, standby])
+const pairsOf = (members: readonly Candidate[]) =>
+  assign(members, 16).map(({ owner, standby }) => [owner, standby])
 
 /** The rule as the manual states it. With equal weights, the highest hash is the highest score. */
 function modelStandby(members: readonly Candidate[], owner: Candidate, shard: number): string {
@@ -128,7 +115,7 @@ function modelStandby(members: readonly Candidate[], owner: Candidate, shard: nu
 test('locations change no owner, and the standby is that of the model', () => {
   fc.assert(
     fc.property(placedArb, members => {
-      const expected = pairsOf(members, 7).map(([owner], shard) => [
+      const expected = pairsOf(members.map(({ id }) => ({ id }))).map(([owner], shard) => [
         owner,
         modelStandby(members, members.find(({ id }) => id === owner)!, shard),
       ])
@@ -139,16 +126,11 @@ test('locations change no owner, and the standby is that of the model', () => {
   )
 })
 
-test('on one host, and before format 8, locations change nothing', () => {
+test('on one host, locations change nothing', () => {
   fc.assert(
     fc.property(placedArb, members => {
       const plain = members.map(({ id }) => ({ id }))
-      assert.deepEqual(pairsOf(members, 7), pairsOf(plain, 7))
-      assert.deepEqual(pairsOf(members.map(({ id }) => ({ id, host: 'h1' }))), pairsOf(plain, 7))
-      assert.deepEqual(
-        assign(members, 16, 7).map(assigned => successorOf(assigned, members[0])),
-        pairsOf(plain, 6).map(([highest]) => highest),
-      )
+      assert.deepEqual(pairsOf(members.map(({ id }) => ({ id, host: 'h1' }))), pairsOf(plain))
     }),
     SEEDED,
   )

@@ -3,12 +3,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { tool } from 'ai'
 import { z } from 'zod'
-import { limits } from '#actors/limits/limits.js'
 import { type Answer, callsTools, hangs, says, status } from '#examples/agents/model-server.js'
 import { chatMessages, chatResponse } from '#machines/agent/index.js'
 import { asJson } from '#machines/agent/messages.js'
-import { applyCommand } from '#runtime/core/engine/step/apply-command.js'
-import { Bindings } from '#runtime/core/engine/step/bindings.js'
 import { agentFixture, haltAfter } from '#test/support/agent-fixture.js'
 import { routeFixture, routeOf, staffReply, written } from '#test/support/chat-route.js'
 import { listeningLogger } from '#test/support/engine-fixture.js'
@@ -265,25 +262,9 @@ test('an unknown mode, or a mode with interrupts, is ignored with one warning', 
   ])
 })
 
-test('the route refuses a wrong mode, and an agent refuses steer and append before format 12', async () => {
+test('the route refuses a wrong mode', async () => {
   await using chat = await routeFixture([says('Hello.')], {}, {})
   await chat.say('Hi')
   const request = new Request('http://127.0.0.1/')
   await assert.rejects(chatResponse(chat.actor, request, { mode: 'stear' as never }), /found 'stear'/)
-  const bindings = new Bindings([chat.definition])
-  const inFormat11 = (mode: string, interrupts = false) =>
-    applyCommand(
-      chat.runtime.engine.shard.host.read('clerk/c'),
-      { kind: 'message', commandId: 'c', target: 'clerk/c', event: { ...steer('x'), mode, interrupts } },
-      { bindings, limits, format: 11, position: 1_000, now: 0, sendsMax: 1, sendsBytesMax: 1 },
-    )
-  for (const result of [inFormat11('queue'), inFormat11('dark'), inFormat11('steer', true)])
-    assert.equal(result.kind, 'applied')
-  for (const mode of ['steer', 'append']) {
-    const result = inFormat11(mode)
-    assert.match(
-      result.kind === 'refused' ? result.error.message : '',
-      /'mode' is unavailable until all members/,
-    )
-  }
 })

@@ -6,7 +6,6 @@ import { z } from 'zod'
 import { limits } from '#actors/limits/limits.js'
 import { callsTools, modelAt, says, startModelServer } from '#examples/agents/model-server.js'
 import { chatMessages, defineAgent } from '#machines/agent/index.js'
-import { applyCommand } from '#runtime/core/engine/step/apply-command.js'
 import { Bindings } from '#runtime/core/engine/step/bindings.js'
 import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
 import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
@@ -135,15 +134,6 @@ test('conversations that were stored in format 5 continue by the present rules, 
   const { toolCallId } = (await chat('waiting').getSnapshot())!.context.waiting[0]!
   const event = { type: 'TOOL_APPROVAL', toolCallId, approved: true, input: { amount: 20 } } as const
   const bindings = new Bindings([clerk])
-  const target = 'clerk/waiting'
-  const inFormat5 = (amount: number) =>
-    applyCommand(
-      runtime.shard.host.read(target),
-      { kind: 'message', commandId: 'c', target, event: { ...event, input: { amount } } },
-      { bindings, limits, format: 5, position: 1_000, now: 0, sendsMax: 1, sendsBytesMax: 1 },
-    )
-  assert.equal(Object(inFormat5(80)).entry.outcome, 'applied')
-  assert.match(Object(inFormat5(20)).error.message, /'input' is unavailable until all members/)
   await chat('waiting').ask(event, { until: 'idle' })
   await chat('long').fork('copy')
   const { snapshot } = await chat('fork').ask({ type: 'MESSAGE', message: 'More' }, { until: 'idle' })

@@ -2,11 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign } from 'xstate'
-import { namesOf } from '#cluster/connection/names.js'
-import { OperatorSettings, WRITTEN_FORMAT } from '#cluster/members/operator-settings.js'
-import { holdFormat } from '#cluster/members/written-format.js'
-import { attempts, doorEndingIn, paymentWith } from '#test/support/changing-code.js'
-import { connectionFor } from '#test/support/cluster-log.js'
+import { attempts, paymentWith } from '#test/support/changing-code.js'
 import { deployments, keyOn, owningAll } from '#test/support/deployments.js'
 import { LARGE, orderWith } from '#test/support/edited-code.js'
 import { JOBS, jobsWith } from '#test/support/limited-jobs.js'
@@ -31,32 +27,6 @@ test('a member with an empty disk replays each entry by the policy of its time',
       ['2', '2,3', '2,3,1'].slice(0, index + 1),
     )
   }
-})
-
-test('under the deprecated names a member with another structure is refused until no actor and no member uses the version', async t => {
-  const deploy = await deployments(t)
-  const [shut, locked] = [
-    doorEndingIn('shut', '1', DEPRECATED_NAMES),
-    doorEndingIn('locked', '1', DEPRECATED_NAMES),
-  ]
-  let old = await deploy('old', [shut])
-  await Promise.all(KEYS.map(key => old.actor(shut, key).start(undefined)))
-  await assert.rejects(deploy('new', [locked]), {
-    code: 'InvalidDefinition',
-    message: /6 active actors of the cluster started on: .*states.shut was removed/,
-  })
-  await old.stop()
-  await assert.rejects(deploy('old', [locked]), /started on: .*states.shut was removed/)
-
-  old = await deploy('old', [shut])
-  await Promise.all(KEYS.map(key => old.actor(shut, key).send({ type: 'GO' })))
-  await assert.rejects(deploy('new', [locked]), /running members start new actors on/)
-  await old.stop()
-
-  await using member = await deploy('new', [locked])
-  assert.deepEqual(await member.actor(locked, 'a').output(), { last: 'shut' })
-  await member.actor(locked, 'z').send({ type: 'GO' }, { start: undefined })
-  assert.deepEqual(await member.actor(locked, 'z').output(), { last: 'locked' })
 })
 
 test('an edited machine is rolled out and back, with old and new code on different members', async t => {
@@ -98,18 +68,6 @@ test('a member without `previous` is refused unless it has `migrate`, which work
   await owningAll(member)
   await member.actor(after, 'o').upgrade()
   assert.equal((await member.actor(after, 'o').getSnapshot())?.value, 'paid')
-})
-
-test('an edit is refused while the cluster is held at a format that lacks edits', async t => {
-  const deploy = await deployments(t)
-  await (await deploy('old', [orderWith()])).stop()
-  const cluster = { connection: await connectionFor(t, deploy.url), names: namesOf() }
-  await new OperatorSettings(cluster).change(WRITTEN_FORMAT, 1, known => ({ ...known, written: 6 }))
-  await holdFormat(cluster, true, 2)
-  const edited = orderWith({ on: { HOLD: 'review' }, states: { review: {} } })
-  await assert.rejects(deploy('new', [edited]), /held at format 6/)
-  await holdFormat(cluster, false, 3)
-  await deploy('new', [edited])
 })
 
 test('after an edit, a former standby infers the past, and a batch finds the actors in their new substate', async t => {

@@ -131,7 +131,7 @@ test('members share the shards, commands find their actors, and a drained member
   await startMember('a2')
   // All shards also have an owner before a1 begins to hand some over.
   const owners = assign([{ id: 'a1' }, { id: 'a2' }], 4).map(one => one.owner)
-  const rows = await shardsOnce(one => one.trouble === undefined && one.owner === owners[Number(one.shard)])
+  const rows = await shardsOnce(one => one.problem === undefined && one.owner === owners[Number(one.shard)])
   assert.deepEqual(
     rows.lines.map(one => one.shard),
     [0, 1, 2, 3],

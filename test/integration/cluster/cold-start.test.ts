@@ -312,8 +312,7 @@ Fixture.test(
     assert.equal(await add(second, 's-1', 1), total + 1)
     assert.match(Object(fixture.repair.errors[0]?.facts).aside, /shard-0\.set-aside-\d+$/)
     assert.match(fixture.repair.errors[0]?.message ?? '', /the shard was restored from a checkpoint/)
-    const { checkpoint, image } = Object(fixture.repair.errors[0]?.facts)
-    assert.deepEqual([typeof checkpoint, image], ['number', checkpoint], 'also under its former name')
+    assert.equal(typeof Object(fixture.repair.errors[0]?.facts).checkpoint, 'number')
   },
 )
 

@@ -462,26 +462,18 @@ test('a notice names the first omitted event, outlasts a refused commit, and is 
   )
 })
 
-test('commits are compressed once all members read format 6, and a search of the files still finds their text', async t => {
+test('a large commit is compressed, and a search of the files still finds its text', async t => {
   const member = await memberFor(t, server.url, 'm1', { name: 'compressed' })
-  let format = 5
-  const log = await claimed({ ...member, log: new ClusterCommitLog({ ...member, format: () => format }) }, 1)
-  const maker = new CommitMaker()
-  for (; format <= 6; format++) {
-    const text = `${Array.from({ length: 1_000 }, (_, n) => hash('sha256', `${n}`)).join('')} secret of ${format}`
-    const commit = maker.make([{ address: 'order/o-1', event: { type: 'NOTE', text } }])
-    await log.append(commit)
-    const { body } = (await stored(member)).at(-1)!
-    assert.deepEqual(
-      [body.indexOf(COMPRESSED_MARKER) === 0, body.includes(text)],
-      [format === 6, format === 5],
-    )
-    assert.deepEqual(member.form.unpack(body).entries, commit.entries)
-    await until(
-      () =>
-        filesWith(join(server.storeDir, 'jetstream/$G/streams/COMPRESSED_JOURNAL'), `secret of ${format}`)[0],
-    )
-  }
+  const log = await claimed(member, 1)
+  const text = `${Array.from({ length: 1_000 }, (_, n) => hash('sha256', `${n}`)).join('')} a secret`
+  const commit = new CommitMaker().make([{ address: 'order/o-1', event: { type: 'NOTE', text } }])
+  await log.append(commit)
+  const { body } = (await stored(member)).at(-1)!
+  assert.deepEqual([body.indexOf(COMPRESSED_MARKER), body.includes(text)], [0, false])
+  assert.deepEqual(member.form.unpack(body).entries, commit.entries)
+  await until(
+    () => filesWith(join(server.storeDir, 'jetstream/$G/streams/COMPRESSED_JOURNAL'), 'a secret')[0],
+  )
   assert.throws(() => member.form.unpack(compressed(Buffer.alloc(33 * 2 ** 20))), /has more than \d+ bytes/)
 })
 
@@ -545,7 +537,7 @@ test('26 members on slow links stay within the 50 atomic publishes that NATS kee
 
 test('a commit is one message, and is compressed unless it has only a few small entries', async t => {
   const member = await memberFor(t, server.url, 'm1', { name: 'plain' })
-  const log = await claimed({ ...member, log: new ClusterCommitLog({ ...member, format: () => 6 }) }, 1)
+  const log = await claimed(member, 1)
   const maker = new CommitMaker()
   const cases = [
     { entries: 12, chars: 100, isCompressed: false },

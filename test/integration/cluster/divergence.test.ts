@@ -30,9 +30,6 @@ function verify(
 }
 
 test('a value that a step read from outside survives failover; verify names actor and entry', async t => {
-  // The members and verify inherit it.
-  process.env.FAULT_NAMES = names.label
-  t.after(() => delete process.env.FAULT_NAMES)
   // So that verify names the exact entry. With fewer digests it names the next entry that has a digest.
   const limits = { digestEvery: 1 }
   const members = await FaultyMembers.on(t, { name: 'dice', ...FLEET, limits })

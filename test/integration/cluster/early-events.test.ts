@@ -4,14 +4,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { headers } from '@nats-io/transport-node'
-import { limits } from '#actors/limits/limits.js'
-import { CheckpointStore } from '#cluster/checkpoints/checkpoint-store.js'
-import { namesOf } from '#cluster/connection/names.js'
-import { WRITTEN_FORMAT } from '#cluster/members/operator-settings.js'
-import { holdFormat } from '#cluster/members/written-format.js'
 import { streamSource } from '#runtime/addons/source/index.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
-import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
 import { type Client, createRuntime } from '#runtime/index.js'
 import { ChildMembers } from '#test/support/child-members.js'
 import { connectionFor } from '#test/support/cluster-log.js'
@@ -119,39 +112,11 @@ test('after an outage in which one of two members is killed', async t => {
   await survivor.stop()
 })
 
-test('while the cluster writes format 10, nothing is deferred, the member warns, and checkpoints keep schema 14', async t => {
+test('a public request is told that its event is held, and can wait for the state after it', async t => {
   const { world, booking } = bookingWith()
   const cluster = await OperatedCluster.open(t, [booking])
-  const warnings: string[] = []
-  const logger = {
-    ...silent,
-    warn: (_: object, message: string) => void (/'defer'/.test(message) && warnings.push(message)),
-  }
-  await (await cluster.member('a', {}, {}, { logger })).stop()
-  assert.equal(warnings.length, 0)
-  const { connection, layout } = await cluster.access()
-  const checkpoints = new CheckpointStore({ connection, layout, clock: new SystemClock(), limits })
-  const names = namesOf()
-  await connection.js.publish(`$KV.${names.membersBucket}.${WRITTEN_FORMAT}`, '{"written":10}')
-  await holdFormat({ connection, names }, true, 1)
-  const soon = {
-    formatWaitMs: 1,
-    checkpointEntriesMin: 1,
-    checkpointEntriesPerActor: 1,
-    checkpointCheckMs: 100,
-  }
-  const member = (await cluster.member('a', {}, soon, { logger })) as ClusterMember
-  const handle = member.actor(booking, 'b')
-  assert.equal((await handle.send({ type: 'CONFIRM' }, { start: {} })).handled, false)
-  assert.match(
-    warnings.join('\n'),
-    /^'defer' has no effect until .* 11.*\nbooking\/b has ignored 'CONFIRM'.*format 11$/,
-  )
-  const newestSchema = async () => (await checkpoints.kept(0))[0]?.schema
-  assert.equal(await until(newestSchema), 14)
-
-  await holdFormat({ connection, names }, false, 2)
-  await until(async () => (await newestSchema()) === 15 || undefined)
+  const member = await cluster.member('a')
+  await member.actor(booking, 'b').start({})
   const nats = await connectionTo(t, cluster.server.url)
   const ask = async (event: object, options = {}) =>
     JSON.parse(

@@ -23,10 +23,10 @@ const good = defineMachine({
   machine: setup({}).createMachine({ id: 'lamp', initial: 'off', states: { off: {} } }),
   version: '1',
 })
-/** A different structure under the same version, which only the deprecated name refuses. That makes the takeover fail. */
+/** A new version without the earlier one under `previous`. That makes the takeover fail. */
 const bad = defineMachine({
   machine: setup({}).createMachine({ id: 'lamp', initial: 'on', states: { on: {} } }),
-  version: '1',
+  version: '2',
 })
 
 for (const how of ['killed', 'stopped'] as const)
@@ -61,7 +61,7 @@ for (const how of ['killed', 'stopped'] as const)
     // After a kill it waits for as long as its own lease before it uses the same id.
     const second = await start(bad, 'second')
     await until(() => failures.size === SHARDS || undefined)
-    for (const message of failures.values()) assert.match(message, /has another structure/)
+    for (const message of failures.values()) assert.match(message, /lamp@1/)
     await second.stop()
 
     await using third = await start(good)

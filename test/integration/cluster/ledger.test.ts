@@ -6,7 +6,6 @@ import { play } from '#test/ledger/play.js'
 import { playSeed } from '#test/ledger/seeds.js'
 import { isSoak } from '#test/support/effort.js'
 
-/** The seed 4 uses the new names, and 5 the deprecated ones. */
 const SEEDS = isSoak ? Array.from({ length: 30 }, (_, index) => index + 1) : [4, 5]
 
 for (const seed of SEEDS)
@@ -63,7 +62,8 @@ test('and for local consumers', async () => {
 test('and for queued messages and calls', async () => {
   const { lines, findings } = await play({
     ...drawPlan(1, 'cluster'),
-    ...{ hasNewNames: true, limits: {}, groups: [] },
+    limits: {},
+    groups: [],
     moves: (['sendsNotes', 'queuedCalls', 'quarantinedCalls'] as const).flatMap(row =>
       [0, 1].map(choice => ({ row, key: 'a', step: 'a', choice })),
     ),

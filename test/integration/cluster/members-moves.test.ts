@@ -109,23 +109,6 @@ test('the only member leaves without waiting, and the next member owns all shard
   assert.ok(tenures.filter(one => one.member === 'b').every(one => one.epoch === 2))
 })
 
-test('shards keep their uneven assignment beside a member of format 6, and are evened out after it', async t => {
-  const fixture = await OwnersFixture.open(t, { shards: 12, limits: { formatWaitMs: 1 } })
-  const old = await fixture.join('orders-0', { format: 6 })
-  const others = [await fixture.join('orders-1'), await fixture.join('orders-2')]
-  const own = (owners: readonly ShardOwner[], counts: readonly number[]) =>
-    until(`they own ${counts}`, () =>
-      isDeepStrictEqual(
-        owners.map(({ owned }) => owned.length),
-        counts,
-      ),
-    )
-  await own([old, ...others], [2, 6, 4])
-  await old.leave()
-  await own([await fixture.join('orders-0'), ...others], [4, 4, 4])
-  tenuresOf(fixture.samples)
-})
-
 test('after a failure the standbys take over, and planned moves then even the shards out', async t => {
   const fixture = await OwnersFixture.open(t, { shards: SHARDS, limits: NO_EXPIRY })
   const ids = ['a', 'b', 'c', 'd']

@@ -7,7 +7,6 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { limits } from '#actors/limits/limits.js'
-import { FORMAT_OF } from '#actors/model/formats.js'
 import { ChildProgram } from '#test/support/child-program.js'
 import {
   OwnersFixture,
@@ -95,7 +94,6 @@ test('shards that a stopping member could not hand over go to their standbys on 
   const leaving = await fixture.join('a1', { host: 'a' })
   for (const id of ['a2', 'b1', 'b2']) await fixture.join(id, { host: id[0]! })
   const isSettled = ({ membership, owned }: ShardOwner) =>
-    membership.format >= FORMAT_OF.zones &&
     membership.members().length === owners.length &&
     [...membership.wanted().own].every(shard => owned.includes(shard))
   await until('all own their shards', () => owners.every(isSettled))

@@ -174,11 +174,6 @@ test('a trace started outside continues across a failover, and metrics count the
     now.histogram('perdure_cluster_append_seconds').count,
     Object.values(appends).reduce((sum, count) => sum + count, 0),
   )
-  assert.deepEqual(now.byLabels('perdure_cluster_flights_total', 'outcome'), appends, 'under its former name')
-  assert.deepEqual(
-    now.histogram('perdure_cluster_flight_bytes'),
-    now.histogram('perdure_cluster_append_bytes'),
-  )
   assert.ok(now.histogram('perdure_cluster_append_bytes').sum > 0)
   const epochs = now.byLabels('perdure_cluster_shard_epoch', 'shard')
   assert.equal(Object.keys(epochs).length, SHARDS)

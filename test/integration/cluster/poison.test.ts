@@ -100,30 +100,6 @@ test('an activity that kills one member after another suspends only its actor, w
   assert.equal(members.deaths.length, deaths)
 })
 
-// Outside a soak, deadly-activity.test.ts covers these names.
-if (isSoak)
-  test('under the deprecated names an activity that kills one member after another is given up, and no other activity is', async t => {
-    const members = await FaultyMembers.on(t, { name: 'deadly', shards: SHARDS })
-    for (const member of MEMBERS) await members.start(member, { FAULT_NAMES: DEPRECATED_NAMES.label })
-    const client = await members.client()
-    const inputs = ['deadly', ...Array.from({ length: INNOCENT }, (_, n) => `w-${n}`)]
-    await Promise.all(inputs.map(arg => client.actor(worker, arg).start({ arg }, { id: arg })))
-    const ended = await Promise.all(
-      inputs.map(async arg => {
-        const { value, context } = await until(() =>
-          client.actor(worker, arg).waitFor(one => one.value !== 'working', { timeoutMs: 10_000 }),
-        )
-        return [arg, value, context.error?.code ?? context.result]
-      }),
-    )
-    assert.deepEqual(
-      ended,
-      inputs.map(arg => (arg === 'deadly' ? [arg, 'failed', 'Poisonous'] : [arg, 'done', arg])),
-    )
-    // A shard that moves while the activity runs may cost one more death.
-    assert.ok(members.deaths.length <= limits.poisonAttemptsMax + 4, members.deaths.join())
-  })
-
 for (const how of isSoak ? (['a start', 'a first message'] as const) : (['a start'] as const))
   test(`a creation that kills its process is given up, and stays so when resent: ${how}`, async t => {
     const members = await FaultyMembers.on(t, { name: 'unborn', shards: 1, removesDead: true })

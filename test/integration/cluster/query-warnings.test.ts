@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createMachine } from 'xstate'
-import { CURRENT_FORMAT } from '#actors/model/formats.js'
 import { defineMachine } from '#runtime/index.js'
 import { deployments, owningAll } from '#test/support/deployments.js'
 import { until } from '#test/support/until.js'
@@ -22,7 +21,6 @@ test('an attribute is unknown only if no shard has it', async t => {
   const deploy = await deployments(t, { leaveMsMax: 100 })
   const member = await deploy('a', [gate], { options: { logger } })
   await owningAll(member)
-  await until(() => member.membership.format === CURRENT_FORMAT || undefined)
   await Promise.all([...'abcdefgh'].map(key => member.actor(gate, key).start(undefined)))
   await member.actor(gate, 'a').ask({ type: 'GO' })
 

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import { Gathering } from '#actors/ports/gathering.js'
 import { StreamErasure } from '#cluster/index.js'
-import { ClusterErasure, limitUnsharedErasures } from '#runtime/hosts/member/api/cluster-erasure.js'
+import { ClusterErasure } from '#runtime/hosts/member/api/cluster-erasure.js'
 import { person } from '#test/support/note-taker.js'
 import { RepairFixture } from '#test/support/repair-fixture.js'
 import { filesExceptIndexesWith, filesWith } from '#test/support/stored-text.js'
@@ -25,8 +25,9 @@ test('forty erasures share a purge, but one that comes after its padding gets th
           owned.join() === [...membership.wanted().own].join(),
       ) || undefined,
   )
+  // Until 2.1: a member of 1.7 reads this field.
   assert.deepEqual(
-    a.membership.announcements().map(member => member.sharesErasures),
+    a.membership.announcements().map(member => Object(member).sharesErasures),
     [true, true],
   )
   await a.consumerGroup('mail', person)
@@ -69,30 +70,4 @@ test('two erasures of one actor at the same time both succeed', async t => {
   await Promise.all([ann.erase({ wait: true }), ann.erase({ wait: true })])
   assert.deepEqual(filesWith(fixture.server.storeDir, 'secret-note'), [])
   await fixture.stopAll()
-})
-
-test('beside a member that does not share them, 16 erasures run at a time', async () => {
-  for (const [sharesErasures, expected] of [
-    [true, 40],
-    [undefined, 16],
-  ] as const) {
-    let running = 0
-    let most = 0
-    const erase = limitUnsharedErasures(
-      async () => {
-        most = Math.max(most, ++running)
-        await turn()
-        running--
-        return { existed: true }
-      },
-      {
-        announcements: () => [
-          { versions: {}, sharesErasures: true },
-          { versions: {}, sharesErasures },
-        ],
-      },
-    )
-    await Promise.all(Array.from({ length: 40 }, (_, n) => erase({ address: `person/${n}`, wait: true })))
-    assert.equal(most, expected)
-  }
 })

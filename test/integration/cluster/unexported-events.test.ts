@@ -1,7 +1,6 @@
 /** Types with `exportEvents: false`: their events are read from the journals, and readers of the stream get an error. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { decode, encode } from '#actors/codec/codec.js'
 import { type Client, connect, defineMachine, defineWorkflow, type Runtime } from '#runtime/index.js'
 import { BackupFixture, report } from '#test/support/bank.js'
 import { Link } from '#test/support/faults/link.js'
@@ -229,14 +228,10 @@ for (const [fault, cause] of [
     await until(() => heard.includes(20) || undefined)
   })
 
-test('only notices reach the subjects, and older clients and consumers are refused', async t => {
+test('only notices reach the subjects', async t => {
   const { nc, deploy } = await open(t)
   const member = await deploy(false)
   assert.match(await streamed(member, ''), LACKS)
-  await member.consumerGroup('readers', newsroom)
-  assert.match(await sendAsOlder(member, 'readers', OLDER_SYNC), /upgrade this consumer/)
-  const { data } = await nc.request('perdure.o.0.describe', encode({}), { timeout: TIMEOUT_MS })
-  assert.match(JSON.stringify(decode(data)), /this client needs a newer version/)
 
   await publish(member, 'a', 0)
   const heard: number[] = []
@@ -296,7 +291,7 @@ test('the option must be true or false', () => {
   )
 })
 
-test("a reader that waits on the subjects of one actor, as older clients do, is in its owner's log", async t => {
+test("a reader that waits on the subjects of one actor is in its owner's log", async t => {
   const cluster = await OperatedCluster.open(t, [whole, newsroom])
   await cluster.member('a', {}, { streamsCheckMs: 30 })
   const { client } = await cluster.access()

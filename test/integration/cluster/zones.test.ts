@@ -10,8 +10,6 @@ import { type Limits, limitsWith } from '#actors/limits/limits.js'
 import { LogFloors } from '#cluster/checkpoints/log-floor.js'
 import { shardOf } from '#cluster/connection/names.js'
 import { assign } from '#cluster/members/assignment.js'
-import { OperatorSettings, WRITTEN_FORMAT } from '#cluster/members/operator-settings.js'
-import { holdFormat } from '#cluster/members/written-format.js'
 import { type ClusterAccess, openCluster } from '#runtime/api/nats/connect-cluster.js'
 import { thisProcess } from '#runtime/compose.js'
 import { readMemberFile, shardsIn } from '#runtime/core/shard/directory-mode.js'
@@ -234,7 +232,13 @@ test("a killed member's shards go to their standbys, and stopping members delete
   const hosts = await Hosts.open(t, MEMBERS)
   await hosts.deleted()
   const placed = MEMBERS.map(id => ({ id, host: id[0] }))
-  const [withZones, without] = [assign(placed, SHARDS.length), assign(placed, SHARDS.length, 7)]
+  const [withZones, without] = [
+    assign(placed, SHARDS.length),
+    assign(
+      MEMBERS.map(id => ({ id })),
+      SHARDS.length,
+    ),
+  ]
   const shard = SHARDS.find(shard => withZones[shard]!.standby !== without[shard]!.standby)!
   const { owner, standby } = withZones[shard]!
   const successor = hosts.members.get(standby!)!
@@ -252,23 +256,13 @@ test("a killed member's shards go to their standbys, and stopping members delete
 })
 
 for (const state of ['draining', 'skewed'])
-  test(`a member deletes nothing before format 8, or while it is ${state}`, async t => {
+  test(`a member deletes nothing while it is ${state}`, async t => {
     const hosts = await Hosts.open(t, [])
-    const cluster = { connection: hosts.access.connection, names: hosts.access.layout.names }
-    await new OperatorSettings(cluster).change(WRITTEN_FORMAT, 1, known => ({ ...known, written: 7 }))
-    await holdFormat(cluster, true, 2)
     const member = await hosts.start('a1', { movedJournalAfterLeaveMs: 1 })
     for (const id of ['b1', 'a3']) await hosts.start(id)
-    // Each round begins with this call.
-    const rounds = t.mock.method(member.movedJournals, 'emptyTrash').mock
-    const assertAllStay = async () => {
-      rounds.resetCalls()
-      await until(() => rounds.callCount() > 8 || undefined)
-      assert.deepEqual(shardsIn(hosts.fixture.path('a1')), SHARDS)
-    }
     await hosts.settled()
-    assert.ok(member.shards.length < SHARDS.length)
-    await assertAllStay()
+    const kept = member.shards.map(({ number }) => number)
+    assert.ok(kept.length > 0)
 
     if (state === 'draining') await member.drain()
     else {
@@ -276,9 +270,15 @@ for (const state of ['draining', 'skewed'])
       Object.assign(hosts.fixture.limits.get('a1')!, { clockSkewMsMax: -1 })
       await until(() => member.membership.members().some(({ skewed }) => skewed) || undefined)
     }
-    await holdFormat(cluster, false, 3)
-    await until(() => (member.membership.format >= 8 && member.shards.length === 0) || undefined)
-    await assertAllStay()
+    await until(() => member.shards.length === 0 || undefined)
+    // Each round begins with this call.
+    const rounds = t.mock.method(member.movedJournals, 'emptyTrash').mock
+    await until(() => rounds.callCount() > 8 || undefined)
+    const stored = shardsIn(hosts.fixture.path('a1'))
+    assert.deepEqual(
+      kept.filter(shard => !stored.includes(shard)),
+      [],
+    )
   })
 
 test('a deleted journal leaves cluster.json, one that was set aside stays, and a backup follows the move', async t => {

@@ -26,25 +26,24 @@ for (let seed = isSoak ? 1 : 2; seed <= (isSoak ? 60 : 3); seed++)
   })
 
 for (const [name, setup] of Object.entries({
-  'the new names': {},
-  'the deprecated names': { hasNewNames: false },
+  'the defaults': {},
   'a low limit': { limits: { deployCommandsMax: 4 } },
   'a cluster': { host: 'cluster' },
 } as const))
   test(`the six promises hold for queued events, with ${name}`, async t => {
     const { url: servers } = await serverFor(t)
     const moves = QUEUE_FATES.map((_, choice): Move => ({ row: 'queuedEvents', key: 'a', step: 'a', choice }))
-    const plan = { ...drawPlan(1, 'directory'), hasNewNames: true, limits: {}, groups: [], moves, ...setup }
+    const plan = { ...drawPlan(1, 'directory'), limits: {}, groups: [], moves, ...setup }
     const result = await play(plan, { stream: { servers, ...(await rawStream(t, servers)) } })
     if (result.findings.length > 0) assert.fail(report(plan, result))
     assert.equal(result.lines.filter(line => line.includes('queued notes')).length, QUEUE_FATES.length)
   })
 
-test('catching up keeps the promises under the deprecated names, with small limits', async t => {
+test('catching up keeps the promises with small limits', async t => {
   const { url: servers } = await serverFor(t)
   const drawn = drawPlan(1, 'directory')
   const moves = [0, 1].map((choice): Move => ({ ...drawn.moves[0]!, row: 'catchesUp', choice }))
-  const plan = { ...drawn, hasNewNames: false, limits: { activeActorsMax: 1 }, moves }
+  const plan = { ...drawn, limits: { activeActorsMax: 1 }, moves }
   const result = await play(plan, { stream: { servers, ...(await rawStream(t, servers)) } })
   if (result.findings.length > 0) assert.fail(report(plan, result))
   assert.match(result.lines.join(), /deadlines pass/)
@@ -54,7 +53,7 @@ for (const host of ['directory', 'cluster'] as const)
   test(`equal payments each count once, through a backlog and a crash (${host})`, async t => {
     const { url: servers } = await serverFor(t)
     const moves = [0, 1].map((choice): Move => ({ row: 'equalPayments', key: 'a', step: 'a', choice }))
-    const plan = { ...drawPlan(1, host), hasNewNames: true, limits: {}, groups: [], moves }
+    const plan = { ...drawPlan(1, host), limits: {}, groups: [], moves }
     const result = await play(plan, { stream: { servers, ...(await rawStream(t, servers)) } })
     if (result.findings.length > 0) assert.fail(report(plan, result))
     assert.equal(result.lines.filter(line => line.includes('gets 7 equal payments')).length, 2)
@@ -64,7 +63,7 @@ for (const host of ['directory', 'cluster'] as const)
   test(`the events of a busy actor each count once, through crashes and a repeat in another trace (${host})`, async t => {
     const { url: servers } = await serverFor(t)
     const moves: Move[] = [{ row: 'busyActor', key: 'a', step: 'a', choice: 0 }]
-    const plan = { ...drawPlan(1, host), hasNewNames: true, limits: {}, groups: [], moves }
+    const plan = { ...drawPlan(1, host), limits: {}, groups: [], moves }
     const result = await play(plan, { stream: { servers, ...(await rawStream(t, servers)) } })
     if (result.findings.length > 0) assert.fail(report(plan, result))
     assert.match(result.lines.join(), /gets 72 events twice/)
@@ -78,7 +77,7 @@ for (const host of ['directory', 'cluster'] as const)
     // The choice 0 adds a crash.
     const choices = isSoak ? [0, 1] : [1]
     const moves = choices.map((choice): Move => ({ row: 'sourceOutage', key: 'a', step: 'a', choice }))
-    const plan = { ...drawPlan(1, host), hasNewNames: true, limits: {}, groups: [], moves }
+    const plan = { ...drawPlan(1, host), limits: {}, groups: [], moves }
     const result = await play(plan, { stream: { servers, link, ...(await rawStream(t, servers)) } })
     if (result.findings.length > 0) assert.fail(report(plan, result))
     assert.equal(result.lines.filter(line => line.includes('source is cut off')).length, moves.length)

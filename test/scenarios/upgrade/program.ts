@@ -34,7 +34,7 @@ const OLD_BOOKINGS = 20
 
 const { build, isNew, servers, role, name, defers } = JSON.parse(process.argv[2] ?? '') as Setup
 const perdure = (await import(build)) as typeof Perdure
-const { activity, connect, createRuntime, createWorker, defineActor, workflow } = perdure
+const { activity, connect, createRuntime, createWorker, defineStore, defineWorkflow } = perdure
 const report = (message: Report) =>
   new Promise(resolve => process.send?.({ ...message, at: Number(process.hrtime.bigint()) }, resolve))
 let isStopping = false
@@ -56,7 +56,7 @@ const charge = activity(
   },
   { queue: 'pay' },
 )
-const order = workflow({
+const order = defineWorkflow({
   type: 'order',
   version: '1',
   actors: { charge },
@@ -66,7 +66,7 @@ const order = workflow({
     emit({ type: 'filed', file: yield* charge(basket) })
   },
 })
-const counter = defineActor({
+const counter = defineStore({
   type: 'counter',
   version: '1',
   create: () => undefined,

@@ -37,9 +37,8 @@ function fixture(t: TestContext) {
   }
   const worker = controlApi({ path, clock, limits, isWorker: true })
   const closes: (() => Promise<void>)[] = []
-  /** Without `verbs` it has no channel, like an earlier release. */
-  const serve = async (verbs?: Partial<ChannelDeps['api']>) => {
-    const api = verbs && { poll: async () => [], report: async () => [], ...verbs }
+  const serve = async (verbs: Partial<ChannelDeps['api']>) => {
+    const api = { poll: async () => [], report: async () => [], ...verbs }
     const control = await openControlSocket({ directory: path, handler, api, clock, limits, logger })
     closes.push(control.close)
     return control
@@ -79,15 +78,15 @@ test('reports pass an open poll; values, errors and long requests arrive as by H
   assert.deepEqual(await polled, [])
 })
 
-test('a worker uses HTTP with a runtime that has no channel, and the channel of the next one', async t => {
+test('a worker opens a channel to the next runtime on the directory', async t => {
   const { worker, serve, report, byHttp } = fixture(t)
-  const earlier = await serve()
+  const earlier = await serve({})
   await worker.poll({ queue: 'mail' })
   await earlier.close()
   await assert.rejects(report(1), { code: 'Unavailable' })
   await serve({ report: async () => [{}] })
   assert.deepEqual(await report(1), [{}])
-  assert.deepEqual(byHttp, ['/queues/mail/poll'])
+  assert.deepEqual(byHttp, [])
 })
 
 test('a runtime that stops still responds to what it has accepted', async t => {
@@ -130,8 +129,8 @@ test('a channel refuses other verbs and damaged bodies, and closes at a frame th
   const { path, serve } = fixture(t)
   await serve({})
   const connection = new ControlConnection(path, clock, limits)
-  assert.equal(await connection.tunnel('worker:2'), undefined)
-  const { socket } = (await connection.tunnel(CHANNEL_TARGET))!
+  await assert.rejects(connection.tunnel('worker:2'), { code: 'Unavailable' })
+  const { socket } = await connection.tunnel(CHANNEL_TARGET)
   socket.on('error', () => {})
   readFrames(socket, BYTES_MAX, (_, body) => socket.emit('response', decode(body)))
   for (const body of [encode({ verb: 'erase', input: {} }), Uint8Array.of(0xdb, 1)]) {

@@ -298,7 +298,7 @@ suite('a control socket without a working runtime', () => {
     )
     const trace = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01'
     await failure(() => apiTo(at.path).send({ address: 'a/b', event: { type: 'A' }, id: 'ü', trace }))
-    assert.deepEqual(heard, [['/actors/a/b/tell?commandId=%C3%BC', trace]])
+    assert.deepEqual(heard, [['/actors/a/b/send?commandId=%C3%BC', trace]])
   })
 
   test('a connection lost before the reply: the error says to retry with the same id', async () => {

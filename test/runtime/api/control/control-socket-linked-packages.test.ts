@@ -50,6 +50,7 @@ for (const [place, folder] of [
     const control = await openControlSocket({
       directory,
       handler: () => {},
+      api: { poll: async () => [], report: async () => [] },
       clock: new SystemClock(),
       limits: limitsWith({}),
       logger: { warn: assert.fail, error: assert.fail },

@@ -43,7 +43,8 @@ async function open(
   const logger = { warn: (...logged: unknown[]) => warnings.push(logged), error: () => {} }
   const clock = new SystemClock()
   const limits = limitsWith({ controlCloseMsMax: 50, ...given })
-  const control = await openControlSocket({ directory: path, handler, clock, limits, logger })
+  const api = { poll: async () => [], report: async () => [] }
+  const control = await openControlSocket({ directory: path, handler, api, clock, limits, logger })
   return { control, warnings }
 }
 

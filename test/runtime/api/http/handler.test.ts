@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { behavior } from '#actors/model/definition.js'
-import { stateHashOf } from '#machines/index.js'
 import { sendUnawaited } from '#test/support/engine-fixture.js'
 import { codeOf, HttpFixture, parcel, strict } from '#test/support/http-fixture.js'
 
@@ -36,6 +35,7 @@ suite('the HTTP handler', () => {
     })
     const told = await fixture.ask(`${P}/send`, { body: { event: { type: 'WEIGH', grams: 6 } } })
     assert.deepEqual([told.status, told.body.duplicate, 'snapshot' in told.body], [200, false, false])
+    // Until 2.1: the Node.js client of 1.7 uses the path `…/tell`.
     const once = { body: { type: 'WEIGH', grams: 7 }, headers: { 'idempotency-key': 'either' } }
     const [byAlias, repeated] = [await fixture.ask(`${P}/tell`, once), await fixture.ask(`${P}/send`, once)]
     assert.deepEqual([byAlias.status, byAlias.body.duplicate, repeated.body.duplicate], [200, false, true])
@@ -167,7 +167,6 @@ suite('the HTTP handler', () => {
         previous: [],
         editable: ['2'],
         fingerprints: { 2: parcel[behavior].fingerprint },
-        stateHashes: { 2: stateHashOf(parcel[behavior].outline()) },
         selectors: ['by', 'odd', 'fails'],
         kind: 'machine',
         states: ['open', 'open.waiting', 'charging', 'sent', 'arrived', '#waiting', '#settled'],
@@ -179,7 +178,6 @@ suite('the HTTP handler', () => {
         previous: [],
         editable: ['1'],
         fingerprints: { 1: strict[behavior].fingerprint },
-        stateHashes: { 1: stateHashOf(strict[behavior].outline()) },
         selectors: [],
         kind: 'machine',
         states: ['on'],

@@ -13,13 +13,12 @@ suite('the OpenAPI document', () => {
     const result = await new Validator().validate(structuredClone(body))
     assert.deepEqual(result.errors ?? [], [])
     assert.equal(result.valid, true)
-    const paths = body.paths as Record<string, Record<string, { operationId: string; deprecated?: true }>>
+    const paths = body.paths as Record<string, Record<string, { operationId: string }>>
     const described = Object.values(paths).flatMap(path => Object.values(path).map(one => one.operationId))
     const open = verbNames.filter(name => verbOf(name).http.open === undefined)
-    assert.deepEqual(described.sort(), [...open, 'tell', 'getBlob', 'putBlob'].sort())
-    assert.equal(paths['/actors/{type}/{key}/tell']?.post?.deprecated, true)
+    assert.deepEqual(described.sort(), [...open, 'getBlob', 'putBlob'].sort())
     const text = JSON.stringify(body)
-    assert.match(text, /"tellReply":/)
+    assert.match(text, /"sendReply":/)
     assert.match(text, /"enum":\["parcel","strict"\]/)
     assert.match(text, /"enum":\["by","odd","fails"\]/)
   })
@@ -46,7 +45,7 @@ suite('the OpenAPI document', () => {
       statsReply: (await fixture.ask('/stats')).body,
       startReply: (await fixture.ask('/actors/parcel/p/start', { body: { input: { to: 'x' } } })).body,
       askReply: (await fixture.ask('/actors/strict/s/ask', { body: { type: 'ADD', n: 1 } })).body,
-      tellReply: (await fixture.ask('/actors/parcel/p/send', { body: { type: 'WEIGH', grams: 1 } })).body,
+      sendReply: (await fixture.ask('/actors/parcel/p/send', { body: { type: 'WEIGH', grams: 1 } })).body,
       terminateReply: (await fixture.ask('/actors/strict/s/terminate', { body: { reason: 'x' } })).body,
       selectReply: (await fixture.ask('/actors/parcel/p/select/by')).body,
       getReply: (await fixture.ask('/actors/strict/s')).body,

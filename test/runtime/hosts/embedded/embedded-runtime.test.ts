@@ -31,28 +31,8 @@ suite('versions', () => {
     context: { n: 0 },
     on: { GO: { actions: assign({ n: ({ context }) => context.n + 10 }) } },
   })
-  const withStates = base.createMachine({
-    id: 'counter',
-    context: { n: 0 },
-    initial: 'on',
-    states: { on: { on: { GO: { actions: assign({ n: ({ context }) => context.n + 100 }) } } } },
-  })
   const of = (machine: typeof plusOne, version: string, previous: AnyDefinition[] = []) =>
     defineMachine({ machine, version, previous, create: () => undefined })
-
-  test('a changed structure under the same version is refused, with advice (deprecated names)', async () => {
-    const first = await run(of(plusOne, '1', [], DEPRECATED_NAMES))
-    await first.actor(of(plusOne, '1', [], DEPRECATED_NAMES), 'c').send({ type: 'GO' })
-    await first.stop()
-    await assert.rejects(run(of(withStates as unknown as typeof plusOne, '1', [], DEPRECATED_NAMES)), {
-      code: 'InvalidDefinition',
-      message: /counter@1 has another structure.*states was added.*new version.*'previous'/,
-    })
-    // The refusal changed nothing: the directory is unlocked, and the original definition still starts.
-    const runtime = await run(of(plusOne, '1', [], DEPRECATED_NAMES))
-    await runtime.stop()
-    assert.deepEqual(warnings, [])
-  })
 
   test('in production a definition without a version is refused', async t => {
     const before = process.env.NODE_ENV

@@ -36,7 +36,7 @@ const greeterOf = (code: string) =>
       return yield* greet()
     },
   })
-const greeterUnder = greeterOf('none')
+const greeter = greeterOf('none')
 
 function directory() {
   const path = mkdtempSync(join(tmpdir(), 'perdure-shared-'))
@@ -54,7 +54,7 @@ function directory() {
       const runtime = await createRuntime({ ...common, ...more, actors })
       started.push(runtime)
       const runningCode = async () => {
-        const handle = runtime.actor(greeterUnder, `g-${greetings++}`)
+        const handle = runtime.actor(greeter, `g-${greetings++}`)
         await handle.start(undefined)
         return handle.output()
       }
@@ -326,16 +326,13 @@ suite("ifHeld: 'take'", () => {
     assert.equal(await old.actor(job, 'j').output(), 42)
   })
 
-  test('leaves the directory to the old runtime if the new code is refused, or the new runtime cannot start (deprecated names)', async () => {
-    await using data = directory(DEPRECATED_NAMES)
-    const lamp = (states: object) =>
-      defineMachine({
-        machine: setup({}).createMachine({ id: 'lamp', initial: 'off', states: { off: {}, ...states } }),
-        version: '1',
-      })
-    const old = await data.start('old', 'take', { actors: [lamp({})] })
-    await old.actor(lamp({}), 'l').start(undefined)
-    await assert.rejects(data.start('new', 'take', { actors: [lamp({ on: {} })] }), {
+  test('leaves the directory to the old runtime if the new code is refused, or the new runtime cannot start', async () => {
+    await using data = directory()
+    const lamp = (version: string) =>
+      defineMachine({ machine: setup({}).createMachine({ id: 'lamp' }), version })
+    const old = await data.start('old', 'take', { actors: [lamp('1')] })
+    await old.actor(lamp('1'), 'l').start(undefined)
+    await assert.rejects(data.start('new', 'take', { actors: [lamp('2')] }), {
       code: 'InvalidDefinition',
     })
     assert.deepEqual(data.logged, [], 'it was not interrupted')

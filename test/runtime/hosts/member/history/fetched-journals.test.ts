@@ -3,16 +3,13 @@ import assert from 'node:assert/strict'
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import Database from 'better-sqlite3'
-import { CURRENT_FORMAT, DOWNGRADE_SCHEMAS } from '#actors/model/formats.js'
-import { journalFiles } from '#journal/index.js'
 import { FetchedJournals, type FetchedJournalsDeps } from '#runtime/hosts/member/history/fetched-journals.js'
-import { readExtent, shardDirectory } from '#runtime/hosts/member/shards/shard-directory.js'
+import { readExtent } from '#runtime/hosts/member/shards/shard-directory.js'
 import { testHolder } from '#test/support/journal-files.js'
 import { journalSender, writeShard } from '#test/support/journal-sender.js'
 
 /** A member that can fetch a journal with the positions 1 to 3. The log has no later commits. */
-async function receiverFor(t: TestContext, format = CURRENT_FORMAT) {
+async function receiverFor(t: TestContext) {
   const sender = await journalSender(t)
   const follower = { caughtUp: async () => {}, ended: new Promise<void>(() => {}), stop: async () => {} }
   const deps: FetchedJournalsDeps = {
@@ -20,7 +17,6 @@ async function receiverFor(t: TestContext, format = CURRENT_FORMAT) {
     ...sender.fetchDeps,
     path: sender.receiver,
     holder: testHolder,
-    membership: { format },
     streamsOf: () => ({ log: 'the log', follow: () => follower }),
   }
   return { deps, journals: new FetchedJournals(deps), work: join(deps.path, 'fetching') }
@@ -52,16 +48,4 @@ test('a member that starts deletes the journals that a killed one was fetching',
   await writeShard(work, ['order/a'])
   new FetchedJournals(deps)
   assert.equal(existsSync(work), false)
-})
-
-test("a journal that is built during an upgrade has the schema of the cluster's format", async t => {
-  for (const [format, schema] of Object.entries(DOWNGRADE_SCHEMAS)) {
-    const { deps, journals } = await receiverFor(t, Number(format))
-    await journals.prepare(0, undefined, { historyFrom: 2, position: 0 }, t.signal)
-    journals.install(0)
-    const db = new Database(journalFiles(shardDirectory(0, deps)).journal, { readonly: true })
-    const mark = db.pragma('user_version', { simple: true })
-    db.close()
-    assert.equal(mark, schema, `format ${format}`)
-  }
 })

@@ -6,7 +6,6 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { encode } from '#actors/codec/codec.js'
 import { limits } from '#actors/limits/limits.js'
-import { CURRENT_FORMAT } from '#actors/model/formats.js'
 import type { Journal } from '#actors/ports/journal.js'
 import { namesOf } from '#cluster/connection/names.js'
 import { MovedJournals } from '#runtime/hosts/member/history/moved-journals.js'
@@ -49,7 +48,6 @@ async function memberFor(t: TestContext, id: string, open?: Journal) {
     client: { requests: { ask } },
     membership: {
       id,
-      format: CURRENT_FORMAT,
       isValid: () => true,
       members: () => members,
       assignedTo: () => ['owner', 'standby'],
