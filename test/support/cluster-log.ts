@@ -1,4 +1,5 @@
 /** Helpers for tests of the commit log: connections, the stream layout, and members that write and read the log. */
+import { createHash } from 'node:crypto'
 import type { TestContext } from 'node:test'
 import type { JetStreamManager } from '@nats-io/jetstream'
 import { type Limits, limitsWith } from '#actors/limits/limits.js'
@@ -60,7 +61,9 @@ export async function memberFor(
 }
 
 /** Returns a function that makes consecutive commits of one actor, each with a note of the given length. */
-export function commitsOf(address: string, characters = 10): () => Commit {
+export function commitsOf(address: string, bytes = 10): () => Commit {
   const maker = new CommitMaker()
-  return () => maker.make([{ address, event: { type: 'NOTE', text: 'x'.repeat(characters) } }])
+  // Compression must not make the commit smaller.
+  const noise = new Uint8Array(createHash('shake256', { outputLength: bytes }).digest())
+  return () => maker.make([{ address, event: { type: 'NOTE', noise } }])
 }

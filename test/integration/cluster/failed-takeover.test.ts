@@ -7,10 +7,11 @@ import { test } from 'node:test'
 import { setup } from 'xstate'
 import { z } from 'zod'
 import type { ErrorValue } from '#actors/errors/errors.js'
+import { StreamInbox } from '#cluster/index.js'
 import { StreamSession } from '#cluster/streams/stream-session.js'
 import type { HostLogger } from '#runtime/core/util/default-logger.js'
 import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
-import { type AnyDefinition, connect, defineMachine } from '#runtime/index.js'
+import { connect, defineMachine } from '#runtime/index.js'
 import { joinMember, owningAll } from '#test/support/members.js'
 import { serverFor } from '#test/support/nats/nats-fixture.js'
 import { runningMember } from '#test/support/running-member.js'
@@ -19,14 +20,9 @@ import { until } from '#test/support/until.js'
 
 const SHARDS = 2
 
-const good = defineMachine({
+const lamp = defineMachine({
   machine: setup({}).createMachine({ id: 'lamp', initial: 'off', states: { off: {} } }),
   version: '1',
-})
-/** A new version without the earlier one under `previous`. That makes the takeover fail. */
-const bad = defineMachine({
-  machine: setup({}).createMachine({ id: 'lamp', initial: 'on', states: { on: {} } }),
-  version: '2',
 })
 
 for (const how of ['killed', 'stopped'] as const)
@@ -37,11 +33,11 @@ for (const how of ['killed', 'stopped'] as const)
     const cluster = { servers: server.url, name: 'failed', shards: SHARDS, member: 'm' }
     const failures = new Map<unknown, string>()
     const warn = ({ shard, error }: { shard?: number; error?: ErrorValue }) =>
-      shard === undefined || failures.set(shard, error?.message ?? '')
+      shard === undefined || error === undefined || failures.set(shard, error.message)
     const logger = { warn, error: warn } as unknown as HostLogger
-    const start = (actor: AnyDefinition, directory = 'first') =>
+    const start = (directory = 'first') =>
       joinMember({
-        actors: [actor],
+        actors: [lamp],
         path: join(path, directory),
         cluster,
         control: false,
@@ -50,21 +46,23 @@ for (const how of ['killed', 'stopped'] as const)
       })
     const owning = (member: ClusterMember) => until(() => member.owned.length === SHARDS || undefined)
 
-    const first = await start(good)
+    const first = await start()
     await owning(first)
-    await Promise.all(['a', 'b', 'c', 'd', 'e', 'f'].map(key => first.actor(good, key).start(undefined)))
+    await Promise.all(['a', 'b', 'c', 'd', 'e', 'f'].map(key => first.actor(lamp, key).start(undefined)))
     if (how === 'killed') await first.membership.abandon()
     await first.stop()
     failures.clear()
 
-    // With an empty directory and no other member running, it meets the actors only when it claims their shards.
+    // A takeover awaits the start of its inboxes after its claim.
+    const inboxes = t.mock.method(StreamInbox.prototype, 'start', () => Promise.reject(new Error('no inbox')))
     // After a kill it waits for as long as its own lease before it uses the same id.
-    const second = await start(bad, 'second')
+    const second = await start('second')
     await until(() => failures.size === SHARDS || undefined)
-    for (const message of failures.values()) assert.match(message, /lamp@1/)
+    for (const message of failures.values()) assert.match(message, /no inbox/)
     await second.stop()
+    inboxes.mock.restore()
 
-    await using third = await start(good)
+    await using third = await start()
     await owning(third)
     const { takenFromDead, takenInOrder } = third.counts
     assert.deepEqual(
@@ -77,7 +75,7 @@ for (const how of ['killed', 'stopped'] as const)
 
 test('a member whose takeover has failed goes on as the standby of the next owner', async t => {
   const cluster = { servers: (await serverFor(t)).url, shards: 1 }
-  const start = (member: string) => runningMember(t, [good], { ...cluster, member })
+  const start = (member: string) => runningMember(t, [lamp], { ...cluster, member })
   const members = [await start('a'), await start('b')]
   await owningAll(...members)
   const owner = members.find(member => member.owned.length === 1)!
@@ -100,7 +98,7 @@ test('a member whose takeover has failed goes on as the standby of the next owne
 
   const next = await starting
   await owningAll(next, standby)
-  await next.actor(good, 'a').start(undefined)
+  await next.actor(lamp, 'a').start(undefined)
   await until(() => standby.shard(0)?.journal?.read('lamp/a'))
 })
 
