@@ -319,7 +319,7 @@ suite('next', () => {
   })
 })
 
-const CANCELLATION = `import { type ActivityArguments, activity, createRuntime, type Steps } from 'perdure'
+const CANCELLATION = `import { type ActivityArguments, activity, createRuntime, defineWorkflow, type Steps } from 'perdure'
 
 const note = activity(async ({ input }: ActivityArguments<string>) => console.log(input))
 const fail = activity(async () => Promise.reject(new Error('down')), { retry: { attempts: 1 } })
@@ -337,7 +337,7 @@ function* hold({ note: say, fail: refund, sleep }: Steps<{ note: typeof note; fa
   }
 }
 
-const seat = workflow({
+const seat = defineWorkflow({
   type: 'seat',
   version: '1',
   actors: { note, fail },
@@ -363,9 +363,9 @@ const LOADED_IN_A_REQUEST = `import { AsyncLocalStorage } from 'node:async_hooks
 
 const tenant = new AsyncLocalStorage()
 await tenant.run('acme', async () => {
-  const { activity, createRuntime, workflow } = require('perdure')
+  const { activity, createRuntime, defineWorkflow } = require('perdure')
   const actors = { read: activity(async () => tenant.getStore() ?? 'none') }
-  const report = workflow({ type: 'report', version: '1', actors, *run({ read }) { return yield* read() } })
+  const report = defineWorkflow({ type: 'report', version: '1', actors, *run({ read }) { return yield* read() } })
   await using runtime = await createRuntime({ actors: [report], path: './data' })
   await runtime.actor(report, 'r').start()
   console.log(await runtime.actor(report, 'r').output())

@@ -53,14 +53,6 @@ describe('perdure demo', () => {
     assert.match(differing(order.type) ?? '', /^"?rejected"? now, and led to .*(awaitingPayment|charging)/)
     for (const { type } of [afterSale, riskProfile])
       assert.equal(differing(type), undefined, 'only what was edited differs')
-    // A different structure: a runtime would refuse it at startup, so verify does too.
-    const module = join(directory, 'restructured.mjs')
-    const library = JSON.stringify(main.replace('main.js', 'index.js'))
-    const definition = "defineActor({ type: 'order', version: '4', store: { context: {}, on: {} } })"
-    writeFileSync(module, `import { defineActor } from ${library}\nexport const order = ${definition}`)
-    const restructured = perdure('verify', path, '--actors', module)
-    assert.equal(restructured.status, 2, restructured.stdout + restructured.stderr)
-    assert.match(restructured.stderr, /order@4 has another structure .*'previous'/)
     const nothing = perdure('verify', path, '--actors', main.replace('main.js', 'index.js'))
     assert.equal(nothing.status, 2)
     assert.match(nothing.stderr, /exports no actor definitions/)

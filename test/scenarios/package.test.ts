@@ -43,7 +43,7 @@ function project(name: string, ...without: string[]): string {
 const cwd = project('plain')
 
 test('it loads under node -e', async () => {
-  const program = "import('perdure').then(({ workflow }) => console.log(typeof workflow))"
+  const program = "import('perdure').then(({ defineWorkflow }) => console.log(typeof defineWorkflow))"
   assert.equal((await run(process.execPath, ['-e', program], { cwd })).stdout, 'function\n')
 })
 
@@ -149,10 +149,11 @@ test('a runtime is refused under flags that SQLite cannot work with', async () =
 
 test('with frozen prototypes a workflow runs, and a stop that cannot be done is refused', async () => {
   const program = `
-        import { createTestRuntime } from 'perdure/testing'
+    import { defineWorkflow } from 'perdure'
+    import { createTestRuntime } from 'perdure/testing'
     Object.freeze(Map.prototype)
     Object.freeze(Object.getPrototypeOf(function* () {}).prototype)
-    const seat = workflow({ type: 'seat', version: '1', *run({ receive }) { yield* receive('GO'); return new Date().constructor === Real } })
+    const seat = defineWorkflow({ type: 'seat', version: '1', *run({ receive }) { yield* receive('GO'); return new Date().constructor === Real } })
     const [Real, warnings] = [Date, []]
     const runtime = await createTestRuntime({ actors: [seat], logger: { warn: (_, text) => warnings.push(text), error() {} } })
     console.log(warnings.filter(text => text.includes('frozen')).length)
@@ -168,8 +169,9 @@ test('with frozen prototypes a workflow runs, and a stop that cannot be done is 
 
 test('objects that are frozen after the start neither turn a cancellation into an error nor stop the clock', async () => {
   const program = `
-        import { createTestRuntime } from 'perdure/testing'
-    const seat = workflow({ type: 'seat', version: '1', *run({ sleep }) { try { yield* sleep('1d') } catch {} } })
+    import { defineWorkflow } from 'perdure'
+    import { createTestRuntime } from 'perdure/testing'
+    const seat = defineWorkflow({ type: 'seat', version: '1', *run({ sleep }) { try { yield* sleep('1d') } catch {} } })
     const runtime = await createTestRuntime({ actors: [seat], logger: { warn() {}, error() {} } })
     const [first, second] = ['a', 'b'].map(key => runtime.actor(seat, key))
     const globals = () => [Date, Date.prototype.constructor, Math.random, crypto.randomUUID]

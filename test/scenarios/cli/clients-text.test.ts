@@ -70,7 +70,7 @@ it('control characters are escaped in error messages, including those about argu
   )
   const throws = join(directory, 'throws.mjs')
   writeFileSync(throws, `throw new Error(${JSON.stringify(hostile)})`)
-  await assertAllPlain(['start', throws])
+  await assertAllPlain(['run', throws])
 })
 
 it('control characters are escaped when the runtime is stopped too', async () => {

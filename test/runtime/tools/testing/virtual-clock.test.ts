@@ -149,11 +149,11 @@ const WITH_FAKE_TIMERS = `
   import fakeTimers from '@sinonjs/fake-timers'
   const install = () => fakeTimers.install({ now: 5_000 })
   let clock = process.argv[1] === 'before' ? install() : undefined
-  const { activity, workflow } = await import('perdure')
+  const { activity, defineWorkflow } = await import('perdure')
   const { createTestRuntime } = await import('perdure/testing')
   clock ??= install()
   const stamp = activity(async () => new Date())
-  const job = workflow({
+  const job = defineWorkflow({
     type: 'job',
     actors: { stamp },
     *run({ stamp, sleep }, input) {

@@ -228,15 +228,17 @@ test('finds code that does not replay, even if the check does not look', async (
 
 test('a step that always throws hides no other, and fails no run that a label repeats', async () => {
   const refuse = () => assert.fail('refused')
-  const machine = setup({}).createMachine({ id: 'gate', on: { OPEN: { guard: refuse } } })
+  const machine = setup({}).createMachine({
+    id: 'gate',
+    on: { OPEN: { guard: refuse }, KNOCK: { guard: refuse } },
+  })
   const gate = defineMachine({ machine })
-  const withGate = (isReplayable: boolean) => (): Exploration => {
-    let outside = 0
+  const withGate = (hasBug: boolean) => (): Exploration => {
     const job = defineWorkflow({
       type: 'job',
-      actors: { step: activity(async (_: { input: number }) => {}) },
-      *run({ step }) {
-        yield* step(isReplayable ? 0 : outside++)
+      actors: { step: activity(async ({ attempt }) => attempt), tell: sends(gate) },
+      *run({ step, tell }) {
+        if ((yield* step()) > 1 && hasBug) yield* tell({ key: 'g', event: { type: 'KNOCK' } })
       },
     })
     return {
@@ -250,9 +252,9 @@ test('a step that always throws hides no other, and fails no run that a label re
       check: () => true,
     }
   }
-  const error = await failureOf(explore(withGate(false), of('crash')))
-  assert.match(firstLine(error)!, /job\/j got the result of `step`, and threw/)
-  assert.equal((await explore(withGate(true), { only: error.disturbance!.label })).length, 1)
+  const error = await failureOf(explore(withGate(true), of('crash')))
+  assert.match(firstLine(error)!, /gate\/g got KNOCK, and threw/)
+  assert.equal((await explore(withGate(false), { only: error.disturbance!.label })).length, 1)
 })
 
 test('repeats an attempt that hands its completion to someone else', async () => {
