@@ -11,7 +11,7 @@ import { ShardService } from '#runtime/core/shard/shard-service.js'
 import { defineMachine, defineWorkflow } from '#runtime/index.js'
 import { type TestRuntimeOptions, VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { all } from '#test/support/bank.js'
-import { assertReplays } from '#test/support/engine-fixture.js'
+import { assertReplays, entriesAt } from '#test/support/engine-fixture.js'
 import { person } from '#test/support/note-taker.js'
 import { until, untilEqual } from '#test/support/until.js'
 
@@ -48,6 +48,9 @@ for (const [size, text] of [
     const letters = await all(runtime.deadLetters.list())
     assert.equal(letters.length, 1)
     assert.match(letters[0]!.error.message, /mail is down/)
+    // The replay of a failed entry with an edition would forget the id of its command.
+    const failed = entriesAt(runtime, 'perdure:group/mail').find(({ outcome }) => outcome === 'failed')
+    assert.equal(failed!.edition, undefined)
 
     isDown = false
     await runtime.deadLetters.retry(letters[0]!.id)
@@ -75,7 +78,13 @@ test('a program that sets its schedule at each start still starts after the sche
 test('a second start of a schedule with another plan finds the schedule', async () => {
   await using runtime = open()
   const start = (cron: string) => {
-    const plan = { pattern: { cron, timeZone: 'UTC' }, type: 'job', input: {}, missed: 'last', overlap: 'skip' }
+    const plan = {
+      pattern: { cron, timeZone: 'UTC' },
+      type: 'job',
+      input: {},
+      missed: 'last',
+      overlap: 'skip',
+    }
     return runtime.engine.service.api.start({ address: SCHEDULE, input: { id: 'hourly', plan } })
   }
   assert.equal((await start('0 * * * *')).created, true)
@@ -149,6 +158,8 @@ test('a batch whose record is full fails', async () => {
   await Promise.all(keys.map(key => runtime.actor(idle, key).start(undefined)))
   const batch = await runtime.batch('b', idle, {}, { terminate: 'unused' })
   await untilEqual(async () => (await batch.getSnapshot())?.status, 'error')
+  await assert.rejects(batch.output(), { message: /at most 65536/ })
+  assert.deepEqual(await all(runtime.deadLetters.list()), [])
 })
 
 test('a batch looks for its actors again within a minute, also after a long outage', async t => {

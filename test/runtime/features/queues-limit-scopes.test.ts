@@ -1,9 +1,7 @@
 /** Which activities are counted together for a key that a function computes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Backlog } from '#runtime/core/engine/ports/queues.js'
 import { Bindings } from '#runtime/core/engine/step/bindings.js'
-import { KeyTurns } from '#runtime/features/queues/key-turns.js'
 import { limitScopes } from '#runtime/features/queues/limit-scopes.js'
 import { type AnyDefinition, activity, defineWorkflow, each } from '#runtime/index.js'
 import { engineFixture } from '#test/support/engine-fixture.js'
@@ -84,21 +82,4 @@ test('a group that a new version names also counts the older versions, unless th
   const types = [caller('order', limited('new', 'crm'), { version: '3', previous })]
   const scopes = limitScopes(new Bindings(types).defined).values()
   assert.deepEqual([...scopes], ['group crm', 'group crm', 'group chat'])
-})
-
-test('while a member reports no scopes, keys are counted by the names of their activities', () => {
-  const report = (scope: string | undefined, running: number) => {
-    const throttle = { concurrency: 1, key: 'send', isPerKey: true } as const
-    const activity = { id: `${scope}`, src: 'send', queue: undefined, queueOptions: {}, throttle, scope }
-    const counts = { waiting: 1, waitedMs: 0, running }
-    const backlog: Backlog = { activity, ...counts, leased: 0, keys: [{ key: 'a', ...counts }] }
-    return { ticket: '', backlogs: [backlog], isReset: true, isComplete: true, room: 1 }
-  }
-  const turns = new KeyTurns(2)
-  const mayBegin = () => turns.first(0, 'mail', 0) !== undefined
-  turns.update(0, report('mail', 0), 0)
-  turns.update(1, report(undefined, 1), 0)
-  assert.equal(mayBegin(), false)
-  turns.update(1, report('sms', 1), 0)
-  assert.equal(mayBegin(), true)
 })

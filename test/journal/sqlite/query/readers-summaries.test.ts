@@ -8,9 +8,10 @@ import Database from 'better-sqlite3'
 import { readMemberPosition } from '#actors/model/problem.js'
 import type { Journal, ListQuery } from '#actors/ports/journal.js'
 import { openJournal, runToCompletion } from '#journal/index.js'
+import { revertToSchema } from '#test/support/earlier-schemas.js'
 import { type Applied, CommitMaker, T0 } from '#test/support/journal-commits.js'
 import { assertSameSummaries } from '#test/support/journal-comparison.js'
-import { copyJournal, openForTest, temporaryDirectory } from '#test/support/journal-files.js'
+import { openForTest, temporaryDirectory } from '#test/support/journal-files.js'
 import { MemoryJournal } from '#test/support/memory-journal.js'
 
 function directory(t: TestContext): string {
@@ -117,12 +118,13 @@ test('a count by key prefix does not look at other actors', async t => {
   assert.equal(many, few)
 })
 
-test('a journal of the previous release gives the same answers at rest, and before and after it is indexed', async t => {
+test('a journal of schema 11 gives the same answers at rest, and before and after it is indexed', async t => {
   const path = directory(t)
   const model = new MemoryJournal()
-  const old = openForTest(path, { downgradeTo: () => 11 })
+  const old = openForTest(path)
   await fill([old, model], 0, 200)
   old.close()
+  revertToSchema(path, 11)
   const reader = openJournal({ path, readOnly: true })
   assertSameSummaries(reader, model)
   reader.close()
@@ -138,22 +140,21 @@ test('a journal of the previous release gives the same answers at rest, and befo
   db.close()
 })
 
-test('a journal that the previous release may have written after a kill is indexed again', async t => {
+test('a journal that a killed member has left half migrated is indexed again', async t => {
   const path = directory(t)
   const model = new MemoryJournal()
-  const killed = openForTest(join(path, 'a'), { downgradeTo: () => 11 })
+  const killed = openForTest(path)
   await fill([killed, model], 0, 20)
-  killed.materialize()
-  copyJournal(join(path, 'a'), join(path, 'b'))
   killed.close()
-  // The previous release would have added actors without these rows.
-  const db = new Database(join(path, 'b', 'journal.db'))
+  revertToSchema(path, 12, 11)
+  // The release of schema 11 may then have added actors without these rows.
+  const db = new Database(join(path, 'journal.db'))
   db.exec('DELETE FROM actor_time; DELETE FROM problem_member')
   db.close()
-  const reader = openJournal({ path: join(path, 'b'), readOnly: true })
+  const reader = openJournal({ path, readOnly: true })
   assertSameSummaries(reader, model)
   reader.close()
-  const journal = openForTest(join(path, 'b'))
+  const journal = openForTest(path)
   journal.materialize()
   assertSameSummaries(journal, model)
   journal.close()

@@ -6,7 +6,8 @@ import { type TestContext, test } from 'node:test'
 import Database from 'better-sqlite3'
 import fc from 'fast-check'
 import type { Commit } from '#actors/model/commit.js'
-import { CheckpointFiles, openJournal } from '#journal/index.js'
+import { CheckpointFiles, openJournal, schemaVersion } from '#journal/index.js'
+import { revertToSchema } from '#test/support/earlier-schemas.js'
 import { fewRuns } from '#test/support/effort.js'
 import { CommitMaker, T0 } from '#test/support/journal-commits.js'
 import { copyJournal, openForTest, temporaryDirectory } from '#test/support/journal-files.js'
@@ -119,30 +120,15 @@ const schemaOf = (path: string) => [
 test('a journal of schema 12 is read as it is, and is migrated when it is opened', async t => {
   const path = directory(t)
   const maker = new CommitMaker()
-  const old = openForTest(path, { downgradeTo: () => 12 })
+  const old = openForTest(path)
   await old.append(maker.make([{ address: 'order/1' }]))
   old.close()
+  revertToSchema(path, 12)
   const reader = openJournal({ path, readOnly: true })
   assert.deepEqual([reader.read('order/1')?.record.seq, reader.indexedId('order/1', 'a')], [1, undefined])
   reader.close()
   assert.deepEqual(schemaOf(path), [12, 0])
   const journal = openForTest(path)
-  assert.deepEqual([schemaOf(path), journal.read('order/1')?.record.seq], [[15, 1], 1])
+  assert.deepEqual([schemaOf(path), journal.read('order/1')?.record.seq], [[schemaVersion, 1], 1])
   journal.close()
 })
-
-for (const schema of [11, 12])
-  for (const ownThread of [false, true])
-    test(`a journal that may go back to schema ${schema} gets the table with its first id${ownThread ? ', in a thread' : ''}`, async t => {
-      const path = directory(t)
-      const maker = new CommitMaker()
-      const journal = openForTest(path, { downgradeTo: () => schema, ownThread })
-      await journal.append(maker.make([{ address: 'order/1' }]))
-      await journal.compact()
-      assert.deepEqual([schemaOf(path), journal.indexedId('order/1', 'a')], [[schema, 0], undefined])
-      await journal.append(moving(maker, 'order/1', ['a']))
-      await journal.compact()
-      assert.equal(journal.indexedId('order/1', 'a')?.command.seq, 2)
-      journal.close()
-      assert.deepEqual(schemaOf(path), [13, 1])
-    })

@@ -7,10 +7,10 @@ import { copyJournal, openForTest, temporaryDirectory } from '#test/support/jour
 
 const address = 'crawl/1'
 
-function setUp(t: TestContext, options: Parameters<typeof openForTest>[1] = {}) {
+function setUp(t: TestContext) {
   const root = temporaryDirectory()
   const path = join(root.path, 'data')
-  const journal = openForTest(path, options)
+  const journal = openForTest(path)
   const db = openDatabase(join(path, 'journal.db'), {})
   t.after(() => {
     db.close()
@@ -78,9 +78,3 @@ for (const damage of [
     await step(`${CONTENTS.random}!`)
     assert.ok(textIn(journal.read(address)) === `${CONTENTS.random}!`)
   })
-
-test('a journal that may go back to an earlier release keeps its records whole', async t => {
-  const { db, step } = setUp(t, { downgradeTo: () => 12 })
-  await step(CONTENTS.random)
-  assert.ok(db.value<Buffer>('SELECT record FROM actor')!.includes(CONTENTS.random))
-})

@@ -5,6 +5,7 @@ import { afterEach, beforeEach, describe, it } from 'node:test'
 import Database from 'better-sqlite3'
 import { checkIntegrity } from '#journal/backup/integrity.js'
 import { openJournal, schemaVersion } from '#journal/index.js'
+import { revertToSchema } from '#test/support/earlier-schemas.js'
 import { CommitMaker, remove, T0 } from '#test/support/journal-commits.js'
 import { openForTest, temporaryDirectory } from '#test/support/journal-files.js'
 import { refusal } from '#test/support/journal-refusal.js'
@@ -94,6 +95,7 @@ describe('a journal of an older schema', () => {
     await writer.append(new CommitMaker(0).make([{ address: 'order/1' }, { address: 'stock/a' }]))
     writer.materialize()
     writer.close()
+    revertToSchema(directory.path, 11)
     onDatabase(db => {
       db.exec(WITHOUT_LISTS)
       db.pragma('user_version = 9')
@@ -119,48 +121,26 @@ describe('a journal of an older schema', () => {
   })
 })
 
-describe('a journal that the previous release may get back', () => {
-  const assertSchema = (number: number, blobTables: number) =>
-    onDatabase(db => {
-      const tables = "SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name LIKE 'blob%'"
-      assert.deepEqual(
-        [db.pragma('user_version', { simple: true }), db.prepare(tables).pluck().get()],
-        [number, blobTables],
-      )
-    })
-
-  for (const schema of [13, 14])
-    it(`is refused by the release of schema ${schema} only once the upgrade is final`, async () => {
-      const kept = openForTest(directory.path, { downgradeTo: () => schema })
-      await kept.append(new CommitMaker(0).make([{ address: 'order/1' }]))
-      kept.close()
-      assert.equal(checkIntegrity(directory.path).position, 1)
-      assertSchema(schema, 3)
-      const final = openForTest(directory.path)
-      assert.equal(final.read('order/1')?.record.seq, 1)
-      final.close()
-      assertSchema(15, 3)
-    })
-
-  it('has the previous schema when it is closed, until the upgrade is final', async () => {
-    let isAllowed = true
-    const open = () => openForTest(directory.path, { downgradeTo: () => (isAllowed ? 11 : undefined) })
-    const first = open()
-    await first.append(new CommitMaker(0).make([{ address: 'order/1' }]))
-    assertSchema(11, 3)
+for (const [schema, userVersion] of [
+  [11, 11],
+  [12, 11],
+  [12, 12],
+  [13, 13],
+  [14, 14],
+] as const)
+  it(`a journal with the tables of schema ${schema} and the number ${userVersion} is checked as it is, and then migrated`, async () => {
+    const old = openForTest(directory.path)
+    await old.append(new CommitMaker(0).make([{ address: 'order/1' }]))
+    old.close()
+    revertToSchema(directory.path, schema, userVersion)
     assert.equal(checkIntegrity(directory.path).position, 1)
-    first.close()
-    assertSchema(11, 0)
-    const second = open()
-    assert.equal(second.read('order/1')?.record.seq, 1)
-    isAllowed = false
-    second.close()
-    assertSchema(schemaVersion, 3)
-    isAllowed = true
-    open().close()
-    assertSchema(schemaVersion, 3)
+    onDatabase(db => assert.equal(db.pragma('user_version', { simple: true }), userVersion))
+    const journal = openForTest(directory.path)
+    assert.equal(journal.read('order/1')?.record.seq, 1)
+    await journal.append(new CommitMaker(1).make([{ address: 'order/2' }]))
+    journal.close()
+    onDatabase(db => assert.equal(db.pragma('user_version', { simple: true }), schemaVersion))
   })
-})
 
 describe('a journal of a newer schema', () => {
   it('is refused, naming both versions, and is not modified', () => {
@@ -184,13 +164,8 @@ it("another program's database is refused and left alone", () => {
   onDatabase(db => assert.equal(db.prepare('SELECT count(*) FROM sqlite_schema').pluck().get(), 1))
 })
 
-/** Removes what schemas 10 to 12 added. */
+/** Removes what schemas 10 and 11 added. */
 const WITHOUT_LISTS = `
-  DROP TRIGGER actor_summaries_removed; DROP TRIGGER dead_letter_problem_removed;
-  DROP TABLE actor_time; DROP TABLE problem_member; DROP TABLE problem; DROP TABLE summary_backfill;
-  DROP TRIGGER dead_letter_blobs_released; DROP TABLE blob_hold; DROP TABLE blob_chunk; DROP TABLE blob;
-  DROP TABLE new_segment; DROP TABLE audit; DROP TABLE command_id;
-  DROP TRIGGER actor_chunks_replaced; DROP TRIGGER actor_chunks_removed; DROP TABLE record_chunk;
   DROP TRIGGER dead_letter_removed; DROP TABLE removed_entry; DROP TABLE segment_to_check; DROP TABLE history_base;
   ALTER TABLE segment DROP COLUMN kept_hash;
   DROP VIEW actors;

@@ -81,29 +81,27 @@ test('a damaged patch, or one without its base, is refused with its positions', 
   journal.close()
 })
 
-for (const allowsDowngrade of [false, true])
-  test(`entries and ended records are compressed ${allowsDowngrade ? 'only once the previous release cannot get the journal back' : 'and read back'}`, async t => {
-    const path = directory(t)
-    const open = () => openForTest(path, { downgradeTo: () => (allowsDowngrade ? 11 : 12) })
-    const text = 'again and '.repeat(500)
-    const [event, state] = [{ type: 'GO', text }, new Uint8Array(Buffer.from(text))]
-    const first = open()
-    await first.append(
-      new CommitMaker().make([{ address: 'order/1', event, record: { status: 'done', state } }]),
-    )
-    first.close()
-    const stored = 'SELECT bytes FROM segment_entries UNION ALL SELECT record FROM actor'
-    const values = onDatabase(path, db => db.prepare(stored).pluck().all() as Buffer[])
-    assert.deepEqual(
-      values.map(bytes => bytes.length > text.length),
-      [allowsDowngrade, allowsDowngrade],
-    )
-    assert.equal(readFileSync(join(path, 'journal.db')).includes(COMPRESSED_MARKER), !allowsDowngrade)
-    const second = open()
-    assert.deepEqual(second.read('order/1')?.record.state, state)
-    assert.deepEqual((second.entries('order/1', 0, 1)[0]!.command as { event: unknown }).event, event)
-    second.close()
-  })
+test('entries and ended records are compressed and read back', async t => {
+  const path = directory(t)
+  const text = 'again and '.repeat(500)
+  const [event, state] = [{ type: 'GO', text }, new Uint8Array(Buffer.from(text))]
+  const first = openForTest(path)
+  await first.append(
+    new CommitMaker().make([{ address: 'order/1', event, record: { status: 'done', state } }]),
+  )
+  first.close()
+  const stored = 'SELECT bytes FROM segment_entries UNION ALL SELECT record FROM actor'
+  const values = onDatabase(path, db => db.prepare(stored).pluck().all() as Buffer[])
+  assert.deepEqual(
+    values.map(bytes => bytes.length > text.length),
+    [false, false],
+  )
+  assert.ok(readFileSync(join(path, 'journal.db')).includes(COMPRESSED_MARKER))
+  const second = openForTest(path)
+  assert.deepEqual(second.read('order/1')?.record.state, state)
+  assert.deepEqual((second.entries('order/1', 0, 1)[0]!.command as { event: unknown }).event, event)
+  second.close()
+})
 
 test('the search of the tests of erasure finds compressed text, also in a deleted row', async t => {
   const path = directory(t)

@@ -21,12 +21,11 @@ suite('an in-process actor handle', () => {
     await using rt = await engineFixture([counter])
     const c = rt.actor(counter, 'c')
     const answers = await Promise.allSettled([1, 1, 2, 3].map(from => c.start({ from })))
-    const withOtherInput = 'AlreadyExists'
     assert.deepEqual(
       answers.map(one =>
         one.status === 'fulfilled' ? [one.value.created, one.value.snapshot.context.n] : one.reason.code,
       ),
-      [[true, 1], [false, 1], withOtherInput, withOtherInput],
+      [[true, 1], [false, 1], 'AlreadyExists', 'AlreadyExists'],
     )
   })
 
@@ -145,24 +144,24 @@ test('mutating the tags of a snapshot affects neither the actor nor lists', asyn
   for await (const { id } of rt.list(lamp, { tag: 'broken' })) assert.fail(id)
 })
 
-test('a timer step that throws rejects waitFor and output, but does not end subscriptions (deprecated names)', async () => {
+test('a delayed event whose step throws rejects waitFor and output, but does not end subscriptions', async () => {
   const alarm = defineMachine({ machine: alarmMachine, version: '1' })
   await using rt = await engineFixture([alarm])
   const one = rt.actor(alarm, 'one')
   await one.start(undefined)
   const followed: unknown[] = []
   one.subscribe(({ value }) => followed.push(value))
-  for (const type of ['AFTER', 'DELAYED'] as const) {
-    const waits = [one.waitFor('rung'), one.waitFor(({ value }) => value === 'rung'), one.output()]
-    const ended = Promise.allSettled(waits)
-    await one.send({ type })
-    await rt.advance(50)
-    for (const wait of await ended) {
-      assert.ok(wait.status === 'rejected')
-      assert.equal(wait.reason.code, 'StepFailed')
-      assert.match(wait.reason.cause.message, /no bell/)
-    }
-    await one.send({ type: 'RESET' })
+  const waits = [one.waitFor('rung'), one.waitFor(({ value }) => value === 'rung'), one.output()]
+  const ended = Promise.allSettled(waits)
+  const event = { type: 'RING' }
+  await rt.engine.service.submit({ kind: 'message', commandId: 'ring', target: one.id, event, delayMs: 10 })
+  await one.send({ type: 'DELAYED' })
+  await rt.advance(10)
+  for (const wait of await ended) {
+    assert.ok(wait.status === 'rejected')
+    assert.equal(wait.reason.code, 'StepFailed')
+    assert.match(wait.reason.cause.message, /no bell/)
   }
-  assert.deepEqual(followed, ['set', 'set', 'off', 'waiting', 'waiting', 'off'])
+  await one.send({ type: 'RESET' })
+  assert.deepEqual(followed.slice(-3), ['waiting', 'waiting', 'off'])
 })

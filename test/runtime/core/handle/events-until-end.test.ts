@@ -45,6 +45,14 @@ test('the signal ends the stream of a run that goes on', async () => {
   )
 })
 
+test("an 'until' other than 'done' is refused", async () => {
+  await using rt = await engineFixture([importing])
+  assert.throws(() => rt.actor(importing, 'i-1').events({ until: 'ended' as 'done' }), {
+    code: 'InvalidEvent',
+    message: /'until' to be 'done', found 'ended'/,
+  })
+})
+
 test('the stream of a child ends with the child', async () => {
   const parent = defineWorkflow({
     type: 'parent',

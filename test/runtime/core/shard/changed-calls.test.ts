@@ -41,8 +41,8 @@ for (const continuesAsNew of [false, true])
     assert.deepEqual(outside.done, ['bob'])
   })
 
-test('a retry does not give the key of a call to another, but a reset may run a corrected call', async t => {
-  const { handle, outside, retry } = await payoutWithList(t, ['bob', 'Cy'], {})
+test('a retry runs a corrected call under a new key', async t => {
+  const { handle, outside, retry } = await payoutWithList(t, ['bob', 'Cy'])
   assert.equal((await retry()).applied, 1)
   await handle.output()
   assert.deepEqual(outside.done, ['Cy', 'bob'])

@@ -23,8 +23,8 @@ async function logged(t: TestContext, actor: AnyDefinition) {
   return { rt, lines: (message: string) => all.filter(line => line.message === message) }
 }
 
-/** Under the new names a TypeError is a bug, which does not end a run. */
-function idOfCustomer(customer: unknown, names = DEPRECATED_NAMES): string {
+/** It throws a plain `Error`, since a `TypeError` is a bug, which does not end a run. */
+function idOfCustomer(customer: unknown): string {
   if (!customer) throw new Error('no customer')
   return (customer as { id: string }).id
 }
@@ -118,22 +118,6 @@ function catching(charge: ReturnType<typeof activity<unknown, unknown>>) {
     },
   })
 }
-
-test('a result that cannot be stored is logged although the workflow catches the error (deprecated names)', async t => {
-  class Money {}
-  const order = catching(
-    activity(async () => ({ total: new Money() }) as unknown),
-    DEPRECATED_NAMES,
-  )
-  const { rt, lines } = await logged(t, order)
-  await rt.actor(order, 'o').start()
-  assert.equal(await rt.actor(order, 'o').output(), 'caught')
-  await rt.advance(0)
-  const [line, ...more] = lines(FAILED)
-  assert.deepEqual([line!.actor, line!.retry, more], ['order/o', false, []])
-  assert.match(line!.error.stack!, /'charge' succeeded, but its result cannot be stored.*Money/s)
-  assert.match(JSON.stringify(entriesAt(rt, 'order/o').at(-1)), /its result cannot be stored/)
-})
 
 for (const [what, charge, retries] of [
   ['the last attempt', activity(declineCard, { retry: { attempts: 3 } }), [true, true, false]],

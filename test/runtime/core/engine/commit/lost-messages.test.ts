@@ -46,7 +46,6 @@ for (const [name, receiver, lost] of [
   ['an ended workflow', defineWorkflow(brief), TYPES],
   ["an ended workflow with 'ignore'", defineWorkflow({ ...brief, unhandled: 'ignore' }), TYPES],
   ["an ended workflow with 'record'", defineWorkflow({ ...brief, unhandled: 'record' }), []],
-  ['an ended workflow of the deprecated name', defineWorkflow(brief), []],
   ['a store without handlers', defineStore(store), TYPES],
   ["a store with 'ignore'", defineStore({ ...store, unhandled: 'ignore' }), []],
   ["a store with 'record'", defineStore({ ...store, unhandled: 'record' }), []],

@@ -51,7 +51,7 @@ for (const executor of [undefined, 'reference'] as const)
       )
     })
 
-    test('before its format, a step treats send as the releases did, and logs the lost event', () => {
+    test('the replay of an entry from before its format sends nothing', () => {
       const { logic } = sender[behavior]
       const formats = {
         mayUse: (format: number) => format < FORMAT_OF.sendsOfActions,
@@ -61,12 +61,11 @@ for (const executor of [undefined, 'reference'] as const)
       const { state } = logic.initial(undefined, context)
       const step = (type: string) => logic.step(state, { type: 'event', event: { type } }, context)
       assert.throws(() => step('enqueuing'), /is a reference: use sendTo/)
-      const { effects, logs } = step('spawned')
+      const { effects } = step('spawned')
       assert.deepEqual(
         effects.map(({ type }) => type),
         ['spawn'],
       )
-      assert.match(logs![0]!.message, /was not sent/)
     })
   })
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assertReplays, engineFixture, gate, historyOf, suspendedBy } from '#test/support/engine-fixture.js'
-import { type RecordedError, workerOf } from '#test/support/engine-worker.js'
+import { workerOf } from '#test/support/engine-worker.js'
 
 type Worker = ReturnType<typeof workerOf>
 
@@ -75,16 +75,8 @@ suite('an activity that throws', () => {
       assert.equal(calls.length, 1)
     })
 
-  test(`a non-error value synchronously fails with that value${''}`, async () => {
-    const thrown: [unknown, RecordedError][] = [
-      ['a string', { name: 'Error', message: 'a string' }],
-      [undefined, { name: 'Error', message: 'undefined' }],
-      [
-        { code: 42, message: 'an object' },
-        { name: 'Error', message: 'an object', code: '42' },
-      ],
-    ]
-    for (const [what, seen] of thrown) {
+  test('a non-error value synchronously fails with that value', async () => {
+    for (const what of ['a string', undefined, { code: 42, message: 'an object' }]) {
       const worker = workerOf(
         () => {
           throw what
@@ -201,15 +193,15 @@ suite('the result of an activity', () => {
     ['a WeakMap', new WeakMap(), /WeakMap/],
   ]
   for (const [what, value, says] of bad)
-    test(`is ${what}: ${'keeping it is a bug'}, without a retry`, async () => {
-      const { value: state, error, calls, bug } = await outcomeOf(workerOf(async () => value, {}))
+    test(`is ${what}: keeping it is a bug, without a retry`, async () => {
+      const { value: state, error, calls, bug } = await outcomeOf(workerOf(async () => value))
       assert.deepEqual([state, error], ['working', undefined])
       assert.match(bug ?? '', says)
       assert.equal(calls.length, 1)
     })
 
   test('is too large: the error names the actor, the size and the limit', async () => {
-    const { value, error, calls, bug } = await outcomeOf(workerOf(async () => 'x'.repeat(524_289), {}))
+    const { value, error, calls, bug } = await outcomeOf(workerOf(async () => 'x'.repeat(524_289)))
     assert.deepEqual([value, error], ['working', undefined])
     assert.match(bug ?? '', /\d+ bytes, at most 524288/)
     assert.equal(calls.length, 1)

@@ -52,8 +52,8 @@ class Bank {
   }
 }
 
-function payout(bank: Bank, options: ActivityOptions = {}, define = defineWorkflow) {
-  return define({
+function payout(bank: Bank, options: ActivityOptions = {}) {
+  return defineWorkflow({
     type: 'payout',
     version: '1',
     actors: { pay: activity(bank.pay, options) },
@@ -386,21 +386,20 @@ suite('pauseAfterMs', () => {
 })
 
 suite('settle', () => {
-  for (const define of [defineWorkflow, workflow])
-    test(`refuses a result on which the code throws, and audits the right one (${define.name})`, async t => {
-      const { api, actor, states } = await started(t, payout(new Bank(), {}, define))
-      await assert.rejects(
-        actor.settle('pay', { as: 'done', reason }),
-        /throws on that outcome: .*reading 'id'/,
-      )
-      assert.equal(await states(), 'waiting')
-      await actor.settle('pay', DONE)
-      assert.equal(await actor.output(), 'by hand')
-      assert.deepEqual(
-        (await api.audit({})).map(row => [row.operation, row.detail, row.reason]),
-        [['settle', 'done: pay', reason]],
-      )
-    })
+  test('refuses a result on which the code throws, and audits the right one', async t => {
+    const { api, actor, states } = await started(t, payout(new Bank()))
+    await assert.rejects(
+      actor.settle('pay', { as: 'done', reason }),
+      /throws on that outcome: .*reading 'id'/,
+    )
+    assert.equal(await states(), 'waiting')
+    await actor.settle('pay', DONE)
+    assert.equal(await actor.output(), 'by hand')
+    assert.deepEqual(
+      (await api.audit({})).map(row => [row.operation, row.detail, row.reason]),
+      [['settle', 'done: pay', reason]],
+    )
+  })
 
   test('as failed throws into the code, and a repeat leaves the next call of a loop alone', async t => {
     const bank = new Bank()
@@ -550,12 +549,6 @@ suite('settle', () => {
     assert.match(reports[0]!.error.message, /thrown on the settled outcome/)
     await actor.settle('pay', DONE)
     assert.equal(await actor.output(), 'by hand')
-  })
-
-  test('is unavailable while a member reads only format 7', async t => {
-    const { rt, actor } = await started(t, payout(new Bank()))
-    t.mock.getter(rt.engine.shard.host, 'format', () => 7)
-    await assert.rejects(actor.settle('pay', DONE), { code: 'Unavailable', message: /until all members/ })
   })
 
   test('has its result redacted like that of an attempt', async t => {

@@ -1,8 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import { assign, setup } from 'xstate'
-import { activity, defineMachine, each } from '#runtime/index.js'
 import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { assertReplays, engineFixture, suspendedBy } from '#test/support/engine-fixture.js'
 import { workerOf } from '#test/support/engine-worker.js'
@@ -29,12 +27,8 @@ async function deathsOf(rt: VirtualTimeRuntime): Promise<number> {
 }
 
 suite('an activity that crashes its process', () => {
-  for (const [innocents, deathsMax] of [
-    [0, 5],
-    [5, 5],
-    [40, 7],
-  ] as const)
-    test(`${'suspends its actor'}, while the ${innocents} that ran beside it continue`, async () => {
+  for (const innocents of [0, 5, 40])
+    test(`suspends its actor, while the ${innocents} that ran beside it continue`, async () => {
       let begun: string[] = []
       const worker = workerOf(
         ({ input }) => {
@@ -51,7 +45,7 @@ suite('an activity that crashes its process', () => {
       await Promise.all(keys.map(name => rt.actor(worker, name).start({ arg: name })))
       await rt.actor(worker, 'v').start({ arg: 'deadly' })
       const deaths = await deathsOf(rt)
-      assert.ok(deaths === 10, `given up after ${deaths} deaths`)
+      assert.equal(deaths, 10)
       const { value, context } = (await rt.actor(worker, 'v').getSnapshot())!
       assert.deepEqual([value, context.error?.code], ['working', undefined])
       assert.notEqual(suspendedBy(rt, 'worker/v'), undefined)
@@ -59,41 +53,6 @@ suite('an activity that crashes its process', () => {
       for (const name of keys) assert.equal((await rt.actor(worker, name).getSnapshot())?.value, 'working')
       assertReplays(rt)
     })
-
-  test('as an item of each() fails alone: the other items have their results (deprecated names)', async () => {
-    const item = activity<number, number>(({ input }) => (input === 3 ? kill(rt) : Promise.resolve(input)))
-    const list = defineMachine({
-      version: '1',
-      machine: setup({
-        types: { context: {} as { results: PromiseSettledResult<number>[] } },
-        actors: { all: each(item, { concurrency: 4 }) },
-      }).createMachine({
-        id: 'list',
-        context: { results: [] },
-        initial: 'working',
-        states: {
-          working: {
-            invoke: {
-              src: 'all',
-              input: [1, 2, 3, 4, 5, 6],
-              onDone: { target: 'done', actions: assign({ results: ({ event }) => event.output }) },
-            },
-          },
-          done: {},
-        },
-      }),
-    })
-    await using rt = await engineFixture([list])
-    await rt.actor(list, 'l').start(undefined)
-    const deaths = await deathsOf(rt)
-    assert.ok(deaths <= 5, `given up after ${deaths} deaths`)
-    const { results } = (await rt.actor(list, 'l').getSnapshot())!.context
-    assert.deepEqual(
-      results.map(one => (one.status === 'fulfilled' ? one.value : one.reason.code)),
-      [1, 2, 'Poisonous', 4, 5, 6],
-    )
-    assertReplays(rt)
-  })
 
   test('is not confused with a suspect that survives its trial before each crash', async () => {
     const worker = workerOf(hang, { attemptMs: 600_000 })

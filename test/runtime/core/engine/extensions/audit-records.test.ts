@@ -2,15 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { AuditView } from '#actors/contract/audit.js'
 import type { VerbName } from '#actors/contract/contract.js'
-import { limits } from '#actors/limits/limits.js'
 import { debtText } from '#actors/model/debt.js'
-import { groupByHook } from '#runtime/core/engine/commit/extension.js'
-import { durableState, OpenCommit } from '#runtime/core/engine/commit/open-commit.js'
-import { Stepper } from '#runtime/core/engine/commit/stepper.js'
-import { auditLog } from '#runtime/core/engine/extensions/audit-records.js'
-import { Bindings } from '#runtime/core/engine/step/bindings.js'
 import { note, payment, plantedRuntime, requestFor, sampleInput } from '#test/support/contract-requests.js'
-import { MemoryJournal } from '#test/support/memory-journal.js'
 import { filesWith } from '#test/support/stored-text.js'
 
 test('the audit log', async t => {
@@ -93,27 +86,4 @@ test('the audit log', async t => {
     ])
     assert.deepEqual([filesWith(path, 'secret-key'), filesWith(path, 'secret-reason')], [[], []])
   })
-})
-
-test('neither callers nor records are written while a member reads only format 4', () => {
-  const written = (format: number) => {
-    const bindings = new Bindings([note])
-    const base = { position: 0, pending: [], state: durableState(new MemoryJournal(), () => undefined) }
-    const stepper = new Stepper(
-      new OpenCommit({ bindings, limits }, base, 1, format),
-      groupByHook([auditLog]),
-    )
-    const envelope = { target: 'note/n', caller: { name: 'ann', via: 'http' } } as const
-    stepper.take({ ...envelope, kind: 'start', commandId: 'a', input: undefined })
-    stepper.take({
-      ...envelope,
-      kind: 'operator',
-      commandId: 'b',
-      order: { type: 'terminate', reason: 'why' },
-    })
-    const { entries, audit } = stepper.open.toCommit()
-    return [entries.map(({ command }) => command.caller?.name), audit?.length]
-  }
-  assert.deepEqual(written(4), [[undefined, undefined], undefined])
-  assert.deepEqual(written(5), [['ann', 'ann'], 2])
 })

@@ -332,43 +332,42 @@ test('the deploy that fixes a suspended actor does not fire its deadline before 
   assertReplays(rt)
 })
 
-for (const [name, define] of Object.entries({ defineWorkflow, workflow }))
-  for (const options of [{}, { concurrency: 1 }])
-    test(`no attempt begins while a due timer waits, and others go on: ${name} with ${JSON.stringify(options)}`, async t => {
-      let isDown = true
-      const charged: string[] = []
-      const charge = activity(
-        async ({ input }: { input: string }) => {
-          if (isDown) throw new Error('503')
-          charged.push(input)
-        },
-        { ...options, overallMs: '1d' },
-      )
-      const order = define({
-        type: 'order',
-        version: '1',
-        types,
-        actors: { charge },
-        *run({ charge, receive, all, key }) {
-          function* confirmation() {
-            if (!(yield* receive('PAID', { timeoutMs: HOUR_MS }))) throw new Error('expired')
-          }
-          yield* all([charge(key), confirmation()])
-        },
-      })
-      const { rt, report, stored } = await fixture(t, [order])
-      for (const key of ['expired', 'confirmed']) await rt.actor(order, key).start()
-      await rt.advance(0)
-      isDown = false
-      await crashFor(rt, 2 * HOUR_MS)
-      await rt.actor(order, 'new').start()
-      await rt.advance(5_000)
-      assert.deepEqual(charged, ['new'])
-      await stored('order/confirmed', 1)
-      await report('read')
-      await rt.advance(5_000)
-      assert.deepEqual(charged, ['new', 'confirmed'])
+for (const options of [{}, { concurrency: 1 }])
+  test(`no attempt begins while a due timer waits, and others go on: ${JSON.stringify(options)}`, async t => {
+    let isDown = true
+    const charged: string[] = []
+    const charge = activity(
+      async ({ input }: { input: string }) => {
+        if (isDown) throw new Error('503')
+        charged.push(input)
+      },
+      { ...options, overallMs: '1d' },
+    )
+    const order = defineWorkflow({
+      type: 'order',
+      version: '1',
+      types,
+      actors: { charge },
+      *run({ charge, receive, all, key }) {
+        function* confirmation() {
+          if (!(yield* receive('PAID', { timeoutMs: HOUR_MS }))) throw new Error('expired')
+        }
+        yield* all([charge(key), confirmation()])
+      },
     })
+    const { rt, report, stored } = await fixture(t, [order])
+    for (const key of ['expired', 'confirmed']) await rt.actor(order, key).start()
+    await rt.advance(0)
+    isDown = false
+    await crashFor(rt, 2 * HOUR_MS)
+    await rt.actor(order, 'new').start()
+    await rt.advance(5_000)
+    assert.deepEqual(charged, ['new'])
+    await stored('order/confirmed', 1)
+    await report('read')
+    await rt.advance(5_000)
+    assert.deepEqual(charged, ['new', 'confirmed'])
+  })
 
 test('a late event that resumes a fixed actor still loses', async t => {
   const { rt, report, stored, bidsOf } = await fixture(t)

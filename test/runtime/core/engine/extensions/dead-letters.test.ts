@@ -22,12 +22,11 @@ const work = () => {
 
 const machine = setup({
   types: {
-    context: {} as { n: number; got: unknown },
-    events: {} as { type: 'GO' } | { type: 'WAIT' },
+    context: {} as { n: number },
+    events: {} as { type: 'GO' },
   },
 }).createMachine({
-  context: { n: 0, got: undefined },
-  initial: 'idle',
+  context: { n: 0 },
   on: {
     GO: {
       actions: assign({
@@ -38,24 +37,8 @@ const machine = setup({
       }),
     },
   },
-  states: {
-    idle: { on: { WAIT: 'waiting' } },
-    waiting: {
-      after: {
-        1000: {
-          target: 'idle',
-          actions: assign({
-            got: () => {
-              work()
-              return 'rang'
-            },
-          }),
-        },
-      },
-    },
-  },
 })
-const fragileUnder = defineMachine({ type: 'fragile', machine, unhandled: 'ignore' })
+const fragile = defineMachine({ type: 'fragile', machine, unhandled: 'ignore' })
 
 const late = defineMachine({
   type: 'late',
@@ -77,25 +60,17 @@ const sender = defineMachine({
   }),
 })
 
-/** Waits for an ask or for a child, and continues without it if it fails. */
-const dependentUnder = defineMachine({
+/** Waits for an ask, and continues without it if it fails. */
+const dependent = defineMachine({
   type: 'dependent',
   machine: setup({
     actors: {
       question: asks<{ type: 'ADD' }, number>('late', 'n'),
-      child: setup({
-        types: { context: {} as { n: number } },
-      }).createMachine({
-        context: () => {
-          work()
-          return { n: 1 }
-        },
-      }),
     },
   }).createMachine({
     initial: 'idle',
     states: {
-      idle: { on: { ASK: 'asking', BEAR: 'bearing' } },
+      idle: { on: { ASK: 'asking' } },
       asking: {
         invoke: {
           src: 'question',
@@ -104,7 +79,6 @@ const dependentUnder = defineMachine({
           onError: 'resigned',
         },
       },
-      bearing: { invoke: { id: 'child', src: 'child', onDone: 'content', onError: 'resigned' } },
       content: {},
       resigned: {},
     },
@@ -113,16 +87,15 @@ const dependentUnder = defineMachine({
 
 async function fixture() {
   fixed = false
-  return engineFixture([fragileUnder, late, sender, dependentUnder])
+  return engineFixture([fragile, late, sender, dependent])
 }
 
 const GO = { kind: 'message', commandId: 'go', target: 'fragile/a', event: { type: 'GO' } } as const
 const START = { kind: 'start', commandId: 'start', target: 'late/x', input: 7 } as const
 
-/** Under the new names, a failed command is kept only if no sender waits for the error. */
+/** A failed command is kept only if no sender waits for the error. */
 async function fail(rt: VirtualTimeRuntime, command: typeof GO | typeof START) {
   await assert.rejects(rt.engine.service.submit(command), StepFailedError)
-
   assert.deepEqual(deadLetters(rt), [])
   rt.engine.shard.host.submit(command)
   await rt.advance(0)
@@ -139,7 +112,7 @@ const only = (rt: VirtualTimeRuntime) => {
 suite('a redriven dead letter', () => {
   test('is stepped again and removed: a second redrive does not find it', async () => {
     await using rt = await fixture()
-    const one = rt.actor(fragileUnder, 'a')
+    const one = rt.actor(fragile, 'a')
     await one.start(undefined)
     await fail(rt, GO)
     const letter = only(rt)
@@ -155,7 +128,12 @@ suite('a redriven dead letter', () => {
     assert.equal((await one.getSnapshot())?.context.n, 1)
     assert.deepEqual(
       entriesAt(rt, 'fragile/a').map(({ command, outcome }) => [command.redriven, outcome]),
-      [[undefined, 'applied'], [undefined, 'failed'], ...[[undefined, 'failed']], [letter, 'applied']],
+      [
+        [undefined, 'applied'],
+        [undefined, 'failed'],
+        [undefined, 'failed'],
+        [letter, 'applied'],
+      ],
     )
     assertReplays(rt)
     await crashFor(rt, 10)
@@ -165,7 +143,7 @@ suite('a redriven dead letter', () => {
 
   test('that fails again becomes a new letter, which refers to the old one', async () => {
     await using rt = await fixture()
-    const one = rt.actor(fragileUnder, 'a')
+    const one = rt.actor(fragile, 'a')
     await one.start(undefined)
     await fail(rt, GO)
     const first = only(rt)
@@ -181,7 +159,7 @@ suite('a redriven dead letter', () => {
 
   test('is applied only once when redriven twice concurrently', async () => {
     await using rt = await fixture()
-    const one = rt.actor(fragileUnder, 'a')
+    const one = rt.actor(fragile, 'a')
     await one.start(undefined)
     await fail(rt, GO)
     const letter = only(rt)
@@ -191,26 +169,25 @@ suite('a redriven dead letter', () => {
     assert.equal((await one.getSnapshot())?.context.n, 1)
   })
 
-  test('of a timer fires the timer, however late (deprecated names)', async () => {
-    await using rt = await fixture(DEPRECATED_NAMES)
-    const one = rt.actor(fragileUnder(DEPRECATED_NAMES), 'a')
+  test('of a timer fires the timer, however late', async () => {
+    await using rt = await fixture()
+    const one = rt.actor(fragile, 'a')
     await one.start(undefined)
-    await one.send({ type: 'WAIT' })
+    await rt.engine.service.submit({ ...GO, delayMs: 1_000 })
     await rt.advance(1_000)
     assert.equal(deadLetters(rt)[0]?.command.kind, 'timer')
     await rt.advance(5_000)
     fixed = true
     await settle(rt, { type: 'redrive', letter: only(rt) })
-    const { value, context } = (await one.getSnapshot())!
-    assert.deepEqual([value, context.got], ['idle', 'rang'])
+    assert.equal((await one.getSnapshot())?.context.n, 1)
     assertReplays(rt)
   })
 
-  test('that its actor no longer waits for is removed and reported as not handled (deprecated names)', async () => {
-    await using rt = await fixture(DEPRECATED_NAMES)
-    const one = rt.actor(fragileUnder(DEPRECATED_NAMES), 'a')
+  test('that its actor no longer waits for is removed and reported as not handled', async () => {
+    await using rt = await fixture()
+    const one = rt.actor(fragile, 'a')
     await one.start(undefined)
-    await one.send({ type: 'WAIT' })
+    await rt.engine.service.submit({ ...GO, delayMs: 1_000 })
     await rt.advance(1_000)
     const letter = only(rt)
     await one.terminate('enough')
@@ -221,28 +198,24 @@ suite('a redriven dead letter', () => {
   })
 })
 
-for (const [event, about] of [
-  ['ASK', 'an ask'],
-  ['BEAR', "a child's start"],
-] as const)
-  test(`redriving ${about} does nothing once the invoking actor has stopped waiting (deprecated names)`, async () => {
-    await using rt = await fixture(DEPRECATED_NAMES)
-    const one = rt.actor(dependentUnder(DEPRECATED_NAMES), 'd')
-    await one.start(undefined)
-    await one.send({ type: event })
-    await rt.advance(0)
-    assert.equal((await one.getSnapshot())?.value, 'resigned')
-    const letter = only(rt)
-    fixed = true
-    assert.equal((await settle(rt, { type: 'redrive', letter })).handled, false)
-    await rt.advance(0)
-    assert.deepEqual(deadLetters(rt), [])
-    assert.deepEqual(
-      rt.engine.shard.journal.list({ limit: 10 }).map(({ address }) => address),
-      ['dependent/d'],
-    )
-    assertReplays(rt)
-  })
+test('redriving an ask does nothing once the asking actor has stopped waiting', async () => {
+  await using rt = await fixture()
+  const one = rt.actor(dependent, 'd')
+  await one.start(undefined)
+  await one.send({ type: 'ASK' })
+  await rt.advance(0)
+  assert.equal((await one.getSnapshot())?.value, 'resigned')
+  const letter = only(rt)
+  fixed = true
+  assert.equal((await settle(rt, { type: 'redrive', letter })).handled, false)
+  await rt.advance(0)
+  assert.deepEqual(deadLetters(rt), [])
+  assert.deepEqual(
+    rt.engine.shard.journal.list({ limit: 10 }).map(({ address }) => address),
+    ['dependent/d'],
+  )
+  assertReplays(rt)
+})
 
 suite('the dead letter of an actor whose creation failed', () => {
   test('creates the actor when it is redriven', async () => {

@@ -8,8 +8,7 @@ import { limits } from '#actors/limits/limits.js'
 import { openJournal } from '#journal/index.js'
 import { SystemClock } from '#runtime/core/util/system-clock.js'
 import { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
-import type { AnyDefinition } from '#runtime/index.js'
-import { defineMachine } from '#runtime/index.js'
+import { type AnyDefinition, defineMachine } from '#runtime/index.js'
 import { createRuntime } from '#test/support/runtime-here.js'
 
 const child = setup({}).createMachine({
@@ -34,7 +33,7 @@ test('a pending command survives a runtime that lacks the version of its actor',
   t.after(() => rmSync(path, { recursive: true, force: true }))
   const warnings: string[] = []
   const logger = { warn: (_: object, message: string) => warnings.push(message), error: () => {} }
-  const first = version('1', [])
+  const first = version('1')
   const killed = new EmbeddedRuntime({
     actors: [first],
     clock: new SystemClock(),
@@ -51,7 +50,7 @@ test('a pending command survives a runtime that lacks the version of its actor',
   assert.equal(killed.shard.journal.pending().length, 1)
   killed.shard.journal.close()
 
-  const second = version('2', [])
+  const second = version('2')
   const without = await createRuntime({ actors: [second], path, logger })
   await without.actor(second, 'another').ask({ type: 'GO' }, { until: s => s.value === 'told' })
   await without.stop()

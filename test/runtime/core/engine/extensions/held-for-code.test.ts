@@ -4,7 +4,6 @@ import { type TestContext, test } from 'node:test'
 import { createMachine } from 'xstate'
 import { limits } from '#actors/limits/limits.js'
 import type { Command } from '#actors/model/command.js'
-import { CURRENT_FORMAT, FORMAT_OF } from '#actors/model/formats.js'
 import type { CommandOutcome } from '#actors/ports/inbox.js'
 import { Followers } from '#runtime/core/engine/dispatch/followers.js'
 import { MemoryInbox } from '#runtime/core/engine/inbox/command-sources.js'
@@ -21,7 +20,7 @@ const first = defineMachine({ machine, version: '1' })
 const second = defineMachine({ machine, version: '2', previous: [first] })
 const third = defineMachine({ machine, version: '3', previous: [first] })
 
-async function heldStart(t: TestContext, format = CURRENT_FORMAT) {
+async function heldStart(t: TestContext) {
   const journal = new MemoryJournal()
   const clock = new VirtualClock(0, { soon: setImmediate })
   const inbox = new MemoryInbox(limits)
@@ -40,7 +39,6 @@ async function heldStart(t: TestContext, format = CURRENT_FORMAT) {
       logger: { warn() {}, error() {} },
       followers: new Followers(error => assert.fail(String(error))),
       wasKilled: false,
-      format: () => format,
       deploy: {
         isUnderWay: hasSeenSecond,
         isAnnounced: () => hasSeenSecond,
@@ -76,7 +74,7 @@ async function heldStart(t: TestContext, format = CURRENT_FORMAT) {
     takeOver(owner, true)
     return offer({ ...start('ended'), commandId: 'again', callerVersion: '2' })
   }
-  return { journal, clock, versionUnder, startTwice }
+  return { clock, versionUnder, startTwice }
 }
 
 test('a held start goes on waiting under another old owner, until its version comes', async t => {
@@ -96,11 +94,6 @@ test('a held start uses the old version once it has waited for deployWaitMsMax',
 test('a held start does not wait for a version that a later deploy has replaced', async t => {
   const { versionUnder } = await heldStart(t)
   assert.equal(await versionUnder(third), '3')
-})
-
-test('in an earlier format, a held start names only its type and version', async t => {
-  const { journal } = await heldStart(t, FORMAT_OF.heldStarts - 1)
-  assert.deepEqual(journal.deadLetters(undefined, 1)[0]?.heldFor, { type: 'parcel', version: '2' })
 })
 
 const ending = createMachine({ id: 'parcel', initial: 'delivered', states: { delivered: { type: 'final' } } })

@@ -167,8 +167,8 @@ suite('timers', () => {
     assert.equal(await rt.actor(bell, 'other').getSnapshot(), undefined)
   })
 
-  test(`whose step throws ${'suspend the actor, whose later timers wait'}`, async () => {
-    const { rt, b, rung } = await bellFixture({})
+  test('whose step throws suspend the actor, whose later timers wait', async () => {
+    const { rt, b, rung } = await bellFixture()
     await using _ = rt
     await b.send({ type: 'BREAK_LATER', ms: 100 })
     await b.send({ type: 'SET', ms: 200, what: 'fine' })

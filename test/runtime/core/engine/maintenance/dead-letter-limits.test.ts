@@ -25,17 +25,10 @@ const fail = {
     throw new RangeError('no')
   }),
 }
-const failingUnder = defineMachine({
+const failing = defineMachine({
   type: 'failing',
   create: () => undefined,
-  machine: createMachine({
-    initial: 'idle',
-    on: { FAIL: fail },
-    states: {
-      idle: { on: { WAIT: 'waiting' } },
-      waiting: { after: { 1000: fail }, on: { LEAVE: 'idle' } },
-    },
-  }),
+  machine: createMachine({ on: { FAIL: fail } }),
 })
 
 async function fixture(t: TestContext, limits: Partial<Limits>) {
@@ -45,12 +38,12 @@ async function fixture(t: TestContext, limits: Partial<Limits>) {
     logged[message.includes('dropped') ? 'dropped' : 'made'] += causes.RangeError
     logged.lines++
   }
-  const runtime = await engineFixture([failingUnder], limits, {
+  const runtime = await engineFixture([failing], limits, {
     warn,
     error: (_, message) => assert.fail(message),
   })
   t.after(() => runtime.stop())
-  const actor = runtime.actor(failingUnder, 'a')
+  const actor = runtime.actor(failing, 'a')
   let sent = 0
   const send = async (count: number, text = '') => {
     const events = Array.from({ length: count }, () => ({ type: 'FAIL', n: ++sent, text }))
@@ -92,21 +85,28 @@ test('a letter is dropped after 30 days, although nothing else happens', async t
   assert.deepEqual(kept(), [2])
 })
 
-test('a failed timer stays as long as its actor waits for it (deprecated names)', async t => {
-  const { runtime, actor, send, kept } = await fixture(t, { deadLettersMax: 1 }, DEPRECATED_NAMES)
-  await actor.send({ type: 'WAIT' })
+test('a failed timer stays as long as its actor waits for it', async t => {
+  const { runtime, actor, send, kept } = await fixture(t, { deadLettersMax: 1 })
+  const event = { type: 'FAIL' }
+  await runtime.engine.service.submit({
+    kind: 'message',
+    commandId: 'later',
+    target: actor.id,
+    event,
+    delayMs: 1000,
+  })
   await runtime.advance(1000)
   await send(3)
   assert.deepEqual(kept(), ['timer', 3])
   await runtime.advance(100 * DAY_MS)
   assert.deepEqual(kept(), ['timer'])
-  await actor.send({ type: 'LEAVE' })
+  await actor.terminate('enough')
   await runtime.advance(30 * DAY_MS)
   assert.deepEqual(kept(), [])
 })
 
-test('letters of a release without limits stay for 30 days after the upgrade (deprecated names)', async t => {
-  const { runtime, send, kept } = await fixture(t, { deadLettersMax: 2 }, DEPRECATED_NAMES)
+test('letters of a release without limits stay for 30 days after the upgrade', async t => {
+  const { runtime, send, kept } = await fixture(t, { deadLettersMax: 2 })
   await send(2)
   runtime.engine.shard.host.kill()
   const db = new Database(join(runtime.directory, 'journal.db'))
@@ -160,12 +160,10 @@ slowTest('many letters stay, a start reads few of them, and all expire', async t
 })
 
 test('doctor warns a week before a letter is dropped, also from the files alone', async t => {
-  const { runtime, actor, send } = await fixture(t, { deadLetterAgeMsMax: 10 * DAY_MS })
+  const { runtime, send } = await fixture(t, { deadLetterAgeMsMax: 10 * DAY_MS })
   const { service } = runtime.engine
   const warnings = async () =>
     (await service.api.doctor()).filter(({ about }) => about === 'old dead letters')
-  // Its letter is awaited, and so is not dropped. Under the new names a failed timer leaves no letter.
-
   await runtime.advance(DAY_MS)
   await send(1)
   const expiresAt = service.clock.now() + 10 * DAY_MS

@@ -6,7 +6,6 @@ import type { Limits } from '#actors/limits/limits.js'
 import type { ActorEvent } from '#actors/model/command.js'
 import {
   type AnyDefinition,
-  defineMachine,
   defineStore,
   defineWorkflow,
   NonRetryableError,
@@ -316,7 +315,6 @@ test("with onBug: 'wait', only a bug on an event without a waiting sender suspen
     onBug: 'wait' as const,
     store: { context: { all: [] as number[] }, on: { SALE } },
   }
-  assert.throws(() => defineMachine(options), /defineActor takes no 'onBug'/)
   assert.throws(() => defineStore({ ...options, onBug: 'stop' as 'wait' }), /expected 'wait'/)
   const { rt, actor, store, queued, letters } = await setUp(t, defineStore(options))
   await assert.rejects(actor.send({ type: 'SALE', n: 2 }), { code: 'StepFailed' })

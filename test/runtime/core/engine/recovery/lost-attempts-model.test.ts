@@ -49,20 +49,10 @@ function jobOf(id: string, options: Parameters<typeof activity>[1]) {
 
 const bindings = new Bindings([
   jobOf('patient', { retry: { attempts: 9 } }),
-  jobOf('older', { retry: { attempts: 9 } }, DEPRECATED_NAMES),
   jobOf('hasty', { retry: { attempts: 2 } }),
   jobOf('single', { once: true }),
 ])
-const ADDRESSES = [
-  'hasty/1',
-  'hasty/2',
-  'older/1',
-  'patient/1',
-  'patient/2',
-  'patient/3',
-  'single/1',
-  'single/2',
-]
+const ADDRESSES = ['hasty/1', 'hasty/2', 'patient/1', 'patient/2', 'patient/3', 'single/1', 'single/2']
 const limits = limitsWith({ dueActorsPageMax: 3, lossesMax: 3 })
 
 /** A shard and its actors, reduced to what counting lost attempts needs. */

@@ -19,22 +19,21 @@ function orderWith({ timeoutMs = 1_000, note = 'a', first = 'opened', last = 'cl
   })
 }
 
-test('a changed timeout is no difference, and hides none', async t => {
+test('an edit with which the recorded steps still replay is a difference only for the strict check', async t => {
   const site = new Deploys(t)
   await site.deploy(orderWith({}))
   await site.send('expired')
   await site.runtime.advance('1h')
   await site.send('paid', 'PAY')
   await site.send('waiting')
-  const differing = (edit: Parameters<typeof orderWith>[0]) =>
-    site
-      .differences(orderWith(edit))
-      .map(line => line.split(/[/:]/)[1])
-      .sort()
-  for (const timeoutMs of [500, 5_000]) assert.deepEqual(differing({ timeoutMs }), [])
-  assert.deepEqual(differing({ note: 'b' }), ['expired', 'paid', 'waiting'])
-  assert.deepEqual(differing({ timeoutMs: 5_000, last: 'other' }), ['expired', 'paid'])
-  assert.ok(differing({ first: 'other' }).includes('waiting'))
+  for (const edit of [{ timeoutMs: 500 }, { note: 'b' }, { first: 'other' }, { last: 'other' }]) {
+    const { differences, replayedDifferently } = site.strict(orderWith(edit))
+    assert.deepEqual(differences, [])
+    assert.deepEqual(
+      replayedDifferently.map(({ actor }) => actor),
+      ['order/expired', 'order/paid', ...('last' in edit ? [] : ['order/waiting'])],
+    )
+  }
 })
 
 test('the sampler finds a value that is not replayed, also in a run that has ended', async t => {

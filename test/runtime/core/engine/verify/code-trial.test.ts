@@ -4,7 +4,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { setup } from 'xstate'
-import { PerdureError } from '#actors/errors/errors.js'
 import { Bindings } from '#runtime/core/engine/step/bindings.js'
 import { assertRunsReplay, type RunOwner } from '#runtime/core/engine/verify/code-trial.js'
 import { SystemClock } from '#runtime/core/util/system-clock.js'
@@ -49,20 +48,13 @@ function directory(t: TestContext) {
 }
 
 /** Tries the code on a runtime, as a takeover does, and counts the requests. */
-async function tryOn(
-  runtime: Runtime,
-  one: AnyDefinition,
-  lacking: readonly string[] = [],
-  onRun = () => {},
-): Promise<number> {
+async function tryOn(runtime: Runtime, one: AnyDefinition, onRun = () => {}): Promise<number> {
   let requests = 0
   const owner = new Proxy((runtime as EmbeddedRuntime).api, {
     get: (api, verb: 'list') => (input: object) => {
       requests++
       if (String(verb) === 'waitingRun') onRun()
-      return lacking.includes(verb)
-        ? Promise.reject(new PerdureError('NotFound', 'no route'))
-        : api[verb](input)
+      return api[verb](input)
     },
   }) as RunOwner
   const logger = { warn: (_: object, message: string) => assert.fail(message), error() {} }
@@ -146,40 +138,24 @@ function shopWith(child: AnyDefinition) {
   return defineMachine({ machine, version: '1' })
 }
 
-for (const lacking of [[], ['waitingRun'], ['waitingRun', 'states', 'timeline']])
-  test(`workflows below a machine, and long runs, are tried; the owner lacks [${lacking}]`, async t => {
-    const { start } = directory(t)
-    const shop = shopWith(parcelWith(['charge']).parcel)
-    const long = parcelWith(Array(200).fill('charge')).parcel
-    const runtime = await start(shop, { actors: [shop, long] })
-    await runtime.actor(shop, 's').start(undefined as never)
-    await startParcels(runtime, long, ['long'])
-    const { api } = runtime as EmbeddedRuntime
-    for (const address of ['shop/s/all/0', 'shop/s/all/1'])
-      await until(async () => (await api.get({ address }))?.tags[0])
-
-    await tryOn(runtime, shopWith(parcelWith(['charge'], ['mail']).parcel), lacking)
-    await tryOn(runtime, parcelWith(Array(200).fill('charge')).parcel, lacking)
-    await assert.rejects(
-      tryOn(runtime, shopWith(parcelWith(['mail']).parcel), lacking),
-      /shop\/s\/all\/0, shop\/s\/all\/1: /,
-    )
-    await assert.rejects(
-      tryOn(runtime, parcelWith(Array(199).fill('charge')).parcel, lacking),
-      /parcel\/long: /,
-    )
-  })
-
-test('an owner of an earlier release shows by its timeline which runs were broken before', async t => {
+test('workflows below a machine, and long runs, are tried', async t => {
   const { start } = directory(t)
-  const [first, second] = [parcelWith(['charge']).parcel, parcelWith(['mail', 'charge']).parcel]
-  const old = await start(first)
-  await startParcels(old, first, ['a'])
-  await old.stop()
-  const runtime = await start(second)
-  await startParcels(runtime, second, ['b'])
-  await tryOn(runtime, parcelWith(['mail', 'charge']).parcel, ['waitingRun'])
-  await assert.rejects(tryOn(runtime, parcelWith([]).parcel, ['waitingRun']), /\nparcel\/b: /)
+  const shop = shopWith(parcelWith(['charge']).parcel)
+  const long = parcelWith(Array(200).fill('charge')).parcel
+  const runtime = await start(shop, { actors: [shop, long] })
+  await runtime.actor(shop, 's').start(undefined as never)
+  await startParcels(runtime, long, ['long'])
+  const { api } = runtime as EmbeddedRuntime
+  for (const address of ['shop/s/all/0', 'shop/s/all/1'])
+    await until(async () => (await api.get({ address }))?.tags[0])
+
+  await tryOn(runtime, shopWith(parcelWith(['charge'], ['mail']).parcel))
+  await tryOn(runtime, parcelWith(Array(200).fill('charge')).parcel)
+  await assert.rejects(
+    tryOn(runtime, shopWith(parcelWith(['mail']).parcel)),
+    /shop\/s\/all\/0, shop\/s\/all\/1: /,
+  )
+  await assert.rejects(tryOn(runtime, parcelWith(Array(199).fill('charge')).parcel), /parcel\/long: /)
 })
 
 function claimWith(appeal: 'APPEAL' | 'SUE', version = '1', previous: AnyDefinition[] = []) {
@@ -204,7 +180,6 @@ test('the sample is bounded, and covers a rare waiting point and a rare version'
   await Promise.all(Array.from({ length: 2_000 }, (_, n) => runtime.actor(claim, `c${n}`).start(n === 1_111)))
 
   assert.ok((await tryOn(runtime, claim)) < 500)
-  assert.ok((await tryOn(runtime, claim, ['count', 'states'])) < 500)
   await assert.rejects(tryOn(runtime, claimWith('SUE', '2', [claimWith('APPEAL')])), /\nclaim\/c1111: /)
   await assert.rejects(tryOn(runtime, claimWith('APPEAL', '2', [claimWith('SUE')])), /\nclaim\/old: /)
 })
@@ -223,9 +198,9 @@ test('with more runs than the sample holds, only the code that fits most of them
     const runtime = await start(claim)
     const keys = Array.from({ length: count }, (_, n) => `${count}-${n}`)
     await Promise.all(keys.map(key => runtime.actor(claim, key).start(true)))
-    if (claim === few) await tryOn(runtime, most, [], tick)
+    if (claim === few) await tryOn(runtime, most, tick)
     await runtime.stop()
     now += 100
   }
-  await assert.rejects(tryOn(await start(most), few, [], tick), /\nclaim\/1500-/)
+  await assert.rejects(tryOn(await start(most), few, tick), /\nclaim\/1500-/)
 })

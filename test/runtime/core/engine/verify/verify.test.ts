@@ -171,8 +171,10 @@ function payerWith(input: () => unknown, notes: readonly string[] = [], action =
 }
 
 test('effects are compared at every entry: changed, added and removed ones are reported', async () => {
+  // An edit of the source would be allowed, so both machines get the same function.
+  const amount = (cents: number) => () => cents
   for (const [before, after, seq, what] of [
-    [payerWith(() => 1), payerWith(() => 100), 2, /its effects differ/],
+    [payerWith(amount(1)), payerWith(amount(100)), 2, /its effects differ/],
     [payerWith(() => 1), payerWith(() => 1, ['PAID']), 4, /it has effects now, and had none/],
     [payerWith(() => 1, ['PAID']), payerWith(() => 1), 4, /it has no effects now/],
   ] as const) {
@@ -249,12 +251,15 @@ test('stack frames, the order of keys and the names of inline actions are no dif
 })
 
 test('a sample of entries carries digests, even for short-lived actors', async () => {
-  const brief = setup({ types: { events: {} as { type: 'GO' } } }).createMachine({
-    id: 'brief',
-    initial: 'on',
-    states: { on: { on: { GO: 'off' } }, off: { type: 'final' } },
+  const actor = defineWorkflow({
+    type: 'brief',
+    version: '1',
+    create: () => undefined,
+    types: { events: {} as { type: 'GO' } },
+    *run({ receive }) {
+      yield* receive('GO')
+    },
   })
-  const actor = defineMachine({ machine: brief, version: '1', create: () => undefined })
   await using rt = await engineFixture([actor], { digestEvery: 4 })
   await Promise.all(Array.from({ length: 200 }, (_, n) => rt.actor(actor, `b${n}`).send({ type: 'GO' })))
   const { bindings, service, shard } = rt.engine

@@ -7,6 +7,7 @@ import { afterEach, beforeEach, test } from 'node:test'
 import Database from 'better-sqlite3'
 import { fromPromise, setup } from 'xstate'
 import { limits } from '#actors/limits/limits.js'
+import { behavior } from '#actors/model/definition.js'
 import { openJournal } from '#journal/index.js'
 import { Bindings } from '#runtime/core/engine/step/bindings.js'
 import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
@@ -128,25 +129,6 @@ test('policies may change in a child, under an each, of an ask, and for a plain 
   assert.deepEqual(verify(parentWith(5), echo), { differences: [], replayed: 5, withoutCode: 0 })
 })
 
-test('an added activity can be removed again until an active workflow has called it (deprecated names)', async () => {
-  const [without, withAudit] = [
-    paymentWith(attempts(1), {}, DEPRECATED_NAMES),
-    paymentWith(attempts(1), { hasAudit: true }, DEPRECATED_NAMES),
-  ]
-  await deployAndCall(without, 'PAY')
-  await deployAndCall(withAudit, 'PAY')
-  await deployAndCall(without, 'PAY')
-  await deployAndCall(withAudit, 'AUDIT')
-  await assert.rejects(
-    run(without),
-    /payment\/p started on: actors.audit was removed, and that actor has called it/,
-  )
-  await assert.rejects(
-    run(paymentWith(attempts(1, { once: true }), { hasAudit: true }, DEPRECATED_NAMES)),
-    /actors.charge.once changed from false to true/,
-  )
-})
-
 test('without a version, actors of an earlier fingerprint continue with the changed policy', async () => {
   await deployAndCall(paymentWith(attempts(2), { isVersioned: false }), 'PAY')
   const changed = paymentWith(attempts(3), { isVersioned: false })
@@ -157,12 +139,12 @@ test('without a version, actors of an earlier fingerprint continue with the chan
   assert.deepEqual(await actor.output(), ['2', '3'])
 })
 
-test('a journal that holds only a fingerprint accepts changes after one start with the unchanged definition (deprecated names)', async () => {
-  await deployAndCall(paymentWith(attempts(2), {}, DEPRECATED_NAMES), 'PAY')
+test('a journal that holds only the fingerprint of a version accepts a changed policy', async () => {
+  const payment = paymentWith(attempts(2))
+  await deployAndCall(payment, 'PAY')
   sql("DELETE FROM fingerprint WHERE version LIKE '% outline %'")
-  const changed = paymentWith(attempts(3), {}, DEPRECATED_NAMES)
-  await assert.rejects(run(changed), /start this release once with the unchanged definition/)
-  await (await run(paymentWith(attempts(2), {}, DEPRECATED_NAMES))).stop()
+  sql(`INSERT INTO fingerprint VALUES ('payment', '1', '${payment[behavior].fingerprint}')`)
+  const changed = paymentWith(attempts(3))
   assert.deepEqual((await deployAndCall(changed, 'PAY')).context.results, ['2', '3'])
   assert.deepEqual(verify(changed).differences, [])
 })
@@ -178,38 +160,6 @@ test('a client may have the older or the newer definition', async () => {
     const { context } = await call(client, held, 'PAY')
     assert.equal(context.results.at(-1), served === older ? '1' : '2')
   }
-})
-
-test('a changed structure is refused, with its changes, only while actors are active (deprecated names)', async () => {
-  const [shut, locked] = [
-    doorEndingIn('shut', '1', DEPRECATED_NAMES),
-    doorEndingIn('locked', '1', DEPRECATED_NAMES),
-  ]
-  {
-    await using runtime = await run(shut)
-    await runtime.actor(shut, 'd').start(undefined)
-  }
-  await assert.rejects(run(locked), {
-    code: 'InvalidDefinition',
-    message:
-      /^door@1 .* the active actor door\/d started on: states.open.on.GO changed from "shut" to "locked"; states.shut was removed; states.locked was added;/,
-  })
-  {
-    await using runtime = await run(shut)
-    await runtime.actor(shut, 'd').send({ type: 'GO' })
-  }
-  {
-    await using runtime = await run(locked)
-    await runtime.actor(locked, 'new').start(undefined)
-  }
-  assert.deepEqual(verify(locked), { differences: [], replayed: 1, withoutCode: 1 })
-  await assert.rejects(run(shut), /door\/new started on: .*states.locked was removed/)
-  {
-    await using runtime = await run(locked)
-    await runtime.actor(locked, 'new').send({ type: 'GO' })
-  }
-  await using runtime = await run(shut)
-  assert.equal((await runtime.actor(shut, 'd').getSnapshot({ atSeq: 1 }))?.value, 'open')
 })
 
 for (const [how, version] of [

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { assign, setup } from 'xstate'
+import { setup } from 'xstate'
 import { z } from 'zod'
 import { defineMachine, defineStore, defineWorkflow, each, ref, starts } from '#runtime/index.js'
 import { getJson, Outside, retryAll, runtimeFor } from '#test/support/retry-fixture.js'
@@ -393,37 +393,6 @@ test('an actor is left if an activity that runs at most once has thrown, since i
   assert.deepEqual(outside.done, [])
 })
 
-test('a result on which a machine has failed is applied again once the code is corrected, and its activity does not run (deprecated names)', async t => {
-  const outside = new Outside()
-  let isWrong = true
-  const machine = setup({ actors: { act: outside.activity() } }).createMachine({
-    id: 'order',
-    context: { receipt: '' },
-    initial: 'charging',
-    states: {
-      charging: {
-        invoke: {
-          src: 'act',
-          input: 'charge',
-          onDone: {
-            target: 'paid',
-            actions: assign({ receipt: ({ event }) => (isWrong ? assert.fail('a bug') : event.output) }),
-          },
-        },
-      },
-      paid: { type: 'final' },
-    },
-  })
-  const order = defineMachine({ machine, version: '1' })
-  const runtime = runtimeFor(t, [order])
-  await runtime.actor(order, 'o').start(undefined, { until: 'done' })
-  assert.match((await retryAll(runtime, order)).reason!, /had succeeded, and its code still fails there/)
-  isWrong = false
-  assert.deepEqual(await retryAll(runtime, order), RESUMED)
-  assert.deepEqual((await runtime.actor(order, 'o').waitFor('paid')).context, { receipt: 'did charge' })
-  assert.equal(outside.attempts.length, 1)
-})
-
 test('events that came while a workflow was failing are there after the retry, parsed once', async t => {
   const outside = new Outside()
   const order = defineWorkflow({
@@ -583,7 +552,7 @@ test('an actor is left if a custom action has run when the failure stopped its s
 })
 
 for (const [request, reason] of [
-  ['send', /it got 'STOP' after it was stopped/],
+  ['send', /has ended/],
   ['terminate', /it was terminated after its end/],
   ['cancel', /^$/],
 ] as const)
@@ -613,7 +582,7 @@ for (const [request, reason] of [
     const requested =
       request === 'send' ? stopped.send({ type: 'STOP' }) : stopped[request]('by the customer')
     // The sender learns that its event has no effect, so a retry has nothing to lose.
-    if (request === 'send') return assert.rejects(requested, { code: 'NotHandled' })
+    if (request === 'send') return assert.rejects(requested, { code: 'NotHandled', message: reason })
     await requested
     outside.repair()
     assert.match((await retryAll(runtime, order)).reason ?? '', reason)
@@ -652,10 +621,10 @@ test('a date and a delayed event keep their time in a retry, and a delay gets wh
   assert.deepEqual(await handle.output(), [10, 10, 19])
 })
 
-for (const [change, deprecatedReason, reason] of [
-  ['input', /now makes the call 'act' in entry 1, where its history has another call or input/, /^$/],
-  ['activity', /now makes the call 'act' in entry 1/, /now leads to another state/],
-  ['delay', /^$/, /^$/],
+for (const [change, reason] of [
+  ['input', /^$/],
+  ['activity', /now leads to another state/],
+  ['delay', /^$/],
 ] as const)
   test(`after a change of the ${change} of a failed call, no other call gets its key`, async t => {
     const outside = new Outside()

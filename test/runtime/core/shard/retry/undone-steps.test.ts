@@ -185,31 +185,32 @@ test('neither a retry nor a reset gives the answers of an each to a changed list
       yield* act(key)
     },
   })
-  const machine = setup({ actors: { payAll: each(starts(payee), { concurrency: 1 }) } }).createMachine({
+  const actors = { payAll: each(starts(payee), { concurrency: 1 }), act: outside.activity() }
+  const machine = setup({ actors }).createMachine({
     id: 'payout',
-    invoke: {
-      src: 'payAll',
-      input: () => partners.map(key => ({ key })),
-      onDone: {
-        actions: assign(({ event }) => {
-          for (const item of event.output) if (item.status === 'rejected') throw item.reason
-          return {}
-        }),
+    type: 'parallel',
+    states: {
+      paying: { invoke: { src: 'payAll', input: () => partners.map(key => ({ key })) } },
+      reporting: {
+        initial: 'idle',
+        states: { idle: { on: { REPORT: 'busy' } }, busy: { invoke: { src: 'act', input: 'report' } } },
       },
     },
   })
   const payout = defineMachine({ machine, version: '1' })
   const runtime = runtimeFor(t, [payout, payee], CHANGED)
-  outside.down.add('bob')
-  await runtime.actor(payout, 'may').start(undefined, { until: 'done' })
+  const handle = runtime.actor(payout, 'may')
+  outside.down.add('report')
+  outside.silent.add('bob')
+  await handle.start(undefined)
+  await until(() => outside.keysOf('bob').length > 0 || undefined)
+  await handle.send({ type: 'REPORT' })
+  await assert.rejects(handle.output())
   outside.repair()
   partners = ['bob', 'ann']
   await runtime.crash()
   assert.match((await retryAll(runtime, payout)).reason!, /where its history has another call or input/)
-  await assert.rejects(
-    runtime.actor(payout, 'may').reset({ toSeq: 2, reason: 'a test', rerun: true }),
-    /another input/,
-  )
+  await assert.rejects(handle.reset({ toSeq: 2, reason: 'a test', rerun: true }), /another input/)
 })
 
 test('an event that was published after a timer is not published again', async t => {
@@ -425,28 +426,6 @@ test('a call whose old input an earlier retry has stored is left, and a reset co
   await assert.rejects(handle.retry(), /does not replay the steps that are stored/)
   await handle.reset({ toSeq: 1, rerun: true, reason: 'a typo' })
   assert.equal(await handle.output(), 'did bob')
-})
-
-test('the failed call may not have a corrected input (deprecated names)', async t => {
-  const outside = new Outside()
-  let payee = 'bbo'
-  const machine = setup({ actors: { pay: outside.activity() } }).createMachine({
-    id: 'payout',
-    initial: 'paying',
-    states: {
-      paying: { invoke: { src: 'pay', input: () => payee, onDone: 'paid' } },
-      paid: { type: 'final' },
-    },
-  })
-  const payout = defineMachine({ machine, version: '1' })
-  const runtime = runtimeFor(t, [payout], CHANGED)
-  const handle = runtime.actor(payout, 'may')
-  outside.down.add('bbo')
-  await handle.start(undefined)
-  await assert.rejects(handle.output())
-  payee = 'bob'
-  await runtime.crash()
-  assert.match((await retryAll(runtime, payout)).reason ?? 'resumed', /another (call or )?input/)
 })
 
 test('the history says that a reset was a retry, also if a batch has made it', async t => {
