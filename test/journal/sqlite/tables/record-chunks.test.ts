@@ -7,10 +7,10 @@ import { copyJournal, openForTest, temporaryDirectory } from '#test/support/jour
 
 const address = 'crawl/1'
 
-function setUp(t: TestContext) {
+function setUp(t: TestContext, options: Parameters<typeof openForTest>[1] = {}) {
   const root = temporaryDirectory()
   const path = join(root.path, 'data')
-  const journal = openForTest(path)
+  const journal = openForTest(path, options)
   const db = openDatabase(join(path, 'journal.db'), {})
   t.after(() => {
     db.close()
