@@ -1,12 +1,9 @@
 /** Refuses the start of a member beside one that cannot read any format that this release writes (written-format.ts). */
 
 import { SetupError } from '#actors/errors/errors.js'
-import type { Limits } from '#actors/limits/limits.js'
 import { FIRST_FORMAT, OLDEST_WRITTEN_FORMAT } from '#actors/model/formats.js'
-import type { ClusterConnection } from '../connection/connection.js'
-import type { Names } from '../connection/names.js'
 import type { MemberInfo } from './member-record.js'
-import { probeMember } from './unique-id.js'
+import { findRunningMember, isDisconnected, type UniqueIdDeps } from './unique-id.js'
 
 type Announced = Pick<MemberInfo, 'id' | 'format'>
 
@@ -16,18 +13,22 @@ export function isTooOld({ format = FIRST_FORMAT }: Announced): boolean {
 
 /**
  * Refuses a start before the first heartbeat, which would make the running members change their standbys. The heartbeat
- * of a killed member stays until it is removed, so only a member that responds counts here. `Membership.join` waits
- * until the others have been removed.
+ * of a killed member does not count here. `Membership.join` waits until that has been removed.
  * @throws SetupError `ClusterRefused`
  */
 export async function assertNoOlderMember(
   me: string,
   members: readonly Announced[],
-  names: Names,
-  deps: { readonly connection: ClusterConnection; readonly limits: Limits },
+  deps: UniqueIdDeps,
 ): Promise<void> {
-  for (const member of members.filter(isTooOld))
-    if ((await probeMember(member.id, names, deps)) === 'responds') throw olderMemberError(me, member)
+  const running = await Promise.all(
+    members
+      .filter(isTooOld)
+      .map(({ id }) => findRunningMember(id, () => isDisconnected(id, deps.layout.names, deps), deps)),
+  )
+  // When all members are upgraded at once, a successor may have taken over the id meanwhile.
+  const older = running.find(member => member !== undefined && isTooOld(member))
+  if (older !== undefined) throw olderMemberError(me, older)
 }
 
 export function olderMemberError(me: string, { id, format = FIRST_FORMAT }: Announced): SetupError {
