@@ -126,12 +126,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
       courier: courierOf(after('courier')),
       payroll: payroll(outside.bank, settings, after('payroll')),
       tab: tabOf({ ...after('tab'), ...migrate }),
-      voucher: defineMachine({
-        ...after('voucher'),
-        ...migrate,
-        machine: voucherMachine,
-        unhandled: 'record',
-      }),
+      voucher: voucherOf({ ...after('voucher'), ...migrate }),
       parcel: defineMachine({ ...after('parcel'), ...migrate, machine: parcelMachine(outside, code) }),
       renewal: renewalOf(after('renewal'), outside),
       lease: leaseOf(after('lease'), outside),
@@ -150,6 +145,10 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
 
   const first = ofVersion('1')
   return code.version === 1 ? first : ofVersion('2', first)
+}
+
+function voucherOf(versioned: { version: string }) {
+  return defineMachine({ ...versioned, machine: voucherMachine, unhandled: 'record' })
 }
 
 function tabOf(versioned: { version: string }) {
