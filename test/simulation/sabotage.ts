@@ -68,7 +68,7 @@ export const sabotages: readonly Sabotage[] = [
   },
   {
     name: 'a beginning forgotten of what runs once',
-    likelySeed: 7,
+    likelySeed: 13,
     journal: journal =>
       reading(journal, record => ({
         invocations: itemsOf(record.invocations).map(one => ({

@@ -35,7 +35,6 @@ const EVERYWHERE = [
   'order cancel',
   'page OutcomeUnknown',
   'letter redriven for nothing',
-  'letter redriven in vain',
   'letter dropped',
   'letter gone',
   'order quarantine',
@@ -94,6 +93,8 @@ export const EXPECTED: Readonly<Record<Kind, readonly string[]>> = {
     'the log was lost',
     'a journal was restored from a checkpoint',
     'a deploy ended',
+    // A failed event leaves a letter only if its sender wants no reply, and only the cluster has such clients.
+    'letter redriven in vain',
     'held for parcel',
     'held for label',
     'order away',
