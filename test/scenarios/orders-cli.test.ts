@@ -43,11 +43,11 @@ describe('perdure demo', () => {
     assert.match(verified.lastLine, /^\d+ actors, \d+ entries, \d+ digests compared: 0 differences$/)
 
     // The same journal, folded by an order machine that was edited under the same version.
-    const edited = perdure('verify', path, '--actors', editedOrders)
+    const edited = perdure('verify', path, '--strict', '--actors', editedOrders)
     assert.equal(edited.status, 1, edited.stdout + edited.stderr)
     const differing = (type: string) =>
       new RegExp(
-        `^${type}/\\S+ differs at entry \\d+ \\(agreed until \\d+\\): it leads to state (.*)$`,
+        `^${type}/\\S+ replays differently at entry \\d+: it leads to state (.*)$`,
         'm',
       ).exec(edited.stdout)?.[1]
     assert.match(differing(order.type) ?? '', /^"?rejected"? now, and led to .*(awaitingPayment|charging)/)

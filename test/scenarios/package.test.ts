@@ -147,7 +147,7 @@ test('a runtime is refused under flags that SQLite cannot work with', async () =
   }
 })
 
-test('with frozen prototypes a workflow runs, and a stop that cannot be done is refused', async () => {
+test('with frozen prototypes a workflow runs, and a stop that cannot be done suspends it', async () => {
   const program = `
     import { defineWorkflow } from 'perdure'
     import { createTestRuntime } from 'perdure/testing'
@@ -157,9 +157,10 @@ test('with frozen prototypes a workflow runs, and a stop that cannot be done is 
     const [Real, warnings] = [Date, []]
     const runtime = await createTestRuntime({ actors: [seat], logger: { warn: (_, text) => warnings.push(text), error() {} } })
     console.log(warnings.filter(text => text.includes('frozen')).length)
-    const handle = runtime.actor(seat, 'a')
-    await handle.start()
-    await handle.cancel('x').catch(error => console.log(error.message.includes('frozen the prototype of generators')))
+    const [canceled, handle] = ['a', 'b'].map(key => runtime.actor(seat, key))
+    await Promise.all([canceled.start(), handle.start()])
+    await canceled.cancel('x')
+    await canceled.output().catch(error => console.log(error.message.includes('frozen the prototype of generators')))
     await handle.send({ type: 'GO' })
     console.log(await handle.output(), new Date().constructor === Date)
     await runtime.stop()`

@@ -30,7 +30,7 @@ export async function builtInTasks(t: TestContext, fixture: Fixture): Promise<vo
     await tab.check('schedules')
     await tab.click('club')
     await tab.click('Run now')
-    await tab.loseResponse(/\/tell\?/)
+    await tab.loseResponse(/\/send\?/)
     await tab.click('Run now')
     await tab.shows('Check that it is running')
     await tab.click('Run now')
