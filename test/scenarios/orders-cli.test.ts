@@ -46,10 +46,9 @@ describe('perdure demo', () => {
     const edited = perdure('verify', path, '--strict', '--actors', editedOrders)
     assert.equal(edited.status, 1, edited.stdout + edited.stderr)
     const differing = (type: string) =>
-      new RegExp(
-        `^${type}/\\S+ replays differently at entry \\d+: it leads to state (.*)$`,
-        'm',
-      ).exec(edited.stdout)?.[1]
+      new RegExp(`^${type}/\\S+ replays differently at entry \\d+: it leads to state (.*)$`, 'm').exec(
+        edited.stdout,
+      )?.[1]
     assert.match(differing(order.type) ?? '', /^"?rejected"? now, and led to .*(awaitingPayment|charging)/)
     for (const { type } of [afterSale, riskProfile])
       assert.equal(differing(type), undefined, 'only what was edited differs')
