@@ -95,7 +95,7 @@ for (const isCluster of [false, true])
     assert.deepEqual((await getJson(runtime, '/problems?type=order')).problems, [])
   })
 
-test('under the released names a handle resumes a failed actor only on request', async t => {
+test('the retry of a handle resumes a failed actor', async t => {
   const outside = new Outside()
   const order = defineWorkflow({
     type: 'order',
@@ -109,7 +109,7 @@ test('under the released names a handle resumes a failed actor only on request',
   outside.down.add('ship')
   await handle.start(undefined, { until: 'done' })
   outside.repair()
-  assert.deepEqual([await handle.retry(), await handle.retry({ resume: true })], [0, 1])
+  assert.equal(await handle.retry(), 1)
   assert.equal(await handle.output(), 'did ship')
 })
 

@@ -37,7 +37,7 @@ async function perdure(...args: string[]): Promise<Printed> {
 }
 
 async function startMember(id: string, ...more: string[]): Promise<{ banner: string; member: ChildProcess }> {
-  const args = ['start', './actors.mjs', '--path', id, '--member', id, '--shards', '4', ...more]
+  const args = ['run', './actors.mjs', '--path', id, '--member', id, '--shards', '4', ...more]
   const member = spawn(process.execPath, [cli, ...args], {
     cwd: directory,
     stdio: ['ignore', 'pipe', 'inherit'],
@@ -227,7 +227,7 @@ test('--path takes precedence over NATS_URL; an embedded journal cannot join a c
   assert.equal(printed.code, 2)
   assert.match(printed.err, /JournalMissing/)
   process.env.NATS_URL = ''
-  const embedded = spawn(process.execPath, [cli, 'start', './actors.mjs', '--path', 'alone'], {
+  const embedded = spawn(process.execPath, [cli, 'run', './actors.mjs', '--path', 'alone'], {
     cwd: directory,
     stdio: ['ignore', 'pipe', 'inherit'],
   })
@@ -235,7 +235,7 @@ test('--path takes precedence over NATS_URL; an embedded journal cannot join a c
   embedded.kill('SIGTERM')
   await once(embedded, 'exit')
   const refused = await perdure(
-    'start',
+    'run',
     join(directory, 'actors.mjs'),
     '--path',
     join(directory, 'alone'),

@@ -62,7 +62,7 @@ test('a value that a step read from outside survives failover; verify names acto
     [['dice/fickle', 5]],
     'the entry that another process made',
   )
-  // The new names allow edits, and a member cannot know which code wrote the entries before it took the shard.
+  // Code may be edited, and a member cannot know which code wrote the entries before it took the shard.
   assert.deepEqual((await verify(journal, '1000')).report.differences, [])
   const asSecond = await verify(members.journal('m0', 0), '1000')
   assert.equal(asSecond.code, 1)

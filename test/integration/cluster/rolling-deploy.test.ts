@@ -240,7 +240,7 @@ test('an actor that has called a new activity waits while an older member owns i
     ends.map(({ held }) => held),
     [true, undefined],
   )
-  // Under the new names the actor is suspended, and holds the event itself.
+  // The actor is suspended, and holds the event itself.
   assert.equal((await old.api.list({ quarantined: true })).length, 1)
   const output = old.actor(before, audited).output()
   updated = await deploy('c', [after])

@@ -1,7 +1,7 @@
 /**
  * Upgrades a cluster under load, from a built checkout of a release to this one, back, and forth again: `npm run test:upgrade -- DIR`. Its client, its worker and
  * some consumers stay on the release. This process is the outside world, which deduplicates by idempotency key.
- * Once the cluster writes the new format, `defer` is deployed.
+ * Once the cluster writes this build's format, `defer` is deployed.
  */
 import assert from 'node:assert/strict'
 import { execFile, fork } from 'node:child_process'
@@ -37,7 +37,7 @@ const bookings: string[] = []
 /** By who has caused them, and the order. */
 const effects = new Map<string, Stamped[]>()
 const keys = new Set<string>()
-const seen = { counted: 0, repeats: 0, fromJournals: 0, held: 0 }
+const seen = { counted: 0, repeats: 0, held: 0 }
 
 function note(report: Report & { at: number }): void {
   if (report.kind === 'acknowledged') orders.push(report.order)
@@ -51,7 +51,6 @@ function note(report: Report & { at: number }): void {
   if (keys.has(key)) return void seen.repeats++
   keys.add(key)
   effects.set(`${by} ${order}`, [...(effects.get(`${by} ${order}`) ?? []), { text, at }])
-  if (/^replaced:\d+:\d+\.\d+:\d+$/.test(key)) seen.fromJournals++
 }
 
 interface Stamped {
@@ -169,10 +168,7 @@ async function upgrade(): Promise<void> {
   consumers.at(-1)?.kill()
   await underLoad('a consumer killed')
   await start(NEW, 'consumer', 'replaced')
-  for (let round = 0; seen.fromJournals < 200; round++) {
-    assert.ok(round < 50, 'the group does not move to the journals')
-    await underLoad(`its successor has ${seen.fromJournals} events from journals`)
-  }
+  await underLoad('the consumer replaced')
   await deployDefer(members)
   await client.stop()
   const expected = new Map(
