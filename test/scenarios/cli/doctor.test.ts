@@ -89,6 +89,26 @@ test('a missing version is bad, by the running runtime or by --actors', async t 
     assert.deepEqual([found.code, found.versions], [1, 'error: no definition of cart@0 (1 active)'])
 })
 
+test('the actors of an edited definition without a version do not count as those of a removed version', async t => {
+  const { path, start, doctor } = directory(t)
+  const ended = { initial: 'over', states: { over: { type: 'final' as const } } }
+  const first = defineMachine({ type: 'ticket', machine: createMachine(ended), retainMs: '1d' })
+  const runtime = await start(first)
+  await runtime.actor(first, 't').start(undefined)
+  await runtime.stop()
+  const edited = join(path, 'edited.mjs')
+  writeFileSync(
+    edited,
+    `import { createMachine } from '${import.meta.resolve('xstate')}'
+     import { defineMachine } from '${import.meta.resolve('#runtime/index.js')}'
+     const machine = createMachine({ initial: 'open', states: { open: {} } })
+     export const ticket = defineMachine({ type: 'ticket', machine, retainMs: '1d' })`,
+  )
+  const found = await doctor('--actors', edited)
+  assert.match(found.journal, /^ok/)
+  assert.doesNotMatch(JSON.stringify(found), /not under 'previous'/)
+})
+
 test('a damaged record is poor; a damaged commit and a lost end are bad; no journal is wrong input', async t => {
   const { path, start, doctor } = directory(t)
   assert.equal((await perdure(undefined, 'doctor', '--path', path)).code, 2)

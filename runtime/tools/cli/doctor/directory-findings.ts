@@ -40,7 +40,13 @@ import {
 import { storedSystem } from '#runtime/api/verbs/system/shard-system.js'
 import { SOURCES } from '#runtime/api/verbs/system/sources.js'
 import { gapFindings, VERSION_GAPS } from '#runtime/api/verbs/system/version-gaps.js'
-import { type Bindings, failedLetters, lettersExpireAt, QueuedLetters } from '#runtime/core/engine/index.js'
+import {
+  type Bindings,
+  bindHistories,
+  failedLetters,
+  lettersExpireAt,
+  QueuedLetters,
+} from '#runtime/core/engine/index.js'
 import { MEMBER_FILE, readMemberFile, shardsIn } from '#runtime/core/shard/directory-mode.js'
 import { readPause } from '#runtime/core/shard/pause-file.js'
 import { SystemClock } from '#runtime/core/util/system-clock.js'
@@ -71,11 +77,14 @@ export async function directoryFindings(path: string, actors: string | undefined
   const bindings = actors === undefined ? undefined : await bindingsOf(actors)
   const { finding, running } = await runtimeFinding(path)
   const types = bindings?.types.map(type => typeView(bindings, type)) ?? running?.types
-  const ofActors = (journal: Journal) => [
-    ...actorFindings(actorFigures(journal)),
-    ...versionFindings(journal.counts(), types),
-    ...gapFindings(bindings, journal.counts()),
-  ]
+  const ofActors = (journal: Journal) => {
+    const counts = boundCounts(journal, bindings)
+    return [
+      ...actorFindings(actorFigures(journal)),
+      ...versionFindings(counts, types),
+      ...gapFindings(bindings, counts),
+    ]
+  }
   const shards = shardsIn(path).map(shard => checkShard(shard, path, bindings))
   const checks = [...(isEmbedded ? [checkJournal('journal', path, ofActors)] : []), ...shards]
   return [
@@ -192,6 +201,15 @@ function checkJournal(about: string, path: string, more: (journal: Journal) => F
   }
 }
 
+/**
+ * Counts a journal's actors, and binds the definitions to that journal as a runtime would. A definition without a
+ * `version` then also stands for the earlier fingerprints whose actors it continues.
+ */
+function boundCounts(journal: Journal, bindings: Bindings | undefined): readonly ActorCount[] {
+  if (bindings !== undefined) bindHistories(bindings, journal)
+  return journal.counts()
+}
+
 interface ShardCheck extends JournalCheck {
   readonly counts: readonly ActorCount[]
 }
@@ -200,7 +218,7 @@ function checkShard(shard: number, path: string, bindings: Bindings | undefined)
   let counts: readonly ActorCount[] = []
   // The callback adds no findings. It only collects `counts`, which the caller combines over all shards.
   const check = checkJournal(`journal of shard ${shard}`, shardDirectory(shard, { path }), journal => {
-    if (bindings !== undefined) counts = journal.counts()
+    if (bindings !== undefined) counts = boundCounts(journal, bindings)
     return []
   })
   const advice = `stop the member and move shard-${shard} away: the shard is then read again from the cluster's log`
