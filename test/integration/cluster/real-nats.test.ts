@@ -175,6 +175,7 @@ test("an operator's commands work with the printed permissions, on a server of t
     join(path, 'denied'),
   )
   await Promise.all([denied, run('operator', /digests/, 'doctor')])
+  await run('shop', /^0\n$/, 'list', 'order', '--retrying', '--count')
   await run('operator', /^b\b/m, 'drain', 'b')
   await run('member', /contains the cluster/, 'backup', backup)
   await run('copy', /is restored and checked/, 'restore', backup, '--cluster-name', 'copy')

@@ -85,7 +85,8 @@ async function list(type: string | undefined, flags: Flags, command: Command): P
  * and only while they wait for their next attempt.
  */
 async function noteOtherRetries(api: Api, type: string | undefined): Promise<void> {
-  const { problems } = await api.problems({ type })
+  // A NATS user that is limited to some types may list those, but may not read the problems.
+  const { problems } = await api.problems({ type }).catch(() => ({ problems: [] }))
   const total = problems.reduce((sum, { kind, count }) => sum + (kind === 'retrying' ? count : 0), 0)
   if (total > 0 && total > (await api.count({ type, retrying: true })))
     printError(
