@@ -78,6 +78,23 @@ test('a takeover that breaks waiting runs is refused, runs nothing, and leaves t
   assert.deepEqual(await shipped(old, before.parcel, ['a', 'b', 'c']), ['a', 'b', 'c'])
 })
 
+test('the log says so if the owner cannot replay the runs that the new code breaks', async t => {
+  const { parcel } = parcelWith(['charge'])
+  const runtime = await directory(t).start(parcel)
+  await startParcels(runtime, parcel, ['a'])
+  const { api } = runtime as EmbeddedRuntime
+  const owner: RunOwner = {
+    ...api,
+    waitingRun: request =>
+      request.withReplay ? Promise.reject(new Error('no reply')) : api.waitingRun(request),
+  }
+  const reasons: unknown[] = []
+  const logger = { warn: (fields: object) => void reasons.push(Object(fields).reason), error() {} }
+  const bindings = new Bindings([parcelWith(['mail', 'charge']).parcel])
+  await assert.rejects(assertRunsReplay([owner], { bindings, clock: new SystemClock(), logger }), /parcel\/a/)
+  assert.deepEqual(reasons, ['no reply'])
+})
+
 test('a takeover with code that fits is accepted; with the same definitions nothing is replayed', async t => {
   const { take, named } = directory(t)
   const [before, after] = [parcelWith(['charge']), parcelWith(['charge'], ['mail'])]
