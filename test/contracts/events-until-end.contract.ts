@@ -80,6 +80,11 @@ export async function eventsUntilEndContract(
       assert.deepEqual(await pagesIn(reader.events({ after: '2.1', until: 'done' })), [3])
       assert.deepEqual(await pagesIn(reader.events({ until: 'done' })), [])
       assert.equal(streams, name === 'browser' ? 4 : 0, 'a browser does not reconnect')
+      const misspelled = { until: 'ended' as 'done' }
+      await assert.rejects(async () => pagesIn(reader.events(misspelled)), {
+        code: 'InvalidEvent',
+        message: /'until'.*done.*found 'ended'/,
+      })
     })
 
   await t.test('the stream also ends if the run fails or is terminated', async () => {

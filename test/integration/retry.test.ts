@@ -95,7 +95,7 @@ for (const isCluster of [false, true])
     assert.deepEqual((await getJson(runtime, '/problems?type=order')).problems, [])
   })
 
-test('the retry of a handle resumes a failed actor', async t => {
+test('the retry of a handle resumes a failed actor, except with `resume: false`', async t => {
   const outside = new Outside()
   const order = defineWorkflow({
     type: 'order',
@@ -109,7 +109,7 @@ test('the retry of a handle resumes a failed actor', async t => {
   outside.down.add('ship')
   await handle.start(undefined, { until: 'done' })
   outside.repair()
-  assert.equal(await handle.retry(), 1)
+  assert.deepEqual([await handle.retry({ resume: false }), await handle.retry()], [0, 1])
   assert.equal(await handle.output(), 'did ship')
 })
 
