@@ -114,7 +114,7 @@ class Comparison implements LogSurvey {
 /** Where a journal ends. Commits without entries, such as those of dead letters, advance only `end`. */
 export interface JournalLength {
   readonly position: number
-  /** The position of the journal's last commit in the log. Absent if an older member stored this length. */
+  /** The position of the journal's last commit in the log. Absent if an earlier release stored this length. */
   readonly end?: Pick<LogPosition, 'incarnation' | 'sequence'> | undefined
 }
 

@@ -1,4 +1,4 @@
-/** Refuses the start of a member beside one that cannot read any format that this release writes (written-format.ts). */
+/** Refuses a member's start beside one that cannot read any format that this release writes (written-format.ts). */
 
 import { SetupError } from '#actors/errors/errors.js'
 import { FIRST_FORMAT, OLDEST_WRITTEN_FORMAT } from '#actors/model/formats.js'

@@ -34,10 +34,7 @@ export type AfterSaleMessage =
   /** The shop has won. It may come before its chargeback. */
   | { readonly type: 'CHARGEBACK_REVERSED'; readonly id: string }
 
-/**
- * Notices with these causes are sent as GATEWAY_ALERT, which a cluster member of release 1.2 does not handle. As a
- * GATEWAY_NOTICE, such a member would store them but open no case.
- */
+/** Notices with these causes are sent as GATEWAY_ALERT, which is also their type in stored histories. */
 export const alertCauses = [
   'missedPayment',
   'missedCancellation',

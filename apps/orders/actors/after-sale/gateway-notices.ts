@@ -56,8 +56,7 @@ export const earlyPayments = (context: AfterSale): StoredNotice[] =>
 
 /**
  * Returns `incidents` with the ids of the notices that need a case now. A payment without a purchase gets its case only
- * after a day. These cases are stored as incidents, since a cluster member of release 1.1 would close a case whose
- * cause it cannot see.
+ * after a day.
  */
 export function incidentsWithNotices(context: AfterSale, now: number): string[] {
   const waiting = earlyPayments(context).filter(({ at }) => now - at < dayMs)

@@ -168,7 +168,7 @@ export const onMessages = afterSaleSetup.createStateConfig({
         enqueue('updateCases')
       }),
     },
-    // An alert is a notice under another type, which keeps it from cluster members of release 1.2 (`alertCauses`).
+    // An alert is a notice under another type (`alertCauses`).
     GATEWAY_ALERT: { actions: raise(({ event }) => ({ ...event, type: 'GATEWAY_NOTICE' })) },
     ORDER_CANCELLED: {
       actions: [assign({ sale: ({ event }) => event.sale }), 'placeExternal', 'updateCases'],
