@@ -161,12 +161,12 @@ test('members share the shards, commands find their actors, and a drained member
     await untilReported([command], ({ out }) => assertGolden(`cluster/${command}`, shapeOf(out)))
   await untilReported(['doctor', '--json', '--monitor', server.monitorUrl], looked => {
     assert.equal(looked.code, 0, looked.out)
-    const verdicts = new Map(looked.lines.map(one => [one.about, one]))
-    assert.equal(verdicts.get('digests')?.verdict, 'good', looked.out)
+    const findings = new Map(looked.lines.map(one => [one.about, one]))
+    assert.equal(findings.get('digests')?.severity, 'ok', looked.out)
     const written = looked.lines.find(one => String(one.about).startsWith('writes to the disk of'))
     assert.deepEqual(
-      [written?.verdict, written?.found],
-      ['poor', 'synced every 120 s, after they are acknowledged'],
+      [written?.severity, written?.found],
+      ['warning', 'synced every 120 s, after they are acknowledged'],
     )
   })
   const drained = await perdure('drain', '--path', join(directory, 'a2'), '--json')
@@ -204,11 +204,11 @@ test('doctor and the console show a healthy cluster, and then that no member run
   })
   await untilReported(['doctor', '--json'], well => {
     assert.equal(well.code, 0, well.out + well.err)
-    const verdicts = new Map(well.lines.map(one => [one.about, one.verdict]))
-    assert.equal(verdicts.get('shards'), 'good')
-    assert.equal(verdicts.get('journals'), 'good')
-    assert.equal(verdicts.get('copies of the log'), 'poor', 'one server keeps one copy')
-    assert.equal(verdicts.get('clock of member a1'), 'good')
+    const severities = new Map(well.lines.map(one => [one.about, one.severity]))
+    assert.equal(severities.get('shards'), 'ok')
+    assert.equal(severities.get('journals'), 'ok')
+    assert.equal(severities.get('copies of the log'), 'warning', 'one server keeps one copy')
+    assert.equal(severities.get('clock of member a1'), 'ok')
   })
   for (const member of members) {
     member.kill('SIGTERM')
@@ -216,7 +216,7 @@ test('doctor and the console show a healthy cluster, and then that no member run
   }
   const ill = await perdure('doctor', '--json')
   assert.equal(ill.code, 1)
-  const bad = ill.lines.filter(one => one.verdict === 'bad').map(one => one.about)
+  const bad = ill.lines.filter(one => one.severity === 'error').map(one => one.about)
   assert.deepEqual(bad, ['members', 'shards'])
   assert.match((await perdure('doctor')).out, /start one: 'perdure run <module> --nats/)
   assert.match(JSON.stringify(await read('/system')), /no member owns them/)
