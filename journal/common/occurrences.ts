@@ -20,7 +20,7 @@ import {
   TICKS_SKIPPED,
 } from '#actors/model/problem.js'
 import type { ActorRecord, Invocation, Task } from '#actors/model/record.js'
-import type { StoredDeadLetter } from '#actors/ports/journal.js'
+import type { StoredLetter } from '#actors/ports/journal.js'
 import { itemsOf } from '#actors/util/shared-list.js'
 
 /**
@@ -232,7 +232,7 @@ export function errorOfEntry({ error, command }: JournalEntry): TracedErrorValue
 }
 
 /** Returns the problem of a dead letter. A letter that only waits for code or for room has none. */
-export function letterOccurrences({ id, at, command, error, heldFor }: StoredDeadLetter): CausedOccurrence[] {
+export function letterOccurrences({ id, at, command, error, heldFor }: StoredLetter): CausedOccurrence[] {
   if (heldFor !== undefined) return []
   const address = command.target
   const cause = causeOf('deadLetter', address, commandAsEvent(command).type, error)

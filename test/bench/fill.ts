@@ -124,7 +124,7 @@ export function commitOf(recorded: Recorded, position: number, numbers: readonly
     })
   }
   const at = Date.now()
-  const none = { pending: [], published: [], deadLetters: [], resolvedLetters: [] }
+  const none = { pending: [], published: [], letters: [], resolvedLetters: [] }
   return { first: position + 1, at, entries, records, ...none }
 }
 

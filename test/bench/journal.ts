@@ -79,7 +79,7 @@ class Commits {
       records: made.map(one => one.change),
       pending: [],
       published: [],
-      deadLetters: [],
+      letters: [],
       resolvedLetters: [],
     }
   }

@@ -1,8 +1,10 @@
 /** Part of the journal contract: dead letters, and counts of actors. */
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, describe, it } from 'node:test'
+import { toErrorValue } from '#actors/codec/codec.js'
+import { CommandHeldError } from '#actors/errors/errors.js'
 import type { DeadLetter } from '#actors/model/commit.js'
-import type { Journal } from '#actors/ports/journal.js'
+import type { Journal, StoredLetter } from '#actors/ports/journal.js'
 import { type Applied, type CommitExtras, CommitMaker, remove, T0 } from '#test/support/journal-commits.js'
 import type { JournalKind } from './journal.contract.js'
 
@@ -28,10 +30,10 @@ export function lettersContract(name: string, kind: JournalKind): void {
 
       it('are kept in order with unique ids, even at the same position', async () => {
         const letters = ['a', 'b', 'c', 'd'].map(id => letter(id))
-        await commit([{ address: 'order/1' }], { deadLetters: letters.slice(0, 2) })
+        await commit([{ address: 'order/1' }], { letters: letters.slice(0, 2) })
         // A commit with only a dead letter does not advance the position.
-        await commit([], { deadLetters: letters.slice(2, 3) })
-        await commit([{ address: 'order/1' }], { deadLetters: letters.slice(3) })
+        await commit([], { letters: letters.slice(2, 3) })
+        await commit([{ address: 'order/1' }], { letters: letters.slice(3) })
         const kept = journal.deadLetters(undefined, 10)
         assert.deepStrictEqual(
           kept.map(({ id: _, ...one }) => one),
@@ -46,21 +48,45 @@ export function lettersContract(name: string, kind: JournalKind): void {
         assert.deepStrictEqual(journal.deadLetters(ids[3], 2), [])
       })
 
+      it('are read and counted apart from the commands that wait', async () => {
+        const held = (position: number) =>
+          toErrorValue(new CommandHeldError('order/1', undefined, position, false))
+        const { position } = letter('a')
+        const forRoom = { ...letter('room'), error: held(position), heldFor: { storedAt: T0, rank: 0 } }
+        const forCode = { ...letter('code'), error: held(position), heldFor: { type: 'order' } }
+        const thrownAgain = { ...letter('failed'), error: held(position + 1) }
+        await commit([{ address: 'order/1' }], { letters: [forRoom, thrownAgain, forCode] })
+        const commandIds = (letters: readonly StoredLetter[]) => letters.map(one => one.command.commandId)
+        const waiting = journal.waitingCommands(undefined, 10)
+        const { id } = waiting[0]!
+        assert.deepEqual(commandIds(waiting), ['room', 'code'])
+        assert.deepEqual(commandIds(journal.waitingCommands(id, 1)), ['code'])
+        for (const only of [undefined, { address: forRoom.command.target }])
+          assert.deepEqual(commandIds(journal.deadLetters(undefined, 1, only)), ['failed'])
+        assert.deepEqual([journal.waitingCommand(id), journal.deadLetter(id)], [waiting[0], undefined])
+        assert.equal(journal.waitingCommand(idsOf()[0]!), undefined)
+        assert.equal(journal.countDeadLetters(), 1)
+
+        await commit([], { resolvedLetters: [{ id, how: 'redriven' }] })
+        assert.deepEqual(commandIds(journal.waitingCommands(undefined, 10)), ['code'])
+        assert.equal(journal.countDeadLetters(), 1)
+      })
+
       it('are not found under an unknown or malformed id', async () => {
-        await commit([{ address: 'order/1' }], { deadLetters: [letter('a')] })
+        await commit([{ address: 'order/1' }], { letters: [letter('a')] })
         for (const id of ['', '1', 'x', '000000000001-0009', '1-0', "'; --"])
           assert.equal(journal.deadLetter(id), undefined)
       })
 
       it('are removed by the commit that settles them, and their ids are not reused', async () => {
-        await commit([{ address: 'order/1' }], { deadLetters: [letter('a'), letter('b'), letter('c')] })
+        await commit([{ address: 'order/1' }], { letters: [letter('a'), letter('b'), letter('c')] })
         const [a, b, c] = idsOf()
         await commit([], { resolvedLetters: [{ id: b!, how: 'dropped', reason: 'no use' }] })
         assert.deepEqual([idsOf(), journal.countDeadLetters()], [[a, c], 2])
         assert.equal(journal.deadLetter(b!), undefined)
         await commit([{ address: 'order/1' }], {
           resolvedLetters: [{ id: c!, how: 'redriven' }],
-          deadLetters: [letter('d')],
+          letters: [letter('d')],
         })
         const [, d] = idsOf()
         assert.deepEqual(idsOf(), [a, d])
@@ -76,7 +102,7 @@ export function lettersContract(name: string, kind: JournalKind): void {
       })
 
       it('cannot be settled twice or when unknown: the whole commit is refused', async () => {
-        await commit([{ address: 'order/1' }], { deadLetters: [letter('a')] })
+        await commit([{ address: 'order/1' }], { letters: [letter('a')] })
         const [id] = idsOf()
         const materialize = (...ids: string[]) =>
           commit([], { resolvedLetters: ids.map(id => ({ id, how: 'dropped' as const })) })
@@ -91,7 +117,7 @@ export function lettersContract(name: string, kind: JournalKind): void {
         const targets = ['order/1', 'order/1/pay', 'order/10', 'order/2']
         await commit(
           targets.map(address => ({ address })),
-          { deadLetters: targets.map(target => letter(target, target)) },
+          { letters: targets.map(target => letter(target, target)) },
         )
         await remove(journal, { roots: ['order/1'] })
         assert.deepEqual(

@@ -432,12 +432,12 @@ export function journalContract(name: string, kind: JournalKind): void {
             if (at === 1) materialize()
           }
           materialize()
-          const shape = ({ first, at, entries, published, deadLetters, resolvedLetters }: Commit) => ({
+          const shape = ({ first, at, entries, published, letters, resolvedLetters }: Commit) => ({
             first,
             at,
             entries,
             published,
-            deadLetters,
+            letters,
             resolvedLetters,
           })
           const found = (after: number) => [...journal.commits(after)].map(({ records: _, ...rest }) => rest)

@@ -36,8 +36,7 @@ async function journalIn(path: string) {
     await journal.append(
       maker.make([{ address, event: filler(n), persistSnapshot: n % 5 === 0 }], {
         pending: n === 40 ? [command] : [],
-        deadLetters:
-          n % 20 === 0 ? [{ position: n, at: n, command, error: { name: 'E', message: 'm' } }] : [],
+        letters: n % 20 === 0 ? [{ position: n, at: n, command, error: { name: 'E', message: 'm' } }] : [],
       }),
     )
     if (n === 20) journal.materialize()

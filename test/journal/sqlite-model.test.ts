@@ -211,7 +211,7 @@ function commitOf(maker: CommitMaker, step: Extract<Step, { kind: 'commit' }>, m
   const command = { kind: 'timer' as const, commandId: 't', target: 'order/1', timer: maker.position }
   return maker.make(step.applied, {
     pending: step.pending ? [command] : [],
-    deadLetters: step.dead
+    letters: step.dead
       ? [{ position: maker.position + 1, at: T0, command, error: { name: 'E', message: 'm' } }]
       : [],
     resolvedLetters: letter === undefined ? [] : [{ id: letter.id, how: 'dropped', reason: 'r' }],

@@ -78,11 +78,11 @@ export class DurableModel {
     this.published.push(...commit.published)
     if (commit.entries.length > 0) this.commits.push({ first: commit.first, digest: commitDigest(commit) })
     this.#pending = commit.pending
-    for (const { command } of commit.deadLetters) {
+    for (const { command } of commit.letters) {
       const name = `${command.target} ${command.commandId}`
       this.buried.set(name, (this.buried.get(name) ?? 0) + 1)
     }
-    this.#letters += commit.deadLetters.length - commit.resolvedLetters.length
+    this.#letters += commit.letters.length - commit.resolvedLetters.length
   }
 
   /** Records the attempts that may start now. Each crash that lost a ready task raises its attempt number by one. */
@@ -139,8 +139,8 @@ export class DurableModel {
       this.#fail('a recovery found other pending commands than were committed')
     if (digest(journal.losses()) !== digest(this.#losses))
       this.#fail('a recovery found other losses than were committed')
-    if (journal.countDeadLetters() !== this.#letters)
-      this.#fail(`a recovery found ${journal.countDeadLetters()} dead letters: expected ${this.#letters}`)
+    if (countLetters(journal) !== this.#letters)
+      this.#fail(`a recovery found ${countLetters(journal)} letters: expected ${this.#letters}`)
     for (const address of this.#changed) this.#compareRecord(journal, address)
     this.#changed.clear()
   }
@@ -160,8 +160,8 @@ export class DurableModel {
   /** Whether a commit was stored. If it has no entries, its pending commands, losses or dead letters show that. */
   #isThere(commit: Commit, journal: Journal): boolean {
     if (commit.entries.length > 0) return journal.position >= commit.first
-    if (commit.deadLetters.length !== commit.resolvedLetters.length)
-      return journal.countDeadLetters() !== this.#letters
+    if (commit.letters.length !== commit.resolvedLetters.length)
+      return countLetters(journal) !== this.#letters
     if (commit.losses !== undefined && digest(journal.losses()) !== digest(commit.losses)) return false
     return digest(journal.pending()) === digest(commit.pending)
   }
@@ -190,4 +190,8 @@ function recordDigest(record: ActorRecord | undefined): string {
 
 export function attemptName(token: InvocationToken): string {
   return `${token.actor}:${token.incarnation}.${token.epoch}.${token.task} attempt ${token.attempt}`
+}
+
+function countLetters(journal: Journal): number {
+  return journal.countDeadLetters() + journal.waitingCommands(undefined, Number.MAX_SAFE_INTEGER).length
 }

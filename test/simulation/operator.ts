@@ -97,10 +97,7 @@ export class Operator {
     for (const { id } of letters)
       if (this.#settled.has(id)) fail(`letter ${id} was settled, and is there again`)
     // Redriving the poison command would kill the process again, and redriving an invalid one would bypass validation.
-    // A command that is held for a deploy is no dead letter.
-    const harmless = letters.filter(
-      ({ command, heldFor }) => heldFor === undefined && !/^(poison|broken)/.test(command.commandId),
-    )
+    const harmless = letters.filter(({ command }) => !/^(poison|broken)/.test(command.commandId))
     if (harmless.length === 0) return
     const { id, command } = random.pick(harmless)
     const type = random.chance(0.7) ? 'redrive' : 'drop'

@@ -5,8 +5,8 @@ import type { Address } from '#actors/model/address.js'
 import type { Command } from '#actors/model/command.js'
 import type {
   Commit,
-  DeadLetter,
   JournalEntry,
+  Letter,
   Loss,
   PublishedEvent,
   RecordIndex,
@@ -32,7 +32,7 @@ export interface Applied {
 export interface CommitExtras {
   readonly pending?: readonly Command[]
   readonly published?: readonly PublishedEvent[]
-  readonly deadLetters?: readonly DeadLetter[]
+  readonly letters?: readonly Letter[]
   readonly resolvedLetters?: readonly ResolvedLetter[]
   readonly losses?: readonly Loss[]
   readonly removals?: Removals
@@ -77,7 +77,7 @@ export class CommitMaker {
       records: [...changes.values()],
       pending: [],
       published: [],
-      deadLetters: [],
+      letters: [],
       resolvedLetters: [],
       ...extras,
     }

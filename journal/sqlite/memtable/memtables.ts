@@ -10,7 +10,7 @@ import TinyQueue from 'tinyqueue'
 import type { Address } from '#actors/model/address.js'
 import type { StoredAuditRecord } from '#actors/model/audit.js'
 import type { IndexedId } from '#actors/model/command-id.js'
-import type { DueActor, JournalBacklog, StoredDeadLetter } from '#actors/ports/journal.js'
+import type { DueActor, JournalBacklog, StoredLetter } from '#actors/ports/journal.js'
 import { keptSnapshots } from '../../common/snapshots.js'
 import type { PackedSegment, SegmentContents } from '../../segment/segment.js'
 import type { ActorTable } from '../tables/actor-table.js'
@@ -45,7 +45,7 @@ export class MemTables {
     if (contents.removals === undefined) return added
     const { roots } = contents.removals
     // The removed actors may also have dead letters in older memtables and in the table.
-    current.removeLettersOf(roots, this.deadLetters())
+    current.removeLettersOf(roots, this.letters())
     for (const id of this.#rows.lettersOf(roots)) current.resolvedLetters.add(id)
     return added
   }
@@ -197,14 +197,14 @@ export class MemTables {
   }
 
   /** Oldest first, including letters that were since redriven or dropped. */
-  deadLetters(): readonly StoredDeadLetter[] {
-    return this.#memTables.flatMap(memTable => [...memTable.deadLetters.values()])
+  letters(): readonly StoredLetter[] {
+    return this.#memTables.flatMap(memTable => [...memTable.letters.values()])
   }
 
   /** Also finds a letter that was since redriven or dropped. */
-  deadLetter(id: string): StoredDeadLetter | undefined {
-    for (const { deadLetters } of this.#memTables) {
-      const letter = deadLetters.get(id)
+  letter(id: string): StoredLetter | undefined {
+    for (const { letters } of this.#memTables) {
+      const letter = letters.get(id)
       if (letter !== undefined) return letter
     }
     return undefined

@@ -12,8 +12,8 @@ import type { Connection } from '../../files/database.js'
 import type { MemTableActor } from '../memtable/memtable.js'
 import type { MemTables } from '../memtable/memtables.js'
 import { recordIn, type StoredRow, withChunks } from '../tables/actor-table.js'
-import type { Letters } from './dead-letters.js'
 import { type Derived, type Head, problemsOf } from './derived.js'
+import type { Letters } from './letters.js'
 
 /** What one time slice reads. */
 const SLICE_ROWS = 1_024
@@ -69,7 +69,7 @@ export function* scanProblems(
     if (++count % SLICE_PROBLEMS === 0) yield
   }
   for (let after: string | undefined; ; yield) {
-    const page = letters.page(after, SLICE_PROBLEMS)
+    const page = letters.dead(after, SLICE_PROBLEMS)
     if (page.length === 0) return found
     found.push(...page.flatMap(letterOccurrences))
     after = page.at(-1)?.id

@@ -129,7 +129,7 @@ function letterIds({ db, memTables }: Readers, after: string): string[] {
   const sql = `SELECT segment AS "commit", ordinal FROM dead_letter WHERE (segment, ordinal) > (@commit, @ordinal)
     ORDER BY segment, ordinal LIMIT ${KEYS_AT_ONCE}`
   const stored = db.all<DeadLetterLocation>(sql, deadLetterLocation(after) ?? { commit: -1, ordinal: 0 })
-  return lowest(after, stored.map(letterId), memTables.deadLetters())
+  return lowest(after, stored.map(letterId), memTables.letters())
 }
 
 function letter(journal: ScannedJournal, id: string): StoredValue[] {
@@ -181,10 +181,10 @@ function* commit(journal: ScannedJournal, key: string): Generator<Scanned> {
     const value = entryAt(bytes, index)
     yield { address: value.address, place: 'history', value, isDeleted: () => isGone(value) }
   }
-  const { published, deadLetters, resolvedLetters, sent = [] } = tailOf(bytes)
+  const { published, letters, resolvedLetters, sent = [] } = tailOf(bytes)
   for (const value of published)
     yield { address: value.address, place: 'published', value, isDeleted: () => isGone(value) }
-  for (const [ordinal, value] of deadLetters.entries()) {
+  for (const [ordinal, value] of letters.entries()) {
     const isDeleted = () => letter(journal, letterId({ commit: number, ordinal })).length === 0
     yield { address: value.command.target, place: value.heldFor ? 'waiting' : 'deadLetter', value, isDeleted }
   }

@@ -10,11 +10,11 @@
 import { type Address, parentOf } from '#actors/model/address.js'
 import { isRetrying } from '#actors/model/record.js'
 import { STORED_NAME } from '#actors/model/stored-names.js'
-import type { StoredDeadLetter } from '#actors/ports/journal.js'
+import type { StoredLetter } from '#actors/ports/journal.js'
 import type { Connection } from '../../files/database.js'
 import { unpackRecord } from '../../segment/rows.js'
-import { lettersBetween } from '../query/dead-letters.js'
 import { storedProblems } from '../query/legacy-problems.js'
+import { lettersBetween } from '../query/letters.js'
 import { FACT, readFact, writeFact } from '../tables/facts.js'
 import type { Committer } from './committer.js'
 import type { KindOf } from './kind-rows.js'
@@ -119,7 +119,7 @@ export class Backfill {
 
   /** Returns the id of the last dead letter. */
   #addLetters(after: string | null): string | null {
-    const letters: StoredDeadLetter[] = []
+    const letters: StoredLetter[] = []
     for (const letter of lettersBetween(this.#db, after ?? undefined, Number.MAX_SAFE_INTEGER))
       if (letters.push(letter) >= SLICE_LETTERS) break
     for (const letter of letters) this.#rows.summaries.addLetter(letter)

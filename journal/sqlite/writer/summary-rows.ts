@@ -7,7 +7,7 @@
 
 import type { Address } from '#actors/model/address.js'
 import { type CausedOccurrence, familyOf, messageGroupOf } from '#actors/model/problem.js'
-import type { ActorTimes, StoredDeadLetter } from '#actors/ports/journal.js'
+import type { ActorTimes, StoredLetter } from '#actors/ports/journal.js'
 import { required } from '#actors/util/invariant.js'
 import { letterOccurrences } from '../../common/occurrences.js'
 import type { Connection } from '../../files/database.js'
@@ -77,7 +77,7 @@ export class SummaryRows {
     this.addProblems(problems)
   }
 
-  addLetter(letter: StoredDeadLetter): void {
+  addLetter(letter: StoredLetter): void {
     this.addProblems(letterOccurrences(letter))
   }
 

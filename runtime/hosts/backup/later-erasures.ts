@@ -136,7 +136,7 @@ export class LaterErasures {
     // Events and audit records outlive an actor that retention has removed.
     for (const { address } of journal.events()) this.#isErased(address)
     for (const { address } of journal.audit()) this.#isErased(address)
-    for (const { command } of journal.deadLetters()) note(command)
+    for (const { command } of journal.letters()) note(command)
     for (const command of journal.pending) note(command)
     for (const { address, hash } of journal.blobReferences())
       if (this.#isErased(address)) this.#blobs.add(hash)

@@ -47,7 +47,7 @@ class ActorInstance {
     } as const
     const letter = { position, at: T0, command, error: { name: 'E', message: 'm' } }
     const commit = {
-      ...this.maker.make(applied, { pending: [command], deadLetters: isLetter ? [letter] : [] }),
+      ...this.maker.make(applied, { pending: [command], letters: isLetter ? [letter] : [] }),
       taken: taken(position),
     }
     for (const one of [this.model, this.journal]) await one.append(commit, logAt(position))

@@ -59,14 +59,14 @@ describe('the contents of a segment', () => {
   })
 })
 
-function headsOf({ entries, records, deadLetters, resolvedLetters }: Commit) {
+function headsOf({ entries, records, letters, resolvedLetters }: Commit) {
   return {
     entries: entries.map(({ address, seq }) => ({ address, seq })),
     records: records.map(({ record, index, persistSnapshot }) => {
       const { address, version, seq, position, at, status } = record
       return { record: { address, version, seq, position, at, status }, index, persistSnapshot }
     }),
-    deadLetters,
+    letters,
     resolvedLetters,
   }
 }

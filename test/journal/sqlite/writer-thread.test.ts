@@ -64,8 +64,8 @@ const settles = (id: string) => ({ resolvedLetters: [{ id, how: 'dropped' as con
 describe('rows that the writer thread has not reported yet', () => {
   it('change no result: nothing is duplicated, lost, or seen too early', async () => {
     const due = { timerDueAt: T0 + 1, retryDueAt: T0 + 2, hasWork: true }
-    await commit([{ address: 'order/1', index: due }, { address: 'order/2' }], { deadLetters: [letter(1)] })
-    await commit([{ address: 'stock/a', persistSnapshot: true }], { deadLetters: [letter(3)] })
+    await commit([{ address: 'order/1', index: due }, { address: 'order/2' }], { letters: [letter(1)] })
+    await commit([{ address: 'stock/a', persistSnapshot: true }], { letters: [letter(3)] })
     const old = journal.deadLetters(undefined, 1)[0]!.id
     journal.materialize()
     holdUntil(reader => reader.backlog().segments === 0)
@@ -73,7 +73,7 @@ describe('rows that the writer thread has not reported yet', () => {
     assertSameAsModel(journal, model, ADDRESSES)
     await commit([{ address: 'order/1', record: { status: 'done' }, index: { value: 'b' } }])
     await commit([{ address: 'order/2/pay', index: due }], settles(old))
-    await commit([{ address: 'order/1' }, { address: 'stock/a' }], { deadLetters: [letter(6)] })
+    await commit([{ address: 'order/1' }, { address: 'stock/a' }], { letters: [letter(6)] })
     const young = journal.deadLetters(undefined, 10).at(-1)!.id
     await commit([], settles(young))
     assertSameAsModel(journal, model, ADDRESSES)
@@ -90,8 +90,8 @@ describe('rows that the writer thread has not reported yet', () => {
 
 describe('a commit in flight', () => {
   it('is not visible before its promise resolves, even when it is durable', async () => {
-    await commit([{ address: 'order/1' }], { deadLetters: [letter(1)] })
-    const made = maker.make([{ address: 'order/1' }, { address: 'order/2' }], { deadLetters: [letter(2)] })
+    await commit([{ address: 'order/1' }], { letters: [letter(1)] })
+    const made = maker.make([{ address: 'order/1' }, { address: 'order/2' }], { letters: [letter(2)] })
     const landed = journal.append(made)
     holdUntil(reader => reader.position === 3)
     // Request a materialization too early: nothing of the commit may reach the tables yet.

@@ -29,6 +29,8 @@ function checkRest({ journal, durableModel }: ShardEvidence, fail: Evidence['fai
   const pendingWork = pendingWorkAddresses(journal)
   if (pendingWork.length > 0) fail(`at rest, these still owe work: ${pendingWork.join(', ')}`)
   if (journal.pending().length > 0) fail(`at rest, ${journal.pending().length} commands are pending`)
+  for (const { command } of journal.waitingCommands(undefined, 1))
+    fail(`at rest, ${command.commandId} still waits for ${command.target}`)
   for (const kind of ['timer', 'retry'] as const) {
     const due = journal.due(kind, Number.MAX_VALUE, all)
     if (due.length > 0) fail(`at rest, there is still a ${kind} of ${due[0]!.address}`)

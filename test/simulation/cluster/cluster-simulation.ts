@@ -79,7 +79,7 @@ class ClusterSimulation {
     this.#watches = this.#truths.map(durableModel => new Watch({ durableModel, definitions, trace, fail }))
     this.#streams = new SharedStreams(plan.shards, (shard, commit) => {
       this.#truths[shard]!.add(commit)
-      for (const { heldFor } of commit.deadLetters)
+      for (const { heldFor } of commit.letters)
         if (heldFor !== undefined && 'type' in heldFor) count(`held for ${heldFor.type}`)
     })
     this.#members = new Members({

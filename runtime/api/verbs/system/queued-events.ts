@@ -2,14 +2,15 @@
 
 import type { Finding, SystemView } from '#actors/contract/system.js'
 import { STORED_NAME } from '#actors/model/stored-names.js'
-import type { QueuedLetters } from '#runtime/core/engine/index.js'
+import type { WaitingCommands } from '#runtime/core/engine/index.js'
 
 type Part = Pick<SystemView, 'queuedEvents'>
 
 const LONGEST_MAX = 3
 
-export function queuedEventsIn(letters: QueuedLetters): Part {
-  return mergedQueuedEvents([{ queuedEvents: { count: letters.size, longest: letters.counts() } }])
+export function queuedEventsIn({ room, queues }: WaitingCommands): Part {
+  const longest = Array.from(queues, ([actor, { events }]) => ({ actor, count: events.length }))
+  return mergedQueuedEvents([{ queuedEvents: { count: room.count, longest } }])
 }
 
 export function mergedQueuedEvents(parts: readonly Part[]): Part {

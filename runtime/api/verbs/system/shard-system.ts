@@ -8,7 +8,7 @@ import type { Clock } from '#actors/ports/clock.js'
 import type { Journal, TimeSliced } from '#actors/ports/journal.js'
 import { defined } from '#actors/util/defined.js'
 import { readableState } from '#machines/index.js'
-import { QueuedLetters } from '#runtime/core/engine/index.js'
+import { WaitingCommands } from '#runtime/core/engine/index.js'
 import { journalPage } from '#runtime/core/shard/journal-events.js'
 import { GROUP_TYPE } from '#runtime/features/consumer-groups/group-actor.js'
 import { acknowledgedOffsets, PENDING_MAX } from '#runtime/features/consumer-groups/group-offsets.js'
@@ -38,7 +38,7 @@ interface SystemDeps {
  */
 export function storedSystem(
   { journal, now, clock, scan }: SystemDeps,
-  queued = () => new QueuedLetters(journal()),
+  queued = () => new WaitingCommands(journal()),
 ): () => Promise<SystemView> {
   const lags = new LagCounter((type, after) => scan(pageSlice(journal, type, after)), clock)
   return async () => {

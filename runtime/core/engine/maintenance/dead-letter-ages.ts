@@ -11,7 +11,7 @@ import { awaits } from '../step/apply-result.js'
 /** The scope of this module's values in the journal's metadata. */
 const METADATA_SCOPE = '$deadLetters'
 const WARNING_MS = 7 * 86_400_000
-/** How many letters `expiresSoonAt` reads at most, while it skips held and awaited ones. */
+/** How many letters `expiresSoonAt` reads at most, while it skips awaited ones. */
 const SEARCHED_MAX = 100
 /**
  * In event time, the age limit is divided into this many periods. The letters of a period expire together.
@@ -94,15 +94,14 @@ export class DeadLetterAges {
   }
 
   /**
-   * When the next letter after `after` will expire, if that is within a week. It skips the letters that do not expire:
-   * those of commands that only wait for code or for room (`heldFor`), and those that an actor awaits.
+   * When the next letter after `after` will expire, if that is within a week. It skips the letters that an actor
+   * awaits, since those do not expire.
    */
   expiresSoonAt(now: number, after?: string): number | undefined {
     for (let read = 0, last = after; read < SEARCHED_MAX; read++) {
       const [letter] = this.#journal.deadLetters(last, 1)
       if (letter === undefined) break
       last = letter.id
-      if (letter.heldFor !== undefined) continue
       const expiresAt = this.expiresAt(letter)
       if (expiresAt > now + WARNING_MS) break
       if (!this.isAwaited(letter.command)) return Math.max(now, expiresAt)

@@ -8,7 +8,7 @@
 
 import type { Address } from '#actors/model/address.js'
 import type { Command, Outcome } from '#actors/model/command.js'
-import type { Commit } from '#actors/model/commit.js'
+import type { Commit, DeadLetter } from '#actors/model/commit.js'
 import type { Journal } from '#actors/ports/journal.js'
 import type { ActorInstance } from '../step/actor-instance.js'
 import type { AttemptRequest } from '../step/attempt-commands.js'
@@ -39,7 +39,7 @@ export interface CommitObserver extends RunTracer {
   /** All commands are stepped, and the commit is sent next. The journal has all earlier commits. */
   committing(journal: Pick<Journal, 'startedAt'>): void
   /** The commit is durable. `commit` is undefined if it had nothing to store, and `bytes` is an estimate. */
-  committed(commit: Commit | undefined, bytes: number): void
+  committed(commit: Commit | undefined, bytes: number, deadLetters: readonly DeadLetter[]): void
   /** The commit will never be durable. Its commands may be stepped again in another one. */
   lost(reason: string): void
 }

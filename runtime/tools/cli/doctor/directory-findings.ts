@@ -40,13 +40,7 @@ import {
 import { storedSystem } from '#runtime/api/verbs/system/shard-system.js'
 import { SOURCES } from '#runtime/api/verbs/system/sources.js'
 import { gapFindings, VERSION_GAPS } from '#runtime/api/verbs/system/version-gaps.js'
-import {
-  type Bindings,
-  bindHistories,
-  failedLetters,
-  lettersExpireAt,
-  QueuedLetters,
-} from '#runtime/core/engine/index.js'
+import { type Bindings, bindHistories, lettersExpireAt } from '#runtime/core/engine/index.js'
 import { MEMBER_FILE, readMemberFile, shardsIn } from '#runtime/core/shard/directory-mode.js'
 import { readPause } from '#runtime/core/shard/pause-file.js'
 import { SystemClock } from '#runtime/core/util/system-clock.js'
@@ -319,7 +313,7 @@ function actorFigures(journal: Journal): ActorFigures {
     const first = count === 0 ? [] : journal.list({ ...filter, limit: NAMED_MAX })
     return { count, first: first.map(({ address }) => address) }
   }
-  const [letter] = failedLetters(journal, undefined, 1)
+  const [letter] = journal.deadLetters(undefined, 1)
   // The journal computes the problems in slices, so that a runtime can work in between. Here all slices run at once.
   const slices = journal.problems(undefined)
   let slice = slices.next()
@@ -327,8 +321,7 @@ function actorFigures(journal: Journal): ActorFigures {
   return {
     problems: slice.value.problems,
     deadLetters: letter && {
-      // Events that wait for room in their actor are stored among the dead letters too, but have not failed.
-      count: journal.countDeadLetters() - new QueuedLetters(journal).size,
+      count: journal.countDeadLetters(),
       oldest: formatTime(letter.at),
     },
     lettersExpireAt: lettersExpireAt(journal, new SystemClock().now()),

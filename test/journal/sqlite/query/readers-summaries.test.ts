@@ -35,8 +35,8 @@ async function fill(journals: readonly Journal[], from: number, to: number): Pro
   for (let first = from; first < to; first += 500) {
     const orders = Array.from({ length: Math.min(500, to - first) }, (_, n) => orderAt(first + n))
     const command = { kind: 'timer' as const, commandId: 't', target: orders[0]!.address, timer: 1 }
-    const deadLetters = [{ position: 1, at: T0, command, error: { name: 'TypeError', message: 'lost' } }]
-    const commit = maker.make(orders, { deadLetters })
+    const letters = [{ position: 1, at: T0, command, error: { name: 'TypeError', message: 'lost' } }]
+    const commit = maker.make(orders, { letters })
     for (const journal of journals) await journal.append(commit)
   }
 }

@@ -276,7 +276,7 @@ test('a dead letter stays when its redrive is refused', async () => {
     records: [],
     pending: [],
     published: [],
-    deadLetters: [{ position: 0, at: 0, command, error: { name: 'E', message: 'm' } }],
+    letters: [{ position: 0, at: 0, command, error: { name: 'E', message: 'm' } }],
     resolvedLetters: [],
   })
   const letter = only(rt)

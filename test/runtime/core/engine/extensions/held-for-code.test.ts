@@ -57,7 +57,7 @@ async function heldStart(t: TestContext) {
     input: {},
   })
   takeOver(first, true).submit({ callerVersion: '2', ...start('held') })
-  await until(() => journal.countDeadLetters() === 1 || undefined)
+  await until(() => journal.waitingCommands(undefined, 1)[0])
 
   const versionUnder = async (definition: AnyDefinition) => {
     takeOver(definition, false)

@@ -51,9 +51,9 @@ async function setUp(t: TestContext, definition: AnyDefinition, limits: Partial<
     },
     queued: () => rt.engine.service.load().queuedEvents,
     letters: async () =>
-      (await rt.engine.service.deadLetters(undefined, 100)).map(
-        ({ command, error }) => `${command.commandId} ${error.code}`,
-      ),
+      rt.engine.service.journal
+        .deadLetters(undefined, 100)
+        .map(({ command, error }) => `${command.commandId} ${error.code}`),
   }
 }
 

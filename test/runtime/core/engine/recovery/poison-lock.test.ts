@@ -24,7 +24,7 @@ async function left(attempts: number | undefined): Promise<MemoryJournal> {
     const mark = attempts === undefined ? {} : { attempts }
     return { kind: 'message', commandId: `${n}`, target: 'counter/c', event: { type: 'ADD', n: 1 }, ...mark }
   })
-  const nothing = { entries: [], records: [], published: [], deadLetters: [], resolvedLetters: [] }
+  const nothing = { entries: [], records: [], published: [], letters: [], resolvedLetters: [] }
   await journal.append({ first: 1, at: 0, pending, ...nothing })
   return journal
 }

@@ -46,7 +46,7 @@ async function scannedToFind(letters: number): Promise<number> {
       const gone = journal.deadLetters(undefined, letters / 14)
       await journal.append(
         maker.make(actors, {
-          deadLetters,
+          letters: deadLetters,
           resolvedLetters: gone.map(({ id }) => ({ id, how: 'dropped' as const })),
         }),
       )

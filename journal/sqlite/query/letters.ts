@@ -1,10 +1,15 @@
 /**
- * Dead letters: their table, and which of them exist as of the last commit. Each has a row, keyed by commit and ordinal,
- * until it is redriven or dropped.
+ * Dead letters and waiting commands: their table, and which of them exist as of the last commit. Each has a row, keyed by
+ * commit and ordinal, until a commit removes it.
  */
 
 import { decode, encode, toJson } from '#actors/codec/codec.js'
-import type { LetterFilter, StoredDeadLetter } from '#actors/ports/journal.js'
+import type {
+  LetterFilter,
+  StoredDeadLetter,
+  StoredLetter,
+  StoredWaitingCommand,
+} from '#actors/ports/journal.js'
 import { required } from '#actors/util/invariant.js'
 import { type DeadLetterLocation, deadLetterLocation, letterId } from '../../common/query.js'
 import type { Connection } from '../../files/database.js'
@@ -13,7 +18,7 @@ import type { MemTables } from '../memtable/memtables.js'
 import { IS_RARE_LETTER } from '../tables/schema.js'
 
 /**
- * Reads dead letters: first those in the table, then those in the memtables. The writer may already have written rows
+ * Reads letters: first those in the table, then those in the memtables. The writer may already have written rows
  * that it has not reported yet. So a row counts only if it predates all memtables, and a removal in a memtable lowers
  * the count only if the row still exists.
  */
@@ -27,69 +32,92 @@ export class Letters {
   }
 
   /**
-   * Returns up to `limit` letters after the id `after`, oldest first.
+   * Returns up to `limit` dead letters after the id `after`, oldest first.
    * @param only with an `address`, selects that actor's letters, newest first, and `after` is ignored. The other
    * filters only save reading rows: the memtables' letters are returned whether they match or not.
    */
-  page(after: string | undefined, limit: number, only?: LetterFilter): StoredDeadLetter[] {
-    const page: StoredDeadLetter[] = []
+  dead(after: string | undefined, limit: number, only?: LetterFilter): StoredDeadLetter[] {
     const letters =
-      typeof only === 'object' && 'address' in only ? this.#newestOf(only.address) : this.#after(after, only)
-    if (limit > 0) for (const letter of letters) if (page.push(letter) >= limit) break
-    return page
+      typeof only === 'object' && 'address' in only
+        ? this.#newestOf(only.address)
+        : this.#after(after, deadCondition(only))
+    return firstOf(letters, isDead, limit)
   }
 
-  *#newestOf(address: string): IterableIterator<StoredDeadLetter> {
+  waiting(after: string | undefined, limit: number): StoredWaitingCommand[] {
+    return firstOf(this.#after(after, [IS_RARE_LETTER]), isWaiting, limit)
+  }
+
+  *#newestOf(address: string): IterableIterator<StoredLetter> {
     const memTables = this.#memTables()
     yield* memTables
-      .deadLetters()
+      .letters()
       .filter(({ id, command }) => command.target === address && !memTables.isLetterRemoved(id))
       .reverse()
-    const sql = `${SELECT} WHERE address = ? AND segment < ? ORDER BY segment DESC, ordinal DESC`
+    const sql = `${SELECT} WHERE address = ? AND segment < ? AND NOT ${IS_WAITING}
+      ORDER BY segment DESC, ordinal DESC`
     for (const row of this.#db.iterate<LetterRow>(sql, address, memTables.firstNumber))
       if (!memTables.isLetterRemoved(letterId(row))) yield letterOf(row)
   }
 
-  *#after(after: string | undefined, only: PageFilter | undefined): IterableIterator<StoredDeadLetter> {
+  *#after(after: string | undefined, condition: Condition): IterableIterator<StoredLetter> {
     const memTables = this.#memTables()
-    for (const letter of lettersBetween(this.#db, after, memTables.firstNumber, only))
+    for (const letter of lettersBetween(this.#db, after, memTables.firstNumber, condition))
       if (!memTables.isLetterRemoved(letter.id)) yield letter
-    for (const letter of memTables.deadLetters())
+    for (const letter of memTables.letters())
       if (!memTables.isLetterRemoved(letter.id) && (after === undefined || letter.id > after)) yield letter
   }
 
-  find(id: string): StoredDeadLetter | undefined {
+  find(id: string): StoredLetter | undefined {
     const location = deadLetterLocation(id)
     const memTables = this.#memTables()
     if (location === undefined || memTables.isLetterRemoved(id)) return undefined
-    if (location.commit >= memTables.firstNumber) return memTables.deadLetter(id)
+    if (location.commit >= memTables.firstNumber) return memTables.letter(id)
     return this.#row(location)
   }
 
   /** Runs several queries: call it within a transaction. */
-  count(): number {
+  countDead(): number {
     const memTables = this.#memTables()
     const before = memTables.firstNumber
     // `gone` are the rows that a memtable has removed, and `kept` the letters that exist only in the memtables.
     const gone = [...memTables.resolvedLetters()].filter(id => {
       const location = deadLetterLocation(id)
-      return location !== undefined && location.commit < before && this.#row(location) !== undefined
+      return location !== undefined && location.commit < before && isDead(this.#row(location))
     })
-    const kept = memTables.deadLetters().filter(letter => !memTables.isLetterRemoved(letter.id))
+    const kept = memTables.letters().filter(letter => isDead(letter) && !memTables.isLetterRemoved(letter.id))
     // Counts the rows with `segment < before`. The subtraction is faster, since SQLite counts a whole table by its
     // pages, and a range by its rows.
-    const sql =
-      'SELECT (SELECT count(*) FROM dead_letter) - (SELECT count(*) FROM dead_letter WHERE segment >= ?)'
-    return (this.#db.value<number>(sql, before) ?? 0) - gone.length + kept.length
+    const sql = `SELECT (SELECT count(*) FROM dead_letter) - (SELECT count(*) FROM dead_letter WHERE segment >= @before)
+      - (SELECT count(*) FROM dead_letter WHERE segment < @before AND (${IS_RARE_LETTER}) AND ${IS_WAITING})`
+    return (this.#db.value<number>(sql, { before }) ?? 0) - gone.length + kept.length
   }
 
-  #row(location: DeadLetterLocation): StoredDeadLetter | undefined {
+  #row(location: DeadLetterLocation): StoredLetter | undefined {
     const row = this.#db.get<LetterRow>(`${SELECT} WHERE segment = @commit AND ordinal = @ordinal`, location)
     return row && letterOf(row)
   }
 }
 
-type PageFilter = Exclude<LetterFilter, { readonly address: unknown }>
+export function isDead(letter: StoredLetter | undefined): letter is StoredDeadLetter {
+  return letter !== undefined && letter.heldFor === undefined
+}
+
+export function isWaiting(letter: StoredLetter | undefined): letter is StoredWaitingCommand {
+  return letter?.heldFor !== undefined
+}
+
+function firstOf<Kind extends StoredLetter>(
+  letters: Iterable<StoredLetter>,
+  isWanted: (letter: StoredLetter) => letter is Kind,
+  limit: number,
+): Kind[] {
+  const page: Kind[] = []
+  if (limit > 0) for (const letter of letters) if (isWanted(letter) && page.push(letter) >= limit) break
+  return page
+}
+
+type Condition = readonly [sql: string, values?: object]
 
 interface LetterRow extends DeadLetterLocation {
   readonly bytes: Buffer
@@ -98,6 +126,11 @@ interface LetterRow extends DeadLetterLocation {
 /** Sorts before every letter. */
 const START: DeadLetterLocation = { commit: -1, ordinal: 0 }
 const SELECT = 'SELECT segment AS "commit", ordinal, bytes FROM dead_letter'
+/**
+ * Matches the waiting commands. No column has `heldFor`, so they are recognized by their stored reply. The position
+ * tells that reply from a `CommandHeldError` which a program has caught elsewhere and thrown again.
+ */
+const IS_WAITING = `(instr(error, '"CommandHeldError"') AND error ->> '$.details.held.position' IS position)`
 /**
  * Matches the events that a consumer group has given up on. `@actors` are the hashes of the actors that published them.
  */
@@ -108,23 +141,22 @@ export function* lettersBetween(
   db: Connection,
   after: string | undefined,
   before: number,
-  only?: PageFilter,
-): IterableIterator<StoredDeadLetter> {
+  [condition, values]: Condition = ['TRUE'],
+): IterableIterator<StoredLetter> {
   const location = after === undefined ? START : deadLetterLocation(after)
   if (location === undefined) return
-  const [condition, values] = conditionOf(only)
   const sql = `${SELECT} WHERE (segment, ordinal) > (@commit, @ordinal) AND segment < @before
     AND (${condition}) ORDER BY segment, ordinal`
   for (const row of db.iterate<LetterRow>(sql, { ...location, before, ...values })) yield letterOf(row)
 }
 
-function conditionOf(only: PageFilter | undefined): readonly [sql: string, values?: object] {
-  if (only === undefined) return ['TRUE']
-  if (only === 'rare') return [IS_RARE_LETTER]
+function deadCondition(only: Exclude<LetterFilter, { readonly address: unknown }> | undefined): Condition {
+  if (only === undefined) return [`NOT ${IS_WAITING}`]
+  if (only === 'rare') return [`(${IS_RARE_LETTER}) AND NOT ${IS_WAITING}`]
   return [OF_GROUP, { group: only.group, actors: JSON.stringify(only.actors) }]
 }
 
-export function insertLetter(db: Connection, { id, ...letter }: StoredDeadLetter): void {
+export function insertLetter(db: Connection, { id, ...letter }: StoredLetter): void {
   const { position, at, command, error } = letter
   const sql = `INSERT OR REPLACE INTO dead_letter (segment, ordinal, position, address, at, command, error, bytes)
     VALUES (@commit, @ordinal, ?, ?, ?, ?, ?, ?)`
@@ -140,6 +172,6 @@ function locationOf(id: string): DeadLetterLocation {
   return required(deadLetterLocation(id), "a dead letter's id names its commit")
 }
 
-function letterOf({ bytes, commit, ordinal }: LetterRow): StoredDeadLetter {
+function letterOf({ bytes, commit, ordinal }: LetterRow): StoredLetter {
   return { ...deadLetterRow.unpack(decode(bytes) as unknown[]), id: letterId({ commit, ordinal }) }
 }
