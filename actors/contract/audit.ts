@@ -36,7 +36,7 @@ export const AuditView = object(
 export type AuditView = Described<typeof AuditView>
 
 export interface CallerView {
-  /** Absent without the hook `authorize`. */
+  /** Absent if the hook `authorize` has not named the caller. */
   readonly caller?: string
   readonly roles: readonly Role[]
   /** The types whose actors it may list, unless it may list all. */

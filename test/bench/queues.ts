@@ -10,7 +10,8 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { commandAsEvent } from '#actors/contract/command-as-event.js'
 import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
 import { activity, createRuntime, defineWorkflow, type Runtime } from '#runtime/index.js'
-import { startHttpServer } from '#runtime/tools/cli/commands/run.js'
+import { listeningOf } from '#runtime/tools/cli/input/tokens.js'
+import { serveLocally } from '#runtime/tools/cli/output/local-server.js'
 import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
 import { ChildProgram } from '#test/support/child-program.js'
 import { historyOf } from '#test/support/engine-fixture.js'
@@ -107,7 +108,9 @@ async function filledQueue(
     queues: { mail: { elsewhere: true, perSecond } },
     cluster: server && { servers: server.url, shards },
   }
-  const runtimes = await Promise.all(paths.map(path => createRuntime({ ...common, path })))
+  const runtimes = await Promise.all(
+    paths.map(path => createRuntime({ authorize: () => true, ...common, path })),
+  )
   const isBalanced = ({ owned, membership }: ClusterMember) =>
     membership.members().length === 2 && owned.length === membership.wanted().own.size
   if (server) await until(() => (runtimes as ClusterMember[]).every(isBalanced) || undefined)
@@ -118,7 +121,7 @@ async function filledQueue(
     n => runtime.actor(job, scattered(n)).start({ to: n }),
     () => {},
   )
-  const http = await startHttpServer(runtime, 0, false)
+  const http = await serveLocally(runtime.handler, '--http', 0, listeningOf({}))
   return {
     runtime,
     url: http.url,

@@ -66,6 +66,7 @@ export const searchBench: Bench = {
     const path = join(directory, 'search')
     await fill(path, actors, share => progress(`search: ${share} of ${actors} actors`))
     const runtime = await createRuntime({
+      authorize: () => true,
       actors: [order, payment],
       path,
       logger: { warn() {}, error: console.error },

@@ -35,7 +35,7 @@ export type FixtureMaker = (
 /** `crash` restarts the engine within the process, as after a kill. */
 export const localFixture: FixtureMaker = async (actors, limits = {}) => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-client-'))
-  const runtime = await createRuntime({ actors, path, limits, control: false })
+  const runtime = await createRuntime({ authorize: () => true, actors, path, limits, control: false })
   return {
     client: runtime,
     crash: async () => (runtime as Runtime & { restart(): void }).restart(),
@@ -52,9 +52,9 @@ export const remoteFixture: FixtureMaker = async (actors, given = {}, isLeaving 
   const path = mkdtempSync(join(tmpdir(), 'perdure-client-'))
   const patience = isLeaving ? { remoteAwayMsMax: 200 } : testLimits
   const limits = { controlCloseMsMax: 50, ...patience, ...given }
-  const start = () => createRuntime({ actors, path, limits })
+  const start = () => createRuntime({ authorize: () => true, actors, path, limits })
   let runtime = await start()
-  const client = await connect({ actors, path, limits })
+  const client = await connect({ authorize: () => true, actors, path, limits })
   return {
     client,
     async crash() {
@@ -74,7 +74,7 @@ export const remoteFixture: FixtureMaker = async (actors, given = {}, isLeaving 
 export const sharedFixture: FixtureMaker = async (actors, given = {}) => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-client-'))
   const limits = { controlCloseMsMax: 50, ...testLimits, ...given }
-  const take = () => compose.createRuntime({ actors, path, limits, ifHeld: 'take' })
+  const take = () => compose.createRuntime({ authorize: () => true, actors, path, limits, ifHeld: 'take' })
   const runtimes = [await take()]
   const stop = async () => {
     for (const runtime of runtimes) await runtime.stop()

@@ -308,6 +308,7 @@ async function onDirectory(t: TestContext, subject: Subject, { shape }: Ending) 
   const runtimes: { stop(): Promise<unknown> }[] = []
   const open = async (ifHeld: 'share' | 'take') => {
     const runtime = await createRuntime({
+      authorize: () => true,
       ...subject.hooks,
       actors: [definition, subject.probe],
       limits,

@@ -50,7 +50,7 @@ export async function eventsUntilEndContract(
     path,
     ...(cluster && { cluster: { ...cluster, shards: 1 } }),
   })
-  const client = await connect({ ...settings, ...(cluster ?? { path }) })
+  const client = await connect({ authorize: () => true, ...settings, ...(cluster ?? { path }) })
   t.after(async () => {
     await client.close()
     await runtime.stop().finally(remove)

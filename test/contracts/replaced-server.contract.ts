@@ -24,6 +24,7 @@ export const quote = defineWorkflow({
 
 export const settings = {
   actors: [quote],
+  authorize: () => true,
   limits: testLimits,
   logger: { warn() {}, error() {} },
 }

@@ -215,7 +215,11 @@ test("a worker's result keeps a blob that it has found, whose last holder expire
     await using longAgo = await createRuntime({ ...options, limits: { blobUnusedMs: 1 } })
     await longAgo.actor(brief, 'old').start({ item: new Blob(['terms 1']) })
   }
-  await using runtime = await createRuntime({ ...options, limits: { retentionSweepMs: 10 } })
+  await using runtime = await createRuntime({
+    ...options,
+    authorize: () => true,
+    limits: { retentionSweepMs: 10 },
+  })
   const old = runtime.actor(brief, 'old')
   const expire = async () => {
     await old.send({ type: 'END' })
@@ -238,6 +242,7 @@ test("a worker's result keeps a blob that it has found, whose last holder expire
 
 test('a blob that is stored while a compaction copies the journal is kept for blobUnusedMs', async t => {
   await using runtime = await createRuntime({
+    authorize: () => true,
     actors: [report],
     path: directory(t),
     limits: { compactInPlaceBytesMax: 1 },
@@ -314,7 +319,12 @@ test('without space a send is refused, and a result waits without another attemp
 
 test('a blob that no commit names is collected', async t => {
   const path = directory(t)
-  await using runtime = await createRuntime({ actors: [report], path, limits: { blobUnusedMs: 50 } })
+  await using runtime = await createRuntime({
+    authorize: () => true,
+    actors: [report],
+    path,
+    limits: { blobUnusedMs: 50 },
+  })
   const refused = runtime.actor(report, 'never started').send({ type: 'GO', item: new Blob(['refused']) })
   await assert.rejects(refused, { code: 'NotFound' })
   const body = Buffer.from('never sent')
@@ -389,7 +399,7 @@ test('a runtime that shares a directory stores and reads blobs, also once it is 
 
 test('damaged bytes are an error, never a result', async t => {
   const path = directory(t)
-  await using runtime = await createRuntime({ actors: [shelf], path })
+  await using runtime = await createRuntime({ authorize: () => true, actors: [shelf], path })
   const item = (await runtime.actor(shelf, 'a').start({ item: new Blob(['intact']) })).snapshot.context.item!
   new Database(join(path, 'journal.db')).exec("UPDATE blob_chunk SET bytes = CAST('broken' AS BLOB)").close()
   await assert.rejects(item.text(), /is damaged/)
@@ -399,6 +409,7 @@ test('damaged bytes are an error, never a result', async t => {
 
 test('an HTTP client uploads a blob, names it in JSON, and downloads it', async t => {
   await using runtime = await createRuntime({
+    authorize: () => true,
     actors: [shelf],
     path: directory(t),
     limits: { blobBytesMax: 2 * MB },
@@ -452,7 +463,12 @@ for (const transport of ['path', 'url'] as const)
       },
     })
     const path = directory(t)
-    await using runtime = await createRuntime({ actors: [doubling], path, queues: 'elsewhere' })
+    await using runtime = await createRuntime({
+      authorize: () => true,
+      actors: [doubling],
+      path,
+      queues: 'elsewhere',
+    })
     const where = transport === 'path' ? { path } : { url: await urlOf(t, runtime) }
     await using _ = await createWorker({ ...where, queue: 'files', activities: { double } })
     const bytes = bytesOf(transport, MB)

@@ -49,7 +49,7 @@ const options = { actors, limits: testLimits, logger: { warn() {}, error() {} } 
 
 async function embedded(t: TestContext): Promise<Runtime> {
   const { path, remove } = temporaryDirectory()
-  const runtime = await createRuntime({ ...options, path })
+  const runtime = await createRuntime({ authorize: () => true, ...options, path })
   t.after(() => runtime.stop().then(remove))
   return runtime
 }

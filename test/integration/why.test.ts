@@ -134,6 +134,7 @@ async function embedded(t: TestContext): Promise<Host> {
     async start(actors, options) {
       await runtime?.stop()
       runtime = await createRuntime({
+        authorize: () => true,
         ...options,
         actors,
         path,

@@ -30,7 +30,16 @@ async function fixture(t: TestContext, options: ActivityOptions = {}, own?: Work
   const logger = listeningLogger()
   const limits = { ...testLimits, queueRefreshMs: 50 }
   const start = (more: Partial<RuntimeOptions> = {}) =>
-    createRuntime({ actors: [job], path, queues: 'elsewhere', metrics: true, logger, limits, ...more })
+    createRuntime({
+      authorize: () => true,
+      actors: [job],
+      path,
+      queues: 'elsewhere',
+      metrics: true,
+      logger,
+      limits,
+      ...more,
+    })
   const server = createServer((request, response) => {
     if (request.url!.startsWith('/private/') && request.headers.authorization !== 'secret')
       return response.writeHead(401).end()

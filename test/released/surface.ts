@@ -67,7 +67,13 @@ function listCommands(parent: Command, prefix: string): string[] {
 
 async function listRoutesAndMetrics(path: string): Promise<string[]> {
   const nothing = defineWorkflow({ type: 'nothing', version: '1', *run() {} })
-  await using runtime = await createRuntime({ actors: [nothing], path, metrics: true, limits: testLimits })
+  await using runtime = await createRuntime({
+    authorize: () => true,
+    actors: [nothing],
+    path,
+    metrics: true,
+    limits: testLimits,
+  })
   await runtime.actor(nothing, 'n').start()
   const routes = await listRoutes(runtime)
   const metrics = [...(await runtime.metrics()).matchAll(/^# TYPE (perdure_\S+)/gm)]

@@ -49,7 +49,7 @@ async function place(actors: readonly AnyDefinition[], limits: Partial<Limits> =
       return runtime
     },
     client: (held: readonly AnyDefinition[], limits: Partial<Limits> = {}) =>
-      connect({ actors: held, path, limits }),
+      connect({ authorize: () => true, actors: held, path, limits }),
     async again(down: () => Promise<void> = async () => {}) {
       await runtime.stop()
       await down()

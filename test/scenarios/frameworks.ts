@@ -20,7 +20,7 @@ const run = promisify(execFile)
 const blocks = blocksOf(readPage('docs/guides/frameworks.md'))
 const { PERDURE_FRAMEWORKS: kept, NODE_TEST_CONTEXT, ...outside } = process.env
 const installed = kept ?? mkdtempSync(join(tmpdir(), 'perdure-frameworks-'))
-const env = { ...outside, ADMIN_TOKEN: 'secret', NEXT_TELEMETRY_DISABLED: '1' }
+const env = { ...outside, ADMIN_TOKEN: 'secret', VIEWER_TOKEN: 'reader', NEXT_TELEMETRY_DISABLED: '1' }
 const ADMIN = { authorization: 'Bearer secret' }
 const NEXT = join(installed, 'node_modules/next/dist/bin/next')
 const BUN_PACKAGE = `@oven/bun-${process.platform}-${process.arch === 'arm64' ? 'aarch64' : process.arch}`
@@ -123,6 +123,12 @@ async function assertServes({ url, request, place }: Server): Promise<void> {
   assert.equal(await place('o-1'), 'charged 900 cents')
   await assert.rejects(request('/orders/o-1', { cents: 5 }), /409 {"code":"AlreadyExists"}/)
   assert.equal((await fetch(`${url}/perdure/actors/order/o-1`)).status, 401)
+  const headers = { authorization: 'Bearer reader' }
+  assert.equal((await fetch(`${url}/perdure/actors/order/o-1`, { headers })).status, 200)
+  assert.equal(
+    (await fetch(`${url}/perdure/actors/order/o-1/erase`, { method: 'POST', headers })).status,
+    403,
+  )
   assert.equal((await request('/perdure/actors/order/o-1')).actor.status, 'done')
   assert.equal((await request('/perdure/')).mode, 'live')
   const stream = await fetch(`${url}/perdure/actors/order/a%2Fb/changes?after=0`, { headers: ADMIN })

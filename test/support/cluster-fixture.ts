@@ -44,7 +44,7 @@ export function clusterFixture(servers: () => string): FixtureMaker {
         cluster: { ...cluster, shards: SHARDS },
       })
     let runtime = await start()
-    const client = await connect({ actors, ...cluster, limits })
+    const client = await connect({ authorize: () => true, actors, ...cluster, limits })
     return {
       client,
       storesCommands: true,

@@ -124,6 +124,7 @@ export const note = defineStore({
 export async function plantedRuntime(t: TestContext, options: Partial<RuntimeOptions> = {}) {
   const { path, remove } = temporaryDirectory()
   const runtime = await createRuntime({
+    authorize: () => true,
     actors: [payment, note],
     path,
     logger: pino({ level: 'silent' }),

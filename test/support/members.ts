@@ -23,16 +23,20 @@ import { until } from './until.js'
 
 export const UNTIL_DRAINED = { leaveMsMax: TIMEOUT_MS }
 
-/** Resolves once it has joined. For tests of how its shards start, or fail to. */
+/** Resolves once it has joined. For tests of how its shards start, or fail to. Its HTTP API is open. */
 export async function joinMember(options: RuntimeOptions): Promise<ClusterMember> {
-  return (await createRuntime({ ...options, limits: { ...testLimits, ...options.limits } })) as ClusterMember
+  return (await createRuntime({
+    authorize: () => true,
+    ...options,
+    limits: { ...testLimits, ...options.limits },
+  })) as ClusterMember
 }
 
 /** Like `joinMember`, for tests that replace a part which no option sets. */
-export function joinWithParts(
+export async function joinWithParts(
   parts: Pick<MemberParts, 'actors' | 'path' | 'cluster'> & Partial<MemberParts>,
 ): Promise<ClusterMember> {
-  return createMember({
+  const member = await createMember({
     clock: new SystemClock(),
     limits: limitsWith(testLimits),
     logger: { warn() {}, error() {} },
@@ -42,6 +46,8 @@ export function joinWithParts(
     mintId: mintCommandId,
     ...parts,
   })
+  member.access = { authorize: () => true }
+  return member
 }
 
 /** Resolves once the shards of its cluster have settled. Without `cluster` it starts an embedded runtime, for tests that run on both. */

@@ -94,7 +94,7 @@ export class OperatedCluster {
   }
 
   async client(): Promise<Client> {
-    const client = await connect({ ...this.#options({}), servers: this.server.url })
+    const client = await connect({ authorize: () => true, ...this.#options({}), servers: this.server.url })
     this.#ends.push(() => client.close())
     return client
   }

@@ -24,7 +24,13 @@ export function redeploys(t: TestContext): (...actors: AnyDefinition[]) => Promi
     await runtime?.stop()
     const lines: string[] = []
     const note = (_fields: unknown, message: string) => void lines.push(message)
-    runtime = await createRuntime({ actors, path, control: false, logger: { warn: note, error: note } })
+    runtime = await createRuntime({
+      authorize: () => true,
+      actors,
+      path,
+      control: false,
+      logger: { warn: note, error: note },
+    })
     return { runtime, lines }
   }
 }

@@ -1,6 +1,7 @@
 /**
  * A runtime with a real journal, for tests that are not about how the journal is written. With full effort it uses a writer
  * thread, as in production. With short effort it does not, since starting a thread takes longer than most of these tests.
+ * Its HTTP API is open.
  */
 import * as compose from '#runtime/compose.js'
 import type { EventTimeEmbedded } from '#runtime/hosts/embedded/event-time.js'
@@ -9,11 +10,12 @@ import { isFull } from './effort.js'
 
 const DISK = { ownThread: isFull }
 
-export function createRuntime(options: compose.RuntimeOptions): Promise<Runtime> {
-  return compose.createEmbeddedRuntime(options, DISK)
+export async function createRuntime(options: compose.RuntimeOptions): Promise<Runtime> {
+  const { authorize = () => true, redact } = options
+  return Object.assign(await compose.createEmbeddedRuntime(options, DISK), { access: { authorize, redact } })
 }
 
 /** Like `createRuntime`, in event time. */
 export async function createEventTimeRuntime(options: compose.RuntimeOptions): Promise<EventTimeEmbedded> {
-  return (await compose.createEmbeddedRuntime({ ...options, time: 'event' }, DISK)) as EventTimeEmbedded
+  return (await createRuntime({ ...options, time: 'event' })) as EventTimeEmbedded
 }

@@ -34,7 +34,13 @@ const orderOf = (version: string, previous: AnyDefinition[] = []) =>
 const order = version === '1' ? orderOf('1') : orderOf(version, [orderOf('1')])
 
 async function serve(): Promise<number> {
-  const runtime = await createRuntime({ actors: [counter, order], path, ifHeld, limits: testLimits })
+  const runtime = await createRuntime({
+    authorize: () => true,
+    actors: [counter, order],
+    path,
+    ifHeld,
+    limits: testLimits,
+  })
   const server = createServer(async (request, response) => {
     const [, key] = /^\/orders\/(.+)/.exec(request.url!) ?? []
     if (key === undefined) return runtime.handler(request, response)

@@ -68,6 +68,7 @@ export async function webFixture(
     actors: [account],
     limits: cluster ? { ...testLimits, leaveMsMax: 100 } : testLimits,
     logger: pino({ level: 'silent' }),
+    authorize: () => true,
     ...options,
   }
   const runtime = await startRuntime({

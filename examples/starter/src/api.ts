@@ -1,14 +1,28 @@
 /** The service's HTTP routes. */
 import Fastify, { type FastifyInstance } from 'fastify'
 import { httpStatusOf, PerdureError, type Runtime } from 'perdure'
+import { authorize } from './access.js'
 import { type OrderInput, order } from './order.js'
 
 type OrderRoute<Body = unknown> = { Params: { id: string }; Body: Body }
+
+const HEALTH_CHECKS = ['/healthz', '/readyz']
+const NO_TOKEN = "send ADMIN_TOKEN or VIEWER_TOKEN as 'Authorization: Bearer TOKEN'"
 
 export function createApi(
   runtime: Pick<Runtime, 'actor' | 'handler'>,
 ): FastifyInstance {
   const api = Fastify({ logger: { level: 'error' } })
+
+  // A handle may do everything, so the routes ask `authorize` themselves.
+  api.addHook('onRequest', async (request, reply) => {
+    if (HEALTH_CHECKS.includes(request.routeOptions.url ?? '')) return
+    const role = request.method === 'GET' ? 'view' : 'act'
+    const caller = authorize(request.raw, { role })
+    if (caller === undefined)
+      return reply.code(401).send({ code: 'Unauthorized', message: NO_TOKEN })
+    if (caller === false) return reply.code(403).send({ code: 'Forbidden' })
+  })
 
   api.post<OrderRoute<OrderInput>>('/orders/:id', async request => {
     const handle = runtime.actor(order, request.params.id)
@@ -41,8 +55,7 @@ export function createApi(
     return { state: snapshot.value }
   })
 
-  // The runtime's handler has many more routes, so it gets only the health checks.
-  for (const path of ['/healthz', '/readyz'])
+  for (const path of HEALTH_CHECKS)
     api.get(path, (request, reply) => runtime.handler(request.raw, reply.hijack().raw))
 
   api.setErrorHandler((error, _request, reply) => {

@@ -29,8 +29,12 @@ const TYPES: Readonly<Record<string, string>> = {
   '.svg': 'image/svg+xml',
 }
 
-/** @param api serves the routes of the contract. */
-export function consoleHandler(api: HttpHandler): ConsoleHandler {
+/**
+ * @param api serves the routes of the contract
+ * @param isClosed whether the program lacks the hook `authorize`. The page could show nothing then, so its visitor gets
+ *   the refusal of `api`, which says what to add.
+ */
+export function consoleHandler(api: HttpHandler, isClosed = () => false): ConsoleHandler {
   const handler: HttpHandler = (request, response) => {
     const { path, search } = targetIn(request.url ?? '/')
     const [, part, rest = ''] = /\/-\/(api|files)(\/.*)?$/.exec(path) ?? []
@@ -40,6 +44,7 @@ export function consoleHandler(api: HttpHandler): ConsoleHandler {
       request.url = search === '' ? route : `${route}?${search}`
       return api(request, response)
     }
+    if (isClosed()) return api(request, response)
     const name = part === 'files' ? rest.slice(1) : (new URLSearchParams(search).get('file') ?? 'index.html')
     response.on('error', () => response.destroy())
     serveFile(name, request, response).catch(error => replyError(request, response, error, () => {}))

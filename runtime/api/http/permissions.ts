@@ -35,9 +35,11 @@ export interface Permission {
   readonly queue?: string
 }
 
+export type KnownType = Pick<TypeView, 'type' | 'queues'>
+
 interface PermissionDeps {
   readonly api: Api
-  types(): Promise<readonly TypeView[]>
+  types(): Promise<readonly KnownType[]>
 }
 
 type Fields = Readonly<Record<string, unknown>>

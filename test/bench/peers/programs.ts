@@ -68,7 +68,9 @@ const programs = {
   async perdureMachineServer() {
     const { activity, createRuntime, defineMachine } = await loadPerdure()
     const order = defineMachine({ machine: stepsMachine(await import('xstate'), activity), version: '1' })
-    return await listen(createServer((await createRuntime({ actors: [order], path })).handler))
+    return await listen(
+      createServer((await createRuntime({ authorize: () => true, actors: [order], path })).handler),
+    )
   },
 
   restateMachineService() {
@@ -150,7 +152,7 @@ const programs = {
       },
     })
     const ended = countdown(JOBS)
-    const runtime = await createRuntime({ actors: [job], path, queues: 'elsewhere' })
+    const runtime = await createRuntime({ authorize: () => true, actors: [job], path, queues: 'elsewhere' })
     const url = isOverHttp && `http://${host}:${await listen(createServer(runtime.handler))}`
     const counted = activity(async () => ended.count(), { queue: 'jobs' })
     const worker = { queue: 'jobs', activities: { work: counted }, concurrency: CONCURRENCY }
@@ -201,7 +203,7 @@ async function startOrders() {
       return receipt
     },
   })
-  return { order, runtime: await createRuntime({ actors: [order], path }) }
+  return { order, runtime: await createRuntime({ authorize: () => true, actors: [order], path }) }
 }
 
 /** @param run resolves with a text that contains the order's receipt. */

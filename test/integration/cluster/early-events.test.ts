@@ -68,6 +68,7 @@ async function afterBacklog(t: TestContext, defer?: string[]) {
       void to.actor(booking, message.subject.slice(3)).send(message.json(), { start: {} }),
   })
   await using runtime = await createRuntime({
+    authorize: () => true,
     actors: [booking],
     path: join(directory, 'data'),
     sources: [source],

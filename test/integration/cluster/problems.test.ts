@@ -20,7 +20,7 @@ test('the problems of all shards are grouped, restored and retried', async t => 
   const server = await startNatsServer()
   const cluster = { servers: server.url, shards: 4 }
   await runningMember(t, shopActors, { ...cluster, member: 'a' })
-  const client = await connect({ ...cluster, actors: shopActors, limits: testLimits })
+  const client = await connect({ authorize: () => true, ...cluster, actors: shopActors, limits: testLimits })
   const { path, remove } = temporaryDirectory()
   t.after(async () => {
     await client.close()

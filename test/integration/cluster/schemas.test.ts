@@ -93,7 +93,7 @@ async function close(client: Client): Promise<string> {
 test('embedded', async () => {
   const path = join(root, 'embedded')
   {
-    await using runtime = await createRuntime({ ...setup, path, queues: 'elsewhere' })
+    await using runtime = await createRuntime({ authorize: () => true, ...setup, path, queues: 'elsewhere' })
     await using client = await connect({ ...setup, path })
     await using _worker = await createWorker({ ...common, path, queue: 'tax', activities: { tax } })
     await addByClientAndHttp(runtime, client)

@@ -122,7 +122,12 @@ async function badMonth(t: TestContext, servers?: string): Promise<void> {
   try {
     await shop.fleet.deploy('good')
     const place = servers === undefined ? { path } : { servers }
-    shop.client = await connect({ ...place, actors: [checkout, visitor], limits: testLimits })
+    shop.client = await connect({
+      authorize: () => true,
+      ...place,
+      actors: [checkout, visitor],
+      limits: testLimits,
+    })
     const suspended = await liveThroughMonth(t, shop, orders)
 
     const ended = orders.filter(({ id }) => !suspended.includes(id))

@@ -12,18 +12,19 @@ import { Running, shop } from './terminal.js'
 const secretOf = (name: string) => `${name}-0123456789abcdef`
 const as = (name: string) => ({ authorization: `Bearer ${secretOf(name)}` })
 
+async function urlOf(one: Running): Promise<string> {
+  await one.printed(/http:\S+\d/)
+  return /http:\S+\d/.exec(one.seen.stdout)![0]
+}
+
 test('tokens, redaction and the audit log on the command line', async t => {
   const { path: directory, remove } = temporaryDirectory()
   const [data, tokens] = [join(directory, 'data'), join(directory, 'tokens')]
   writeFileSync(tokens, `# staff\nann:operate:${secretOf('ann')}\nvera:view:${secretOf('vera')}\n`)
-  const env = { PERDURE_TOKENS: `shop:act:${secretOf('shop')}` }
+  const env = { PERDURE_TOKENS: `shop:act:${secretOf('shop')}`, NODE_ENV: 'production' }
   const flags = ['--http', '0', '--metrics', '--tokens', tokens, '--redact', 'customer']
   const running = [new Running(data, ['run', shop, ...flags], undefined, env)]
   t.after(() => Promise.all(running.map(one => one.stop('SIGKILL'))).finally(remove))
-  const urlOf = async (one: Running) => {
-    await one.printed(/http:\S+\d/)
-    return /http:\S+\d/.exec(one.seen.stdout)![0]
-  }
   const url = await urlOf(running[0]!)
   const order = `${url}/actors/order/o-1`
 
@@ -35,7 +36,7 @@ test('tokens, redaction and the audit log on the command line', async t => {
     assert.equal((await ask(`${order}/start`, { ...start, headers: as('shop') })).status, 201)
     const quarantine = { body: { reason: 'a chargeback' } }
     assert.equal((await ask(`${order}/quarantine`, { ...quarantine, headers: as('shop') })).status, 403)
-    const forged = { ...as('ann'), 'perdure-caller': 'cli:root' }
+    const forged = { ...as('ann'), 'perdure-caller': 'cli:root', 'x-forwarded-for': '192.0.2.1' }
     assert.equal((await ask(`${order}/quarantine`, { ...quarantine, headers: forged })).status, 200)
     assert.match(
       JSON.stringify((await ask(order, { headers: as('vera') })).body),
@@ -74,9 +75,39 @@ test('tokens, redaction and the audit log on the command line', async t => {
   })
 })
 
+test('without tokens, a server answers its own machine, but no request that a proxy has forwarded', async t => {
+  const { path, remove } = temporaryDirectory()
+  const running = [new Running(path, ['run', shop, '--http', '0', '--redact', 'customer'])]
+  t.after(() => Promise.all(running.map(one => one.stop('SIGKILL'))).finally(remove))
+  const api = await urlOf(running[0]!)
+  assert.doesNotMatch(running[0]!.seen.stdout, /inspector/)
+  running.push(new Running(path, ['console', '--port', '0']))
+
+  for (const url of [`${api}/stats`, `${await urlOf(running[1]!)}/-/api/stats`]) {
+    assert.equal((await ask(url)).status, 200)
+    for (const header of ['forwarded', 'via', 'x-forwarded-for', 'x-forwarded-proto', 'x-real-ip']) {
+      const { status, body } = await ask(url, { headers: { [header]: 'proxy' } })
+      assert.equal(status, 403, header)
+      assert.match(Object(body.error).message, /set PERDURE_TOKENS/)
+    }
+  }
+})
+
+test("in production, 'run' opens no server without tokens", async t => {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  for (const flag of ['--http', '--console']) {
+    const running = new Running(path, ['run', shop, flag, '0'], undefined, { NODE_ENV: 'production' })
+    t.after(() => running.stop('SIGKILL'))
+    const { code, stderr } = await running.ended()
+    assert.notEqual(code, 0)
+    assert.match(stderr.replace(/\s+/g, ' '), new RegExp(`\\(${flag}\\) needs tokens: set PERDURE_TOKENS`))
+  }
+})
+
 test('a server does not start beyond loopback without tokens, nor with invalid ones', () => {
   assert.throws(() => listeningOf({ host: '0.0.0.0' }), /set PERDURE_TOKENS/)
-  assert.deepEqual(listeningOf({ host: '::1' }), { host: '::1' })
+  assert.equal(listeningOf({ host: '::1' }).host, '::1')
   const secret = secretOf('ann')
   const problems = {
     '': /has no token/,

@@ -25,7 +25,7 @@ test('a result that is reported twice is applied once, and both reports get the 
     tokens.push(token)
     return elsewhere()
   })
-  await using runtime = await createRuntime({ actors: [worker], path })
+  await using runtime = await createRuntime({ authorize: () => true, actors: [worker], path })
   const server = createServer(runtime.handler)
   await new Promise<void>(resolve => server.listen(0, '127.0.0.1', resolve))
   t.after(() => server.close())

@@ -5,7 +5,6 @@ import { createMachine } from 'xstate'
 import { UnavailableError } from '#actors/errors/errors.js'
 import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
 import { createRuntime, defineMachine } from '#runtime/index.js'
-import { startHttpServer } from '#runtime/tools/cli/commands/run.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { perdure } from './in-process.js'
 
@@ -36,14 +35,6 @@ test('a batch with an empty state or tag matches no actor, and succeeds', async 
     )
     assert.deepEqual([code, stdout], [0, '0 would be matched\n'])
   }
-})
-
-test("the server of 'run' serves /metrics to any method", async t => {
-  const { runtime } = await running(t)
-  const server = await startHttpServer(runtime, 0, true)
-  t.after(() => server.close())
-  const response = await fetch(new URL('/metrics', server.url), { method: 'POST' })
-  assert.match(await response.text(), /^# HELP perdure_/m)
 })
 
 test('doctor names all that it could not check if the running runtime does not give its findings', async t => {

@@ -106,7 +106,7 @@ async function stopBatch(t: TestContext, { browser }: Fixture): Promise<void> {
     },
   })
   const { path, remove } = temporaryDirectory()
-  const runtime = await createRuntime({ actors: [door], path, limits: testLimits })
+  const runtime = await createRuntime({ authorize: () => true, actors: [door], path, limits: testLimits })
   t.after(() => {
     finish()
     return runtime.stop().then(remove)

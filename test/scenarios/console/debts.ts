@@ -29,7 +29,7 @@ export async function debtTasks(t: TestContext, { browser, isCluster }: Fixture)
     await using before = await createRuntime({ ...options, actors: [withdrawal] })
     await owingWithdrawal(before, 'w-1')
   }
-  await using runtime = await createRuntime({ ...options, actors: [migrated] })
+  await using runtime = await createRuntime({ authorize: () => true, ...options, actors: [migrated] })
   await using context = await browser.newContext()
   const url = `${await serve(t, runtime.console)}/admin/console#`
   const [paused] = await runtime.actor(migrated, 'w-1').pending()

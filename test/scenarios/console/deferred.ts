@@ -52,6 +52,7 @@ export async function deferredTasks(t: TestContext, { browser, isCluster }: Fixt
   const { path, remove } = temporaryDirectory()
   t.after(remove)
   await using runtime = await createRuntime({
+    authorize: () => true,
     actors: [booking, option, refunded],
     path,
     logger: listeningLogger(),

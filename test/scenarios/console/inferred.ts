@@ -23,7 +23,12 @@ export async function inferredTasks(t: TestContext, { browser, isCluster }: Fixt
       for (const type of ['NOTE', 'DISCOUNT'])
         await before.actor(faulty, 'o').send({ type }, { start: undefined })
     }
-    await using runtime = await createRuntime({ path, actors: [fixed], limits: testLimits })
+    await using runtime = await createRuntime({
+      authorize: () => true,
+      path,
+      actors: [fixed],
+      limits: testLimits,
+    })
     await using context = await browser.newContext()
     const tab = await Tab.open(
       t,
@@ -48,7 +53,12 @@ export async function inferredTasks(t: TestContext, { browser, isCluster }: Fixt
       await using before = await createRuntime({ path, actors: [old], limits: testLimits })
       await before.actor(old, 'o').send({ type: 'NOTE' }, { start: undefined })
     }
-    await using runtime = await createRuntime({ path, actors: [changed], limits: testLimits })
+    await using runtime = await createRuntime({
+      authorize: () => true,
+      path,
+      actors: [changed],
+      limits: testLimits,
+    })
     await using context = await browser.newContext()
     const tab = await Tab.open(t, context, `${await serve(t, runtime.console)}/admin/console#/actors/order/o`)
     await tab.shows('This actor ran before a code change, so some details cannot be shown.')

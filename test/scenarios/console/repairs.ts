@@ -37,6 +37,7 @@ const booking = defineMachine({ type: 'booking', version: '1', machine, cancelEv
 async function startShop(t: TestContext, { browser }: Fixture) {
   const { path, remove } = temporaryDirectory()
   const runtime = await createRuntime({
+    authorize: () => true,
     actors: [order, ticket, booking],
     path,
     redact: ['card'],

@@ -76,6 +76,7 @@ export async function servingTasks(t: TestContext, fixture: Fixture): Promise<vo
       const { path, remove } = temporaryDirectory()
       const start = (port: number) =>
         createRuntime({
+          authorize: () => true,
           actors: [fixture.order],
           path,
           limits: { inspectActorsMax: 1 },
@@ -119,6 +120,7 @@ export async function servingTasks(t: TestContext, fixture: Fixture): Promise<vo
       })
       const { path, remove } = temporaryDirectory()
       const inspected = await createRuntime({
+        authorize: () => true,
         actors: [fixture.order],
         path,
         inspect: { actors: [{ type: 'order' }], port: 0, statelyUrl: `${origin}/inspect` },

@@ -14,6 +14,7 @@ export async function settleTasks(t: TestContext, { browser, isCluster }: Fixtur
   const { path, remove } = temporaryDirectory()
   t.after(remove)
   await using runtime = await createRuntime({
+    authorize: () => true,
     actors: [payout],
     path,
     logger: listeningLogger(),

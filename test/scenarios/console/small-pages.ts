@@ -20,6 +20,7 @@ export async function smallPageTasks(t: TestContext, { browser, isCluster }: Fix
   await t.test('a low pageRowsMax hides nothing', async t => {
     const { path, remove } = temporaryDirectory()
     const runtime = await createRuntime({
+      authorize: () => true,
       actors: [person, wide],
       path,
       limits: { ...testLimits, pageRowsMax: 4 },

@@ -22,7 +22,12 @@ export async function upgradeTasks(t: TestContext, { browser, isCluster }: Fixtu
   }
   const actors = [plan, trial]
   await using runtime = await createRuntime({ ...options, actors })
-  await using client = await connect({ actors, limits, ...(server ? { servers: server.url } : { path }) })
+  await using client = await connect({
+    authorize: () => true,
+    actors,
+    limits,
+    ...(server ? { servers: server.url } : { path }),
+  })
   await using context = await browser.newContext()
   const url = `${await serve(t, client.console)}/console`
 

@@ -40,7 +40,7 @@ const invoice = defineMachine({
 export async function valueTasks(t: TestContext, { isCluster, browser }: Fixture): Promise<void> {
   if (isCluster) return
   const { path, remove } = temporaryDirectory()
-  const runtime = await createRuntime({ actors: [invoice], path, limits: testLimits })
+  const runtime = await createRuntime({ authorize: () => true, actors: [invoice], path, limits: testLimits })
   t.after(() => runtime.stop().then(remove))
   await using context = await browser.newContext({
     timezoneId: 'Asia/Tokyo',

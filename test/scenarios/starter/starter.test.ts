@@ -14,8 +14,8 @@ import { startInTerminal } from './terminal.js'
 
 const TEA = { product: 'tea', cents: 900 }
 
-async function post(url: string, body: object): Promise<unknown> {
-  const headers = { 'content-type': 'application/json' }
+async function post(url: string, body: object, token = ''): Promise<unknown> {
+  const headers = { 'content-type': 'application/json', authorization: `Bearer ${token}` }
   return (await fetch(url, { method: 'POST', headers, body: JSON.stringify(body) })).json()
 }
 
@@ -75,13 +75,20 @@ test('the project of perdure init app', async t => {
   assert.equal(pages.length, 9)
   for (const page of pages.slice(0, -1)) await follow(page)
 
-  await t.test('serves the inspector, and the console only under a local name', async () => {
-    assert.match(await (await fetch(reader.urlOf('Inspector'))).text(), /Perdure inspector/)
-    assert.equal((await fetch(reader.urlOf('Console'))).status, 200)
-    const request = get(reader.urlOf('Console'), { headers: { host: 'shop.example:3001' } })
-    const [response] = await once(request, 'response')
-    assert.equal(response.resume().statusCode, 403)
-  })
+  await t.test(
+    'serves the inspector, and the console only under a local name and without a proxy',
+    async () => {
+      assert.match(await (await fetch(reader.urlOf('Inspector'))).text(), /Perdure inspector/)
+      assert.equal((await fetch(reader.urlOf('Console'))).status, 200)
+      const statusWith = async (headers: Record<string, string>) => {
+        const [response] = await once(get(`${reader.urlOf('Console')}/-/api/stats`, { headers }), 'response')
+        return response.resume().statusCode
+      }
+      assert.equal(await statusWith({}), 200)
+      assert.equal(await statusWith({ host: 'shop.example:3001' }), 401)
+      assert.equal(await statusWith({ 'x-forwarded-for': '192.0.2.1' }), 401)
+    },
+  )
 
   await t.test('has definitions that the command line can load and replay', async () => {
     await reader.shell('perdure verify data --actors src/actors.ts --strict')
@@ -169,7 +176,13 @@ test('the project of perdure init app', async t => {
       const variables = instruction(/^ENV (.*)/m)
         .split(' ')
         .map(pair => pair.split('='))
-      const settings = { ...Object.fromEntries(variables), HOST: '127.0.0.1', PERDURE_PATH: 'data-volume' }
+      const tokens = { ADMIN_TOKEN: 'admin', VIEWER_TOKEN: 'viewer' }
+      const settings = {
+        ...Object.fromEntries(variables),
+        ...tokens,
+        HOST: '127.0.0.1',
+        PERDURE_PATH: 'data-volume',
+      }
       const start = () => startInTerminal(project, JSON.parse(instruction(/^CMD (.*)/m)), settings)
       assert.match(read('.dockerignore'), /^data$/m)
 
@@ -178,16 +191,35 @@ test('the project of perdure init app', async t => {
       const [, ...healthCheck] = JSON.parse(instruction(/^HEALTHCHECK .* CMD (.*)/m))
       await promisify(execFile)(process.execPath, healthCheck, { env: { PORT: new URL(api!).port } })
       assert.equal((await fetch(`${api}/healthz`)).status, 200)
-      assert.deepEqual(await post(`${api}/orders/o-1`, TEA), { state: 'approval' })
-      assert.equal((await fetch(`${api}/actors/order/o-1`)).status, 404)
+      assert.deepEqual(await post(`${api}/orders/o-1`, TEA, 'admin'), { state: 'approval' })
+      const viewer = { headers: { authorization: 'Bearer viewer' } }
+      assert.equal((await fetch(`${api}/orders/o-1`, viewer)).status, 200)
+      assert.equal((await fetch(`${api}/actors/order/o-1`, viewer)).status, 404)
+      const [, page] = await first.shows(/Console +(\S+)\n/)
+      for (const url of [`${api}/orders/o-1/approve`, `${page}/-/api/actors/order/o-1/erase`]) {
+        assert.match(JSON.stringify(await post(url, { by: 'eve' })), /"code":"Unauthorized"/)
+        assert.match(JSON.stringify(await post(url, { by: 'eve' }, 'viewer')), /"code":"Forbidden"/)
+      }
       assert.equal(await first.terminate(), 0)
       assert.doesNotMatch(first.printed(), /Inspector/)
 
       await using second = start()
       const [, secondApi] = await second.shows(/API +(\S+)\n/)
-      assert.deepEqual(await post(`${secondApi}/orders/o-1/approve`, { by: 'ann' }), { state: 'paid' })
+      assert.deepEqual(await post(`${secondApi}/orders/o-1/approve`, { by: 'ann' }, 'admin'), {
+        state: 'paid',
+      })
     },
   )
+
+  for (const settings of [{ NODE_ENV: 'production' }, { HOST: '127.0.0.1' }] as Record<string, string>[])
+    await t.test(`is closed with ${JSON.stringify(settings)} and no token`, async () => {
+      const command = ['node', '--import', 'tsx', 'src/main.ts']
+      await using service = startInTerminal(project, command, { ...settings, PERDURE_PATH: 'data-closed' })
+      const [, api, page] = await service.shows(/API +(\S+)\n +Console +(\S+)\n/)
+      for (const url of [`${api}/orders/o-1`, `${page}/-/api/stats`])
+        for (const authorization of ['', 'Bearer undefined'])
+          assert.equal((await fetch(url, { headers: { authorization } })).status, 401, url)
+    })
 
   await t.test(
     'has a test that finds a missing cancelEvent, with the report that the tutorial shows',

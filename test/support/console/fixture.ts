@@ -48,6 +48,7 @@ export async function startFixture(t: TestContext, browser: Browser, isCluster =
     : undefined
   const limits = { ...testLimits, ...(isCluster && { leaveMsMax: 100 }) }
   const runtime = await createRuntime({
+    authorize: () => true,
     logger: pino({ level: 'silent' }),
     actors,
     path,
@@ -56,7 +57,8 @@ export async function startFixture(t: TestContext, browser: Browser, isCluster =
     cluster: servers === undefined ? undefined : { servers, shards: 3 },
   })
   ends.push(() => runtime.stop())
-  const client = servers === undefined ? runtime : await connect({ actors, servers, limits })
+  const client =
+    servers === undefined ? runtime : await connect({ authorize: () => true, actors, servers, limits })
   ends.push(() => client.close())
   const url = `${await serve(t, client.console)}/admin/console`
   const context = await browser.newContext()

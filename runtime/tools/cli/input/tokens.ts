@@ -8,7 +8,7 @@ import { toErrorValue } from '#actors/codec/codec.js'
 import { ROLES, type Role } from '#actors/contract/schema.js'
 import { SetupError } from '#actors/errors/errors.js'
 import type { AccessOptions } from '#runtime/api/http/access.js'
-import type { Listening } from '../output/local-server.js'
+import { HOW_TO_SET_TOKENS, type Listening } from '../output/local-server.js'
 import { nonEmpty } from './arguments.js'
 
 export interface AccessFlags {
@@ -47,7 +47,8 @@ export function withAccessOptions(command: Command): Command {
 }
 
 /**
- * Returns the host on which a server listens, and the hook that checks its tokens if there are any.
+ * Returns the host on which a server listens, and the hook that checks its tokens. Without tokens, the hook allows
+ * whatever `serveLocally` lets through.
  * @throws SetupError for invalid tokens, and for a host beyond this machine without any
  */
 export function listeningOf(
@@ -63,13 +64,10 @@ export function listeningOf(
   )
   if (repeated !== undefined)
     refuse(`the token of '${repeated.name}' has the secret of another: give each its own`)
-  if (tokens.length > 0) return { host, authorize: authorizing(tokens) }
+  if (tokens.length > 0) return { host, hasTokens: true, authorize: authorizing(tokens) }
   if (host !== undefined && !/^(localhost|127(\.\d{1,3}){3}|::1)$/.test(host))
-    refuse(
-      `--host ${host} would let other machines read, change and erase every actor: ` +
-        'set PERDURE_TOKENS to NAME:ROLE:SECRET, or pass a file of such lines with --tokens',
-    )
-  return { host }
+    refuse(`--host ${host} would let other machines read, change and erase every actor: ${HOW_TO_SET_TOKENS}`)
+  return { host, hasTokens: false, authorize: () => true }
 }
 
 function authorizing(tokens: readonly Token[]): AccessOptions['authorize'] {
@@ -101,7 +99,7 @@ function tokensIn(text: string, source: string): Token[] {
     .split(/[\s,]+/)
     .filter(part => part !== '')
   if (written.length === 0)
-    refuse(`${source} has no token: write NAME:ROLE:SECRET, or remove it to allow every request`)
+    refuse(`${source} has no token: write NAME:ROLE:SECRET, or remove it to allow local requests`)
   return written.map((part, index) => {
     const what = `token ${index + 1} of ${source}`
     const [, name, roles = '', secret = ''] = /^([^:]+):([^:]+):([!-~]+)$/.exec(part) ?? []

@@ -2,6 +2,7 @@
 
 import { once } from 'node:events'
 import type { IncomingMessage, RequestListener } from 'node:http'
+import { AccessError } from '#actors/errors/wire-error.js'
 import type { AccessOptions } from '#runtime/api/http/access.js'
 import { HttpRefusal, replyError } from '#runtime/api/http/replies.js'
 import { http, LOCAL_HOSTS, LOOPBACK, listen, urlOf } from '#runtime/core/util/node-http.js'
@@ -9,9 +10,17 @@ import { http, LOCAL_HOSTS, LOOPBACK, listen, urlOf } from '#runtime/core/util/n
 /** How a server of the command line listens. */
 export interface Listening {
   readonly host?: string | undefined
-  /** Absent without tokens. */
-  readonly authorize?: AccessOptions['authorize']
+  /** Without tokens, the server accepts only requests that come directly from this machine. */
+  readonly hasTokens: boolean
+  readonly authorize: AccessOptions['authorize']
 }
+
+/** The headers that a proxy adds to the requests which it forwards. */
+const PROXY_HEADER = /^(forwarded|via|x-forwarded-.+|x-real-ip)$/
+
+/** The end of a message about a server that needs tokens. */
+export const HOW_TO_SET_TOKENS =
+  'set PERDURE_TOKENS to NAME:ROLE:SECRET, or pass a file of such lines with --tokens'
 
 export const CONSOLE_PORT = 7373
 const CONSOLE_PORTS_TRIED = 20
@@ -44,8 +53,7 @@ export async function serveConsole(
 }
 
 /**
- * Serves on a local port. Web pages can also send requests to 127.0.0.1, directly or through a host name that resolves to it,
- * so without tokens, requests with another host or origin are refused.
+ * Serves on a local port.
  * @param flag the option that names the port
  * @throws SetupError `PortTaken` when the port cannot be opened.
  */
@@ -53,14 +61,12 @@ export async function serveLocally(
   listener: RequestListener,
   flag: string,
   port: number,
-  { host = LOOPBACK, authorize }: Listening,
+  { host = LOOPBACK, hasTokens }: Listening,
 ): Promise<HttpServer> {
   const server = http.createServer((request, response) => {
-    if (authorize !== undefined || isLocalRequest(request, host)) return listener(request, response)
-    const refusal = new HttpRefusal(403, `expected a Host and an Origin of ${LOCAL_HOSTS.join(', ')}`, {
-      hosts: LOCAL_HOSTS,
-    })
-    replyError(request, response, refusal, () => {})
+    const refusal = hasTokens ? undefined : refusalOfStranger(request, host)
+    if (refusal === undefined) listener(request, response)
+    else replyError(request, response, refusal, () => {})
   })
   const bound = await listen(server, { host, port }, code => {
     const isOfHost = /^(EADDRNOTAVAIL|ENOTFOUND|EAI_AGAIN)$/.test(code)
@@ -80,6 +86,23 @@ export async function serveLocally(
       await closed
     },
   }
+}
+
+/**
+ * Returns the refusal of a request that may be a stranger's, although it has reached a local port. A proxy on this
+ * machine forwards such requests. A web page can send them too, to 127.0.0.1 or to a host name that resolves to it.
+ */
+function refusalOfStranger(request: IncomingMessage, own: string): Error | undefined {
+  const header = Object.keys(request.headers).find(name => PROXY_HEADER.test(name))
+  if (header !== undefined)
+    return new AccessError(
+      'Forbidden',
+      `the header '${header}' shows that a proxy has forwarded this request, so the server needs tokens: ${HOW_TO_SET_TOKENS}`,
+    )
+  if (isLocalRequest(request, own)) return undefined
+  return new HttpRefusal(403, `expected a Host and an Origin of ${LOCAL_HOSTS.join(', ')}`, {
+    hosts: LOCAL_HOSTS,
+  })
 }
 
 function isLocalRequest({ headers: { host = '', origin } }: IncomingMessage, own: string): boolean {

@@ -15,7 +15,7 @@ const wallet = defineStore({
 
 async function server(t: TestContext, options: Partial<RuntimeOptions>) {
   const { path, remove } = temporaryDirectory()
-  const runtime = await createRuntime({ actors: [wallet], path, ...options })
+  const runtime = await createRuntime({ authorize: () => true, actors: [wallet], path, ...options })
   t.after(() => runtime.stop().then(remove))
   const headers = { 'content-type': 'application/json' }
   return async (route: string, body: string) =>

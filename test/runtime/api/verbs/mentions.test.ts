@@ -48,7 +48,7 @@ test('it finds every place while running, stopped and in a backup, and agrees wi
     await using earlier = await createRuntime({ ...options, actors: [removed] })
     await handleOf(earlier, removed, 'r').send({ type: 'PUT', value: emailOf('removed-type') })
   }
-  const runtime = await createRuntime({ ...options, actors: plantedActors })
+  const runtime = await createRuntime({ authorize: () => true, ...options, actors: plantedActors })
   t.after(() => runtime.stop({ graceMs: 0 }))
   await plant(runtime)
   assertAllFound(await runtime.mentions(plantedTexts))

@@ -30,7 +30,13 @@ test('a 503 and a 401 are retried apart, and a released id or row stands for bot
   })
   const { path, remove } = temporaryDirectory()
   const open = () =>
-    createRuntime({ actors: [bill], path, limits: testLimits, logger: { warn() {}, error() {} } })
+    createRuntime({
+      authorize: () => true,
+      actors: [bill],
+      path,
+      limits: testLimits,
+      logger: { warn() {}, error() {} },
+    })
   let runtime = await open()
   t.after(() => runtime.stop().finally(remove))
   const call = async (...given: Parameters<typeof requestFor>) =>

@@ -125,7 +125,8 @@ for (const type of ['lease', 'tenancy'])
 
 test('a journal keeps it, doctor counts it, and an erasure removes it', async t => {
   const { path, remove } = temporaryDirectory()
-  const open = () => createRuntime({ actors: [lease], path, logger, limits: testLimits })
+  const open = () =>
+    createRuntime({ authorize: () => true, actors: [lease], path, logger, limits: testLimits })
   let runtime = await open()
   t.after(async () => {
     await runtime.stop()

@@ -56,7 +56,12 @@ async function sceneFor(t: TestContext, definition: AnyDefinition) {
   const { path, remove } = temporaryDirectory()
   const logged: unknown[] = []
   const note = (...line: unknown[]) => void logged.push(line)
-  const runtime = await createRuntime({ actors: [definition], path, logger: { warn: note, error: note } })
+  const runtime = await createRuntime({
+    authorize: () => true,
+    actors: [definition],
+    path,
+    logger: { warn: note, error: note },
+  })
   t.after(() => runtime.stop().then(remove))
   const get = async (route: string) => (await runtime.fetch(new Request(`http://localhost${route}`))).text()
 

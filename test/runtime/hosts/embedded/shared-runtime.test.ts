@@ -51,7 +51,7 @@ function directory() {
       const actors = [counter, greeterOf(code), ...(more.actors ?? [])]
       const limits = { ...testLimits, remoteReplyMsMax: TIMEOUT_MS }
       const common = { path, ifHeld, limits, logger: { warn: log, error: log } }
-      const runtime = await createRuntime({ ...common, ...more, actors })
+      const runtime = await createRuntime({ authorize: () => true, ...common, ...more, actors })
       started.push(runtime)
       const runningCode = async () => {
         const handle = runtime.actor(greeter, `g-${greetings++}`)
