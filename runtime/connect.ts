@@ -2,6 +2,7 @@
 
 import { resolve } from 'node:path'
 import { refuseOption } from '#actors/contract/queues.js'
+import type { Description } from '#actors/contract/views.js'
 import { type LimitOptions, limitsWith } from '#actors/limits/limits.js'
 import { OptionNames } from '#actors/options/option-names.js'
 import type { ClusterOptions } from '#cluster/index.js'
@@ -17,6 +18,8 @@ import { mintCommandId } from './core/util/command-id.js'
 import { type HostLogger, quietLogger } from './core/util/default-logger.js'
 import { type Location, noteStarted } from './core/util/hot-reload.js'
 import { SystemClock } from './core/util/system-clock.js'
+import { HiddenNames } from './core/views/hidden-names.js'
+import { redactingLogger } from './core/views/redacting-logger.js'
 import { builtInDefinitions } from './features/built-in.js'
 
 /** Give either `path` for a local data directory, or `servers` and the other NATS options for a cluster. */
@@ -77,12 +80,19 @@ export async function connect(options: ConnectOptions): Promise<Client> {
 }
 
 async function openClient(options: ConnectOptions): Promise<Client & BaseClient> {
-  const logger = options.logger ?? quietLogger()
-  CONNECT_OPTIONS.assertForSetup(options, logger)
-  const access = accessOf(options)
+  const given = options.logger ?? quietLogger()
+  CONNECT_OPTIONS.assertForSetup(options, given)
+  const { authorize, redact } = accessOf(options)
   const bindings = new Bindings(options.actors, { builtIn: builtInDefinitions() })
   const clock = new SystemClock()
-  const limits = limitsWith(options.limits, logger)
+  const hidden = new HiddenNames(redact, clock)
+  const access = { authorize, redact: hidden }
+  const logger = redactingLogger(given, hidden.all)
+  const noteHidden = (description: Description) => {
+    hidden.add(description)
+    return description
+  }
+  const limits = limitsWith(options.limits, given)
   const { activeTrace } = await import('./core/observe/tracing.js')
   const deps = { bindings, clock, limits, logger, mintId: mintCommandId, activeTrace }
   // Imported lazily: embedded programs do not load NATS, and most never connect.
@@ -92,11 +102,12 @@ async function openClient(options: ConnectOptions): Promise<Client & BaseClient>
       refuseOption('path', "a data directory, or 'servers'", options.path)
     const { controlApi } = await import('./api/control/control-api.js')
     const transport = controlApi({ path: resolve(options.path), clock, limits })
-    return Object.assign(await RemoteClient.open(transport, transport.describe(), deps), { access })
+    const client = await RemoteClient.open(transport, transport.describe().then(noteHidden), deps)
+    return Object.assign(client, { access })
   }
   const { clusterTransport, describeCluster } = await import('./api/nats/connect-cluster.js')
   const cluster = { ...deps, cluster: options }
   const transport = await clusterTransport(cluster)
-  const client = await RemoteClient.open(transport, describeCluster(transport, cluster), deps)
+  const client = await RemoteClient.open(transport, describeCluster(transport, cluster).then(noteHidden), deps)
   return Object.assign(client, { access, backupCluster: clusterBackup(options, deps) })
 }

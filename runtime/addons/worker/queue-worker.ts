@@ -31,7 +31,7 @@ export interface QueueWorkerOptions extends Omit<LeaseDeps, 'reporter' | 'freed'
   readonly perSecond: number | undefined
   readonly leaseMs: number
   readonly graceMs: number
-  /** Gets the runtime's option `redact` before a traced attempt begins. */
+  /** Gets the runtime's option `redact` before an attempt begins. */
   readonly onRedact?: (names: readonly string[]) => void
 }
 

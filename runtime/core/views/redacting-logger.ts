@@ -7,8 +7,9 @@ import { type Fields, inText, type Names, redacted } from '../util/redacted-valu
 
 const LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal'] as const
 
+/** @param names may grow later. While there are none, the lines are passed on as they are. */
 export function redactingLogger(logger: HostLogger, names: Names): HostLogger {
-  const hidden = (fields: object) => redacted(loggable(fields), names) as Fields
+  const hidden = (fields: object) => (names.size === 0 ? fields : redacted(loggable(fields), names)) as Fields
   const to =
     <Level extends string>(target: Record<Level, HostLogger['warn']>, level: Level): HostLogger['warn'] =>
     (fields, message) =>
@@ -18,6 +19,7 @@ export function redactingLogger(logger: HostLogger, names: Names): HostLogger {
     error: to(logger, 'error'),
     child(fields) {
       const child = childLogger(logger, hidden(fields))
+      if (names.size === 0) return child
       const levels = LEVELS.filter(level => level in child).map(level => [level, to(child, level)])
       // A call such as `log.info('user %j', user)` has values among its arguments. This outer logger formats them into
       // the message first, so that the redaction of the message covers them.

@@ -30,29 +30,44 @@ import { callByName, forwardingApi } from './forwarding-api.js'
 
 /**
  * Wraps an API so that its results and errors are redacted. Workers' verbs are not, since an activity needs its input.
+ * @param refresh brings `names` up to date, if they can grow. It is awaited before a call, and again before each value
+ *   is shown, because a wait or a stream can outlast a deploy.
  */
-export function redactingApi(api: Api, names: Names): Api {
-  if (names.size === 0) return api
-  return forwardingApi((name, input) => {
-    const { role, stream, response } = verbOf(name)
-    const call = () => callByName(api, name, input)
-    if (role === 'work') return call()
-    assertNoHiddenName(name, input, names)
-    if (stream !== undefined) return redactedItems(call() as AsyncIterable<unknown>, response, names)
-    return (call() as Promise<unknown>).then(
-      // The name of a selector counts as a field name: if it is hidden, so is the selector's whole result.
-      result => (names.has(input.selector as string) ? REDACTED : along(response, result, names)),
-      error => Promise.reject(redactedError(error, names)),
-    )
-  })
-}
+export function redactingApi(api: Api, names: Names, refresh?: (verb: VerbName) => Promise<void>): Api {
+  if (names.size === 0 && refresh === undefined) return api
 
-async function* redactedItems(items: AsyncIterable<unknown>, schema: Schema, names: Names) {
-  try {
-    for await (const item of items) yield along(schema, item, names)
-  } catch (error) {
-    throw redactedError(error, names)
+  async function shown(verb: VerbName, input: Fields, value: unknown): Promise<unknown> {
+    await refresh?.(verb)
+    if (names.size === 0) return value
+    // The name of a selector counts as a field name: if it is hidden, so is the selector's whole result.
+    return names.has(input.selector as string) ? REDACTED : along(verbOf(verb).response, value, names)
   }
+
+  async function result(verb: VerbName, input: Fields): Promise<unknown> {
+    await refresh?.(verb)
+    assertNoHiddenName(verb, input, names)
+    try {
+      return await shown(verb, input, await callByName(api, verb, input))
+    } catch (error) {
+      throw redactedError(error, names)
+    }
+  }
+
+  async function* items(verb: VerbName, input: Fields, stream: AsyncIterable<unknown>) {
+    try {
+      for await (const item of stream) yield await shown(verb, input, item)
+    } catch (error) {
+      throw redactedError(error, names)
+    }
+  }
+
+  return forwardingApi((verb, input) => {
+    const { role, stream } = verbOf(verb)
+    if (role === 'work') return callByName(api, verb, input)
+    if (stream === undefined) return result(verb, input)
+    assertNoHiddenName(verb, input, names)
+    return items(verb, input, callByName(api, verb, input) as AsyncIterable<unknown>)
+  })
 }
 
 /**
@@ -95,7 +110,7 @@ function queriedAttributes(value: unknown): string[] {
 
 /** Redacts an error. That of a failed step repeats what the actor's code has thrown. */
 function redactedError(error: unknown, names: Names): unknown {
-  if (!(error instanceof PerdureError)) return error
+  if (names.size === 0 || !(error instanceof PerdureError)) return error
   const { code, message, retryable, actorId, details, cause } = error
   return new PerdureError(code, inText(message, names), {
     retryable,

@@ -68,7 +68,7 @@ test('a client whose token has expired resumes its stream with the next token, u
     headers: () => ({ 'x-token': token ?? 'expired' }),
     fetch: (url, init) => runtime.fetch(new Request(url, init)),
   })
-  const changes = client.actor('note', 'n').changes({ after: 0 })[Symbol.asyncIterator]()
+  const changes = client.actor('note', 'n').changes({ afterSeq: 0 })[Symbol.asyncIterator]()
   assert.equal((await changes.next()).value.seq, 1)
 
   token = 'second'

@@ -122,21 +122,16 @@ test('redaction', async t => {
   })
 })
 
-test("what the inspector hides is hidden in the console, and in the handler only with 'authorize'", async t => {
-  const shows = async (options: object) => {
-    const { runtime, plant } = await plantedRuntime(t, {
-      inspect: { actors: ['payment/p'], port: 0, redact: ['card'] },
-      ...options,
-    })
-    await plant('p')
-    const responses = [
-      runtime.fetch(new Request('http://localhost/actors/payment/p')),
-      runtime.console.fetch(new Request('http://localhost/-/api/actors/payment/p')),
-    ]
-    return Promise.all(responses.map(async response => (await (await response).text()).includes(SECRET)))
-  }
-  assert.deepEqual(await shows({}), [true, false])
-  assert.deepEqual(await shows({ authorize: () => 'ann' }), [false, false])
+test('what the inspector hides is hidden in the HTTP API and the console too', async t => {
+  const { runtime, plant } = await plantedRuntime(t, {
+    inspect: { actors: ['payment/p'], port: 0, redact: ['card'] },
+  })
+  await plant('p')
+  for (const response of [
+    await runtime.fetch(new Request('http://localhost/actors/payment/p')),
+    await runtime.console.fetch(new Request('http://localhost/-/api/actors/payment/p')),
+  ])
+    assert.equal(Object(await response.json()).actor.context.card, '[redacted]')
 })
 
 test("an agent's tool calls are redacted in its messages, and hidden while they are streamed", async t => {
@@ -163,7 +158,7 @@ test("an agent's tool calls are redacted in its messages, and hidden while they 
   }
 })
 
-test('a failed workflow shows a redacted field by no route, in no export, and on request in no line of the log', async t => {
+test('a failed workflow shows a redacted field by no route, in no export, and in no line of the log', async t => {
   const check = activity(async ({ input, log }) => {
     log.child({ card: SECRET }).info({ input }, 'checking %o', input)
     log.error(declined())
@@ -192,7 +187,6 @@ test('a failed workflow shows a redacted field by no route, in no export, and on
   const { runtime, path } = await plantedRuntime(t, {
     actors: [failing],
     redact: ['card'],
-    redactLogs: true,
     logger,
   })
   await runtime.actor(failing, 'p').start(planted())
