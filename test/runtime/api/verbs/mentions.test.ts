@@ -125,6 +125,24 @@ test('it finds German and Turkish names in either case, and a name in the query 
   }
 })
 
+test('it finds a text that is escaped within JSON, also if that JSON is escaped again', async () => {
+  await using runtime = await createTestRuntime({ actors: [box] })
+  const pairs = [
+    [String.raw`{"street":"M\u00FChlweg 7"}`, 'mühlweg 7'],
+    [String.raw`{"photo":"https:\/\/shop.example\/ann%20lee"}`, 'https://shop.example/ann%20lee'],
+    [String.raw`{"name":"\ud842\udfb7\u7530"}`, '𠮷田'],
+    [JSON.stringify({ name: 'Jo "Red" Lee' }), 'Jo "Red" Lee'],
+    [JSON.stringify({ login: String.raw`SHOP\nora` }), String.raw`SHOP\nora`],
+    [JSON.stringify({ body: String.raw`{"name":"Wei\u00df"}` }), 'WEISS'],
+    [`payload=${encodeURIComponent(String.raw`{"name":"Ren\u00e9e"}`)}`, 'Renée'],
+  ] as const
+  for (const [index, [value, text]] of pairs.entries()) {
+    await handleOf(runtime, box, `b-${index}`).send({ type: 'PUT', value })
+    const found = (await runtime.mentions([text])).actors.map(({ key }) => key)
+    assert.deepEqual(found, [`b-${index}`], text)
+  }
+})
+
 test("it reads an agent's conversation, and names the hits that belong to no actor", async t => {
   const agent = defineAgent({ type: 'chat', version: '1', model: 'none/none' })
   const path = directoryFor(t)
