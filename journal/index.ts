@@ -25,6 +25,7 @@ export {
   lockSession,
   tryLockElection,
 } from './files/lock.js'
+export { PRIVATE_FOLDER, writePrivateFile } from './files/private-files.js'
 export { inodeOfSocket, removeSocket } from './files/sockets.js'
 export { JournalBuilder } from './rebuild/journal-builder.js'
 export { JournalSource, type JournalTotals, type SourceEntry } from './rebuild/journal-source.js'

@@ -108,6 +108,10 @@ async function openClient(options: ConnectOptions): Promise<Client & BaseClient>
   const { clusterTransport, describeCluster } = await import('./api/nats/connect-cluster.js')
   const cluster = { ...deps, cluster: options }
   const transport = await clusterTransport(cluster)
-  const client = await RemoteClient.open(transport, describeCluster(transport, cluster).then(noteHidden), deps)
+  const client = await RemoteClient.open(
+    transport,
+    describeCluster(transport, cluster).then(noteHidden),
+    deps,
+  )
   return Object.assign(client, { access, backupCluster: clusterBackup(options, deps) })
 }

@@ -11,6 +11,7 @@
 
 import {
   accessSync,
+  chmodSync,
   constants,
   existsSync,
   mkdirSync,
@@ -25,8 +26,9 @@ import { basename, dirname, join, resolve } from 'node:path'
 import { SetupError } from '#actors/errors/errors.js'
 import type { BackedUp } from '#actors/ports/journal.js'
 import { translated } from '../files/database.js'
-import { journalFiles, makeDirectory, OWNER_ONLY, syncDirectory } from '../files/directory.js'
+import { journalFiles, makeDirectory, syncDirectory } from '../files/directory.js'
 import { assertNotLocked } from '../files/lock.js'
+import { PRIVATE_FILE, PRIVATE_FOLDER } from '../files/private-files.js'
 import { downloadReplica } from '../replication/litestream.js'
 import { readByThread } from '../threads/reading-threads.js'
 import { inWorker } from '../threads/start-thread.js'
@@ -170,6 +172,8 @@ export async function restoredDirectory<Filled>(
     const [first, last] = [basename(highWater), basename(journal)]
     const others = readdirSync(unfinished).filter(name => name !== first && name !== last)
     for (const name of [first, ...others, last]) {
+      // The copies have the modes of the backup's files, and the target may be open to other users.
+      chmodSync(join(unfinished, name), PRIVATE_FILE)
       renameSync(join(unfinished, name), join(target, name))
       syncDirectory(journal)
     }
@@ -212,7 +216,7 @@ function discard(unfinished: string): void {
 /** Creates the directory in which the copy is built. It must not exist, so two processes cannot both write to it. */
 function begin(unfinished: string): void {
   try {
-    mkdirSync(unfinished, { mode: OWNER_ONLY })
+    mkdirSync(unfinished, { mode: PRIVATE_FOLDER })
   } catch (error) {
     if ((error as { code?: unknown }).code !== 'EEXIST')
       throw translated(error, journalFiles(unfinished).journal)

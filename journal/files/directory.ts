@@ -2,6 +2,7 @@
 import { closeSync, existsSync, fsyncSync, mkdirSync, openSync, readdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileBytes, translated } from './database.js'
+import { PRIVATE_FOLDER } from './private-files.js'
 
 export interface JournalFiles {
   readonly directory: string
@@ -44,16 +45,13 @@ export const LINK_PREFIX = 'link-'
 
 export const IS_WINDOWS = process.platform === 'win32'
 
-/** Mode of a new directory: other users must not read the journal. */
-export const OWNER_ONLY = 0o700
-
 /** @throws SetupError `DirectoryUnwritable` if the directory cannot be created. */
 export function makeDirectory(directory: string): void {
   try {
     // `mkdirSync` returns the topmost directory that it has created, or undefined if it has created none. The parents
     // are created separately, so that they get the default mode.
     const topmost = mkdirSync(dirname(directory), { recursive: true })
-    if (mkdirSync(directory, { recursive: true, mode: OWNER_ONLY }) === undefined) return
+    if (mkdirSync(directory, { recursive: true, mode: PRIVATE_FOLDER }) === undefined) return
     if (topmost !== undefined) syncDirectory(topmost)
     syncDirectory(directory)
   } catch (error) {

@@ -10,6 +10,7 @@
 import { closeSync, existsSync, fsyncSync, openSync, readFileSync, writeSync } from 'node:fs'
 import { crc32 } from 'node:zlib'
 import { syncDirectory } from './directory.js'
+import { PRIVATE_FILE } from './private-files.js'
 
 export interface HighWaterMark {
   /** The segment's number, 0 before the first. */
@@ -56,7 +57,7 @@ export class HighWaterFile {
    */
   constructor(file: string, mark: HighWaterMark, syncEvery: number) {
     const isNew = !existsSync(file)
-    this.#fd = openSync(file, isNew ? 'w+' : 'r+')
+    this.#fd = openSync(file, isNew ? 'w+' : 'r+', PRIVATE_FILE)
     this.#syncEvery = syncEvery
     this.write(mark)
     this.sync()

@@ -9,16 +9,7 @@
  * Locks do not cross every mount, such as that of Docker Desktop. So the holder also touches `holder.json` each second,
  * which other hosts can watch.
  */
-import {
-  existsSync,
-  readdirSync,
-  readFileSync,
-  readlinkSync,
-  rmSync,
-  statSync,
-  utimesSync,
-  writeFileSync,
-} from 'node:fs'
+import { existsSync, readdirSync, readFileSync, readlinkSync, rmSync, statSync, utimesSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { basename, join } from 'node:path'
 import { clearInterval, setInterval } from 'node:timers'
@@ -27,6 +18,7 @@ import type Database from 'better-sqlite3'
 import { SetupError } from '#actors/errors/errors.js'
 import { openDatabase, translated } from './database.js'
 import { type JournalFiles, journalFiles, makeDirectory } from './directory.js'
+import { createPrivateFile, writePrivateFile } from './private-files.js'
 
 const STOP_IT =
   "stop that process, or use another data directory. To share the directory, or for hot reloads, give createRuntime ifHeld: 'share' or 'take'"
@@ -74,7 +66,7 @@ export function lockDirectory(files: JournalFiles, holder: Holder): DirectoryLoc
   const wasKilled = existsSync(files.holder)
   const text = `${JSON.stringify(holder)}\n`
   try {
-    writeFileSync(files.holder, text)
+    writePrivateFile(files.holder, text)
   } catch (error) {
     lock.close()
     throw translated(error, files.holder)
@@ -231,6 +223,7 @@ function hasOpen(pid: number, file: string): boolean {
 function tryLock(file: string): Database.Database | undefined {
   let lock: Database.Database | undefined
   try {
+    createPrivateFile(file)
     lock = openDatabase(file, { timeout: 0 })
     // A rollback journal on disk would be left behind by a killed holder, for the next one to roll back.
     lock.pragma('journal_mode = MEMORY')

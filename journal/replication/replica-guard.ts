@@ -15,6 +15,7 @@ import { SetupError } from '#actors/errors/errors.js'
 import type { Journal } from '#actors/ports/journal.js'
 import { type Connection, fileBytes, openDatabase } from '../files/database.js'
 import { type JournalFiles, journalFiles } from '../files/directory.js'
+import { PRIVATE_FILE } from '../files/private-files.js'
 import { endOf } from '../sqlite/memtable/load.js'
 import { readFingerprint } from '../sqlite/tables/facts.js'
 import { SegmentTable } from '../sqlite/tables/segment-table.js'
@@ -110,7 +111,7 @@ export class ReplicaGuard {
     // The file is overwritten without being truncated, so that a crash cannot leave it empty.
     const flag = constants.O_WRONLY | constants.O_CREAT
     try {
-      await writeFile(this.#lastWriteFile, String(Date.now()), { flag })
+      await writeFile(this.#lastWriteFile, String(Date.now()), { flag, mode: PRIVATE_FILE })
       this.#hasRecordingFailed = false
     } catch (error) {
       if (!this.#hasRecordingFailed)

@@ -1,10 +1,10 @@
 /** The pause of an embedded runtime is a file in its data directory. So it outlasts the process, and is in no backup. */
 
-import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Pause } from '#actors/contract/views.js'
 import { SetupError } from '#actors/errors/errors.js'
-import { syncDirectory } from '#journal/index.js'
+import { syncDirectory, writePrivateFile } from '#journal/index.js'
 
 const FILE = 'paused.json'
 
@@ -33,7 +33,7 @@ export function writePause(directory: string, wanted: Pause | undefined): Pause 
   const file = join(directory, FILE)
   if (wanted === undefined) rmSync(file, { force: true })
   else if (!existsSync(file)) {
-    writeFileSync(`${file}.new`, JSON.stringify(wanted), { flush: true })
+    writePrivateFile(`${file}.new`, JSON.stringify(wanted), { flush: true })
     renameSync(`${file}.new`, file)
   }
   syncDirectory(file)

@@ -2,10 +2,10 @@
  * Reads and writes the marker file of a retired data directory, whose actors have moved elsewhere. No runtime starts on
  * such a directory. The marker is in no backup.
  */
-import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { SetupError } from '#actors/errors/errors.js'
-import { syncDirectory } from '#journal/index.js'
+import { syncDirectory, writePrivateFile } from '#journal/index.js'
 
 const FILE = 'retired-by'
 
@@ -26,7 +26,7 @@ export function readRetiredAt(directory: string): number {
 export function writeRetiredBy(directory: string, runId: string | undefined): void {
   const file = join(directory, FILE)
   if (runId === undefined) rmSync(file, { force: true })
-  else writeFileSync(file, runId, { flush: true })
+  else writePrivateFile(file, runId, { flush: true })
   syncDirectory(file)
 }
 

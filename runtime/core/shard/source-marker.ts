@@ -1,14 +1,14 @@
 /** A marker file that says that a stream source has run in this data directory. It is in no backup or replica. */
-import { existsSync, writeFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { syncDirectory } from '#journal/index.js'
+import { syncDirectory, writePrivateFile } from '#journal/index.js'
 
 export function sourceMarker(directory: string, source: string): { exists(): boolean; write(): void } {
   const file = join(directory, `source-${source}`)
   return {
     exists: () => existsSync(file),
     write() {
-      writeFileSync(file, '', { flush: true })
+      writePrivateFile(file, '', { flush: true })
       syncDirectory(file)
     },
   }

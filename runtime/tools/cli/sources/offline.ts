@@ -3,7 +3,7 @@
  * without it.
  */
 
-import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { callerOf } from '#actors/contract/command-verbs.js'
 import type { Api } from '#actors/contract/contract.js'
@@ -14,7 +14,7 @@ import type { Caller } from '#actors/model/caller.js'
 import type { Operation } from '#actors/model/command.js'
 import type { Clock } from '#actors/ports/clock.js'
 import type { Journal } from '#actors/ports/journal.js'
-import { assertNotHeldElsewhere, openJournal } from '#journal/index.js'
+import { assertNotHeldElsewhere, openJournal, writePrivateFile } from '#journal/index.js'
 import { runningHolder } from '#runtime/api/control/socket-path.js'
 import { offlineApi } from '#runtime/api/verbs/offline-api.js'
 import { requestedPause } from '#runtime/api/verbs/pause-verbs.js'
@@ -133,7 +133,7 @@ async function withLockedJournal<Result>(
   } finally {
     journal.close()
     // The holder file of a killed runtime is put back, because the next runtime learns of the kill from it.
-    if (killedHolder !== undefined && !existsSync(holderFile)) writeFileSync(holderFile, killedHolder)
+    if (killedHolder !== undefined && !existsSync(holderFile)) writePrivateFile(holderFile, killedHolder)
   }
 }
 

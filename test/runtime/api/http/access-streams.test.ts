@@ -59,8 +59,8 @@ for (const [cause, refuse] of Object.entries(REFUSALS))
 
 test('a client whose token has expired resumes its stream with the next token, until it has none', async () => {
   let token: string | undefined = 'first'
-  await using runtime = await runtimeWith(
-    request => ((request as Request).headers.get('x-token') === token ? 'ann' : undefined),
+  await using runtime = await runtimeWith(request =>
+    (request as Request).headers.get('x-token') === token ? 'ann' : undefined,
   )
   const client = createClient<[typeof note]>({
     url: 'http://localhost',

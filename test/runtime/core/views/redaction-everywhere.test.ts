@@ -55,7 +55,10 @@ const payment = defineWorkflow({
 })
 
 function keptLog() {
-  const log = { text: '', logger: pino({}, { write: line => void (log.text += line) }) }
+  const write = (line: string) => {
+    log.text += line
+  }
+  const log = { text: '', logger: pino({}, { write }) }
   return log
 }
 
@@ -84,9 +87,15 @@ async function shownBy(name: string, base: string, serve: (request: Request) => 
     const body = request.body && (await request.text())
     return textOf(await serve(new Request(url.replace('http://localhost', base), { method, headers, body })))
   }
-  const shown = { reads: '', streams: '', blob: await read(new Request(`http://localhost/blobs/${hash('sha256', FILE)}`)) }
+  const shown = {
+    reads: '',
+    streams: '',
+    blob: await read(new Request(`http://localhost/blobs/${hash('sha256', FILE)}`)),
+  }
   for (const verb of servedVerbs.filter(one => verbOf(one).role === 'view'))
-    shown[verbOf(verb).stream ? 'streams' : 'reads'] += await read(requestFor(verb, sampleInput(verb, 'p', 'none')))
+    shown[verbOf(verb).stream ? 'streams' : 'reads'] += await read(
+      requestFor(verb, sampleInput(verb, 'p', 'none')),
+    )
   return Object.fromEntries(Object.entries(shown).map(([kind, text]) => [`${kind} of ${name}`, text]))
 }
 
@@ -117,7 +126,10 @@ async function shownEverywhere(t: TestContext, redact: string[]): Promise<Record
   await untilTrue('the consumer has failed', () => logs.client.text.includes('cannot mail'))
 
   let inspected = ''
-  const socket = new WebSocket(runtime.inspectUrl!.replace('http', 'ws')).on('message', text => (inspected += text))
+  const socket = new WebSocket(runtime.inspectUrl!.replace('http', 'ws')).on(
+    'message',
+    text => (inspected += text),
+  )
   await untilTrue('the inspector shows the failure', () => inspected.includes('refused'))
   socket.close()
   await page.printed(/http:\S+\d/)
@@ -136,7 +148,8 @@ async function shownEverywhere(t: TestContext, redact: string[]): Promise<Record
 }
 
 test('a redacted value is in none of the places that show it otherwise', async t => {
-  const placesWith = (shown: Record<string, string>) => Object.keys(shown).filter(at => shown[at]!.includes(SECRET))
+  const placesWith = (shown: Record<string, string>) =>
+    Object.keys(shown).filter(at => shown[at]!.includes(SECRET))
   const unprotected = await shownEverywhere(t, [])
   assert.deepEqual(placesWith(unprotected), Object.keys(unprotected))
   assert.deepEqual(placesWith(await shownEverywhere(t, ['card'])), [])
@@ -153,7 +166,13 @@ test("a worker without tracing hides the runtime's fields, and 'redactLogs: fals
     logger: own.logger,
     queues: 'elsewhere',
   })
-  await using _ = await createWorker({ path, limits, logger: workers.logger, queue: 'bank', activities: { charge } })
+  await using _ = await createWorker({
+    path,
+    limits,
+    logger: workers.logger,
+    queue: 'bank',
+    activities: { charge },
+  })
   await runtime.actor(payment, 'p').start(purchase())
   await assert.rejects(runtime.actor(payment, 'p').output())
   assert.match(workers.text, /charging .*\[redacted\]/)
@@ -166,9 +185,13 @@ test("with 'redact', a viewer is told why it gets no blob, while a worker and a 
   await runtime.actor(payment, 'p').start(purchase())
   let authorize = viewer!
   await using client = await connect({ ...settings, authorize: (...given) => authorize(...given) })
-  const download = async () => (await client.fetch(new Request(`http://localhost/blobs/${hash('sha256', FILE)}`))).text()
+  const download = async () =>
+    (await client.fetch(new Request(`http://localhost/blobs/${hash('sha256', FILE)}`))).text()
 
-  assert.match(await download(), /needs the role 'work', because a blob may contain a field that 'redact' hides/)
+  assert.match(
+    await download(),
+    /needs the role 'work', because a blob may contain a field that 'redact' hides/,
+  )
   authorize = (_, { role }) => role === 'work' && 'worker'
   assert.equal(await download(), FILE)
   authorize = () => ({ caller: 'ann', selectors: ['all'] })
