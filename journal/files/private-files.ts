@@ -20,7 +20,7 @@ export function createPrivateFile(file: string): void {
   }
 }
 
-export function writePrivateFile(file: string, text: string, { flush = false } = {}): void {
+export function writePrivateFile(file: string, content: string | Uint8Array, { flush = false } = {}): void {
   createPrivateFile(file)
-  writeFileSync(file, text, { flush, mode: PRIVATE_FILE })
+  writeFileSync(file, content, { flush, mode: PRIVATE_FILE })
 }

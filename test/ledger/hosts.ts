@@ -448,7 +448,7 @@ export class ClusterHost extends Host {
   async #connect(code: Code): Promise<void> {
     const {
       defined,
-      options: { aroundActivity: _, queues: __, sources: ___, ...options },
+      options: { aroundActivity: _, queues: __, sources: ___, redact: ____, ...options },
     } = this.optionsFor(code)
     this.client = await connect({ ...options, servers: this.#server.url })
     this.definitions = defined

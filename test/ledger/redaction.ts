@@ -1,5 +1,9 @@
-/** A redacted field reaches a worker with its real value, also after a crash, and no viewer. No sender of events can end its actor. */
+/**
+ * A redacted field reaches a worker with its real value, also after a crash. It reaches no viewer, not even through a
+ * client that has no `redact` of its own. Neither a sender of events nor a stranger can end its actor.
+ */
 import { until } from '#test/support/until.js'
+import { BIDDER_HEADER } from './actors/auction.js'
 import type { Scene } from './scene.js'
 
 interface Task {
@@ -17,6 +21,11 @@ export async function chargeCard(scene: Scene, meanwhile: () => Promise<unknown>
   const shown = [await http(`${route}/start`, { input: { card } })]
   const forged = await http(`${route}/send`, { type: '$terminate', reason: 'an event' }).catch(error => error)
   if (Object(forged).code !== 'InvalidEvent') findings.push(`${key} has not refused '$terminate' as an event`)
+  const asStranger = { method: 'POST', headers: { [BIDDER_HEADER]: '' } }
+  const { status } = await host.awaited(
+    host.client.fetch(new Request(`http://localhost${route}/erase`, asStranger)),
+  )
+  if (status !== 401) findings.push(`a stranger who erases ${key} gets the status ${status}`)
   await meanwhile()
   const task = await host.awaited(work(scene))
   const output = await host.awaited(host.client.actor(host.definitions.charge, key).output())

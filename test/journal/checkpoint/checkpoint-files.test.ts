@@ -56,6 +56,8 @@ class ActorInstance {
   /** Replaces the journal with one restored from its own checkpoint. */
   async throughCheckpoint(name: string): Promise<CheckpointMetadata> {
     const facts = await files.pack(this.#directory, at(`${name}.checkpoint`))
+    // The file lies in a member's data directory, which other users may be able to enter.
+    if (process.platform !== 'win32') assert.equal(statSync(at(`${name}.checkpoint`)).mode & 0o077, 0)
     this.journal.close()
     this.#directory = at(name)
     mkdirSync(this.#directory)

@@ -26,9 +26,10 @@ export function auctionWorkflow() {
   })
 }
 
-/** A bidder gets a grant. The ledger's other requests come without a login, and are all allowed. */
+/** A bidder gets a grant, and one without a name is a stranger. The ledger's other requests are all allowed. */
 export const authorize: RuntimeOptions['authorize'] = request => {
   const bidder = (request as Request).headers.get(BIDDER_HEADER)
   if (bidder === null) return 'ledger'
+  if (bidder === '') return undefined
   return { caller: bidder, events: ['BID'], fields: { by: bidder }, selectors: ['ownBid'], argument: bidder }
 }
