@@ -35,7 +35,7 @@ function directoryFor(t: TestContext): string {
 
 async function searchedByCommand(path: string): Promise<Mentions> {
   const { stdout, stderr } = await perdure(path, 'mentions', '--json', ...plantedTexts)
-  assert.equal(stderr.replace(/^rows searched.*\n/gm, ''), '')
+  assert.equal(stderr.replace(/^perdure: rows searched.*\n/gm, ''), '')
   return JSON.parse(stdout)
 }
 
