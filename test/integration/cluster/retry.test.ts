@@ -33,7 +33,12 @@ test('a failed actor is resumed with the actors that it has started, and gets th
   const server = await startNatsServer()
   const cluster = { servers: server.url, shards: 4 }
   await runningMember(t, [order, parcel], { ...cluster, member: 'a' })
-  const client = await connect({ ...cluster, actors: [order, parcel], limits: testLimits })
+  const client = await connect({
+    authorize: () => true,
+    ...cluster,
+    actors: [order, parcel],
+    limits: testLimits,
+  })
   t.after(() => client.close().finally(() => server.stop()))
   for (const key of keys.slice(1)) outside.down.add(`ship ${key}`)
   const handle = client.actor(order, 'o')
