@@ -20,11 +20,6 @@ test('the debts of a cluster', async t => {
     logger,
     limits,
   })
-  await using client = await connect({
-    authorize: () => true,
-    actors: DEBTORS.actors,
-    servers,
-    limits: testLimits,
-  })
+  await using client = await connect({ actors: DEBTORS.actors, servers, limits: testLimits })
   await debtsContract(t, runtime, client, logger)
 })
