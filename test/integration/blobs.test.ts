@@ -185,7 +185,12 @@ test('a blob outlasts its last holder for blobUnusedMs, although another actor w
 test("an erasure deletes a blob that its actor's history has just lost, and leaves an upload", async t => {
   const profile = shelfWith({ type: 'profile', keep: { entries: 2 } })
   const path = directory(t)
-  await using runtime = await createRuntime({ actors: [profile], path, limits: { retentionSweepMs: 10 } })
+  await using runtime = await createRuntime({
+    authorize: () => true,
+    actors: [profile],
+    path,
+    limits: { retentionSweepMs: 10 },
+  })
   const ann = runtime.actor(profile, 'ann')
   for (const text of ['secret-1', 'secret-2']) await ann.send({ type: 'PUT', item: new Blob([text]) })
   for (let n = 0; n < 6; n++) await ann.send({ type: 'NOTE', text: '' })

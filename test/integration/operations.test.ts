@@ -165,13 +165,13 @@ for (const open of [embedded, cluster])
 
 test('pages from the tables have each root of a retrying child once, also if its key begins other keys', async t => {
   const { path, remove } = temporaryDirectory()
-  let runtime = await createRuntime({ ...options, path })
+  let runtime = await createRuntime({ authorize: () => true, ...options, path })
   t.after(() => runtime.stop().then(remove))
   const keys = ['a', ...Array.from({ length: 270 }, (_, at) => `a-${at}`), 'b'].sort()
   await Promise.all(keys.map(key => runtime.actor(order, key).start('failing')))
   await until(async () => (await retryingTrees(runtime)) === keys.length || undefined)
   await runtime.stop()
-  runtime = await createRuntime({ ...options, path })
+  runtime = await createRuntime({ authorize: () => true, ...options, path })
   const found: string[] = []
   for (let page = 0; page < 3; page++) {
     const { actors } = await request(
