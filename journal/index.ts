@@ -38,5 +38,4 @@ export { hasEarlierSchema, openJournal, type ReaderOptions, type WriterOptions }
 export { queryJournal } from './sqlite/query/query-journal.js'
 export type { SqliteJournal } from './sqlite/sqlite-journal.js'
 export type { Damage } from './sqlite/tables/actor-table.js'
-export { schemaVersion } from './sqlite/tables/schema.js'
 export { JournalThread } from './sqlite/writer/thread-writer.js'

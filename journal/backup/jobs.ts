@@ -45,10 +45,11 @@ const READ_BYTES = 1024 * 1024
 export async function runBackupJob(job: BackupJob): Promise<BackedUp> {
   if (isBareJournal(job.from)) return restoreBare(job)
   const [from, to] = [journalFiles(job.from), journalFiles(job.to)]
-  // Releases before format 6 kept the option `redact` in a file beside the journal, which the copy needs too.
-  if (existsSync(from.legacyRedact)) {
-    copyFileSync(from.legacyRedact, to.legacyRedact)
-    syncFile(to.legacyRedact)
+  // The copy needs these settings too, which are kept in files beside the journal.
+  for (const setting of ['formatHold', 'legacyRedact'] as const) {
+    if (!existsSync(from[setting])) continue
+    copyFileSync(from[setting], to[setting])
+    syncFile(to[setting])
   }
   return job.kind === 'backup' ? backup(job) : restore(job)
 }

@@ -20,6 +20,8 @@ export interface JournalFiles {
   readonly keepReplica: string
   /** Litestream's copies of recently changed pages, which `litestream reset` removes. */
   readonly litestreamPages: string
+  /** Says whether an operator holds the journal at its format. */
+  readonly formatHold: string
   /** The option `redact`, as releases before format 6 kept it. */
   readonly legacyRedact: string
 }
@@ -36,6 +38,7 @@ export function journalFiles(directory: string): JournalFiles {
     restoredGroups: join(directory, 'restored-groups'),
     keepReplica: join(directory, 'keep-replica'),
     litestreamPages: join(directory, '.journal.db-litestream', 'ltx'),
+    formatHold: join(directory, 'format-hold.json'),
     legacyRedact: join(directory, 'redact.json'),
   }
 }

@@ -50,7 +50,13 @@ const frames = new FrameWriter()
  * The first part of a packed commit, which precedes the two buffers of its segment. It has these fields of the
  * `Commit`, with each item of `taken` and `losses` as a list of its values.
  */
-type Head = [first: number, at: number, taken: unknown[][] | undefined, losses?: [number, Address][]]
+type Head = [
+  first: number,
+  at: number,
+  taken: unknown[][] | undefined,
+  losses?: [number, Address][],
+  format?: number,
+]
 
 /** The head, the entries and the records. */
 const BASE_PARTS = 3
@@ -87,7 +93,7 @@ class CommitWriter {
       if (base !== undefined) bases.set(address, base)
       return base
     }
-    const head = encode([commit.first, commit.at, commit.taken?.map(inboxPositionRow), ...lossRows(commit)])
+    const head = encode(headOf(commit))
     // A commit without patches needs no further copy: `packCommit` leaves room in front of its two buffers, and the
     // frame header and `head` are written there. A commit with patches has a fourth part, and is framed anew.
     const headroom = frameHeadBytes(BASE_PARTS) + head.length
@@ -141,7 +147,7 @@ function commitOf(stored: Buffer): LoggedCommit {
     throw new Error(`a compressed commit is damaged, or has more than ${DECOMPRESSED_BYTES_MAX} bytes`)
   const hasPatches = bytes.subarray(0, WITH_PATCHES.length).equals(WITH_PATCHES)
   const parts = hasPatches ? bytes.subarray(WITH_PATCHES.length) : bytes
-  const [first, at, taken, losses] = decode(frameAt(parts, 0)) as Head
+  const [first, at, taken, losses, format] = decode(frameAt(parts, 0)) as Head
   const entries = frameAt(parts, 1)
   const records = frameAt(parts, 2)
   const digests = new Map(hasPatches ? (decode(frameAt(parts, 3)) as Digests) : [])
@@ -151,6 +157,7 @@ function commitOf(stored: Buffer): LoggedCommit {
     entries: Array.from({ length: entryCount(entries) }, (_, index) => entryAt(entries, index)),
     pending: unpackPending(pendingBytes(records)),
     ...tailOf(entries),
+    ...(format === undefined ? {} : { format }),
     ...(taken === undefined ? {} : { taken: taken.map(inboxPositionOf) }),
     ...(losses === undefined ? {} : { losses: losses.map(([until, to]) => ({ until, to })) }),
   }
@@ -196,8 +203,8 @@ function digestOf({ state }: StateAt): string {
   return hex.slice(0, DIGEST_CHARS)
 }
 
-function lossRows({ losses }: Commit): unknown[] {
-  return losses === undefined ? [] : [losses.map(({ until, to }) => [until, to])]
+function headOf({ first, at, taken, losses, format }: Commit): Head {
+  return [first, at, taken?.map(inboxPositionRow), losses?.map(({ until, to }) => [until, to]), format]
 }
 
 function inboxPositionRow({ inbox, sequence, hash, index, reader }: InboxPosition): unknown[] {

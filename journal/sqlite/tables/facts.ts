@@ -8,10 +8,13 @@ import { STORED_NAME } from '#actors/model/stored-names.js'
 import type { AttributeIndexProgress } from '#actors/ports/journal.js'
 import { emptyMetadata, type JournalMetadata } from '../../common/commits.js'
 import type { Connection } from '../../files/database.js'
+import { userVersionOf } from './legacy-schemas.js'
+import { raiseSchema } from './migrate.js'
+import { formatOfSchema, schemaOfFormat } from './schema.js'
 
 /** The stored names of facts. */
 export const FACT = {
-  /** `JournalMetadata` as JSON, written with each commit that changes it. */
+  /** `JournalMetadata` without its format, as JSON. It is written with each commit that changes it. */
   metadata: 'place',
   /** The number of the last materialized commit, its encoded pending commands, and their checksum. */
   materialized: 'settled',
@@ -41,12 +44,14 @@ export function writeFact(db: Connection, name: string, value: string | number |
 }
 
 export function readMetadata(db: Connection): JournalMetadata {
-  const written = readFact<string>(db, FACT.metadata)
+  const written = JSON.parse(readFact<string>(db, FACT.metadata) ?? '{}') as Partial<JournalMetadata>
   // Earlier releases did not store `losses` and `lastRemovals`.
-  return written === undefined ? emptyMetadata : { ...emptyMetadata, ...(JSON.parse(written) as object) }
+  return { ...emptyMetadata, ...written, format: formatOfSchema(userVersionOf(db)) }
 }
 
-export function writeMetadata(db: Connection, metadata: JournalMetadata): void {
+/** Call it within a transaction. The format is stored as the file's schema, which earlier releases check. */
+export function writeMetadata(db: Connection, { format, ...metadata }: JournalMetadata): void {
+  raiseSchema(db, schemaOfFormat(format))
   writeFact(db, FACT.metadata, JSON.stringify(metadata))
 }
 

@@ -1,25 +1,22 @@
 /**
- * Keeps the option `redact` in the journal, so that exports and the console apply it while no runtime is running, and to backups. Each
- * change is one more row among the fingerprints, which restores, checkpoints and compactions carry along.
+ * Keeps the option `redact` in the journal, so that exports and the console apply it while no runtime is
+ * running, and to backups.
  */
 
 import { existsSync, readFileSync, rmSync } from 'node:fs'
 import type { Journal } from '#actors/ports/journal.js'
 import { journalFiles } from '#journal/index.js'
+import { readSetting, type Setting, storeSetting } from './stored-setting.js'
 
-const TYPE = '$redact'
+const REDACT: Setting = { scope: '$redact', initial: '[]' }
 
-/**
- * Stores the names if they have changed. A row of metadata cannot be overwritten, so the rows are numbered from 0, and
- * the last one holds.
- */
+/** Stores the names if they have changed. */
 export function storeRedactedFields(
   journal: Journal,
   directory: string,
   names: readonly string[] = [],
 ): void {
-  const { count, last } = rowsOf(journal)
-  if (last !== JSON.stringify(names)) journal.putMetadataOnce(TYPE, String(count), JSON.stringify(names))
+  storeSetting(journal, REDACT, JSON.stringify(names))
   rmSync(journalFiles(directory).legacyRedact, { force: true })
 }
 
@@ -27,14 +24,8 @@ export function storeRedactedFields(
 export function storedRedactedFields(journal: Journal, directory: string): readonly string[] | undefined {
   // Releases before format 6 kept the names in this file. Later ones remove it, so if it exists, it is the newer.
   const file = journalFiles(directory).legacyRedact
-  const names: string[] = JSON.parse(existsSync(file) ? readFileSync(file, 'utf8') : rowsOf(journal).last)
+  const names: string[] = JSON.parse(
+    existsSync(file) ? readFileSync(file, 'utf8') : readSetting(journal, REDACT),
+  )
   return names.length === 0 ? undefined : names
-}
-
-function rowsOf(journal: Journal): { readonly count: number; readonly last: string } {
-  for (let count = 0, last = '[]'; ; count++) {
-    const next = journal.getMetadata(TYPE, String(count))
-    if (next === undefined) return { count, last }
-    last = next
-  }
 }

@@ -11,6 +11,7 @@ import type { Journal } from '#actors/ports/journal.js'
 import type { NoticeInLog } from '#cluster/index.js'
 import { type Holder, JournalSource, journalFiles, readManifest, restoreJournal } from '#journal/index.js'
 import { losesNoAttempt } from '#runtime/core/engine/index.js'
+import { readFormatHold } from '#runtime/core/shard/format-hold.js'
 import { shardDirectory } from '../member/shards/shard-directory.js'
 import { type BackupEvent, clusterEvents, embeddedEvents } from './backup-events.js'
 import {
@@ -35,6 +36,10 @@ export function cacheKibEach(journals: number): number {
 }
 
 export interface BackupContents {
+  /** The newest format that the backup may contain. */
+  readonly format: number
+  /** Since when the original was held at that format, if it was. */
+  readonly heldSince: number | undefined
   /** Whether no attempt was running, as after a stop or during a pause. */
   readonly isOrderly?: boolean
   /** The journals, by the number of their shard. */
@@ -47,6 +52,8 @@ export interface BackupContents {
   blobHashes(): Iterable<string>
   readonly blobs: BlobSource
 }
+
+type StoredData = Omit<BackupContents, 'format' | 'heldSince' | 'isOrderly'>
 
 export interface RestoreDeps {
   readonly holder: Holder
@@ -74,8 +81,10 @@ export async function withContents<Result>(
   const copies: string[] = []
   const journals: JournalSource[] = []
   let isOrderly = true
+  let heldSince = manifest?.heldSince
   const inspect = (journal: Journal) => {
     isOrderly &&= losesNoAttempt(journal)
+    if (manifest === undefined) heldSince = readFormatHold(copies[0]!, journal)
   }
   try {
     for (const [shard, directory] of directories.entries()) {
@@ -90,13 +99,15 @@ export async function withContents<Result>(
     }
     const contents = manifest === undefined ? ofEmbedded(backup, journals[0]!) : ofCluster(backup, journals)
     const kept = deps.erasures === undefined ? contents : withoutErased(contents, deps.erasures)
-    return await use({ ...kept, isOrderly })
+    // The journal of an idle shard may still have an earlier format than its cluster.
+    const format = Math.max(manifest?.format ?? 0, ...journals.map(journal => journal.format))
+    return await use({ ...kept, format, heldSince, isOrderly })
   } finally {
     for (const journal of journals) journal.close()
   }
 }
 
-function withoutErased(all: BackupContents, erasures: LaterErasures): BackupContents {
+function withoutErased(all: StoredData, erasures: LaterErasures): StoredData {
   return {
     ...all,
     events: () => erasures.keptEvents(all.events()),
@@ -119,7 +130,7 @@ async function assertComplete(backup: string, { shards, files }: ClusterManifest
   }
 }
 
-function ofCluster(backup: string, journals: readonly JournalSource[]): BackupContents {
+function ofCluster(backup: string, journals: readonly JournalSource[]): StoredData {
   return {
     journals,
     events: () => clusterEvents(journals, readValues(join(backup, 'events'))),
@@ -130,7 +141,7 @@ function ofCluster(backup: string, journals: readonly JournalSource[]): BackupCo
   }
 }
 
-function ofEmbedded(backup: string, journal: JournalSource): BackupContents {
+function ofEmbedded(backup: string, journal: JournalSource): StoredData {
   // Only the journal of a cluster's shard has a position in a commit log.
   if (journal.logPosition !== undefined)
     throw new SetupError(

@@ -7,6 +7,7 @@ import fc from 'fast-check'
 import type { CheckpointMetadata } from '#actors/ports/checkpoint.js'
 import type { Journal } from '#actors/ports/journal.js'
 import { CheckpointFiles } from '#journal/index.js'
+import { schemaVersion } from '#journal/sqlite/tables/schema.js'
 import { runs } from '#test/support/effort.js'
 import { type Applied, CommitMaker, T0 } from '#test/support/journal-commits.js'
 import { flipByte, flipEvery, openForTest, temporaryDirectory } from '#test/support/journal-files.js'
@@ -239,7 +240,7 @@ describe('a checkpoint', () => {
     instance.journal.close()
     const made = await files.pack(at('data'), at('good.checkpoint'))
     await assert.rejects(
-      files.unpack(at('good.checkpoint'), { ...made, schema: made.schema + 1 }, at('data')),
+      files.unpack(at('good.checkpoint'), { ...made, schema: schemaVersion + 1 }, at('data')),
       refusal('JournalTooNew', /supports schemas up to/),
     )
   })

@@ -102,6 +102,18 @@ export function pauseFindings(pause: Pause | undefined): Finding[] {
   return [{ about: 'paused', verdict: STORED_NAME.warning, found: formatPause(pause), advice }]
 }
 
+/** @param isUpgraded whether the hold alone keeps the format down. Otherwise it gets no warning. */
+export function formatHoldFindings(
+  { written, heldSince }: { readonly written: number; readonly heldSince?: number | undefined },
+  isUpgraded: boolean,
+): Finding[] {
+  if (heldSince === undefined) return []
+  const found = `held at ${written} since ${new Date(heldSince).toISOString()}`
+  const advice =
+    "what needs a newer format waits for 'perdure format release', after which there is no way back"
+  return [{ about: 'format', verdict: isUpgraded ? STORED_NAME.warning : 'note', found, advice }]
+}
+
 export const REPLICA = 'replica'
 export const VERSIONS = 'versions'
 

@@ -1,30 +1,64 @@
-/** `perdure format`: shows the format that a cluster writes, and holds it, so that an upgrade of Perdure can be rolled back. */
+/** `perdure format`: shows the format of a data directory or a cluster, and holds it, so that an upgrade of Perdure can be rolled back. */
+import { existsSync } from 'node:fs'
 import { Argument, Command } from 'commander'
 import { UnavailableError } from '#actors/errors/errors.js'
 import { CURRENT_FORMAT, FIRST_FORMAT } from '#actors/model/formats.js'
-import { type ClusterFlags, withClusterOptions } from '../input/cluster-flags.js'
+import { SystemClock } from '#runtime/core/util/system-clock.js'
+import { serversOf } from '../input/cluster-flags.js'
 import { withHelp } from '../input/with-help.js'
-import { formatFields, printError, printJson, printText } from '../output/output.js'
+import { formatFields, printError, printJson, printLine, printText } from '../output/output.js'
 import { formatTime } from '../output/text.js'
-import { withClusterAsMember } from '../sources/source.js'
+import { dataDirectory, type SourceFlags, withClusterAsMember, withSourceOptions } from '../sources/source.js'
+
+type Action = 'hold' | 'release' | undefined
+
+interface FormatReport {
+  readonly written: number
+  readonly heldSince: number | undefined
+  /** Only for a cluster: the newest format that each member reads. */
+  readonly members?: readonly { readonly id: string; readonly format: number }[]
+}
 
 export function formatCommand(): Command {
   const command = new Command('format')
-    .summary('show or hold the format that a cluster writes')
+    .summary('show or hold the format that a runtime or a cluster writes')
     .description(
-      "Show the format that a cluster writes, and those that its members read. After 'hold' it keeps that format also when all members " +
-        "are upgraded, so they can go back to the earlier version of Perdure. 'release' lets it move to the newest that all members read.",
+      "Show the format of a data directory or a cluster. After 'hold', a newer version of Perdure keeps that format, so you can go back " +
+        "to the earlier version. After 'release', a directory gets the newest format when its runtime next starts, and a cluster gets " +
+        'the newest that all members read. Works on a stopped runtime too.',
     )
     .addArgument(new Argument('[action]', 'omit it to change nothing').choices(['hold', 'release']))
     .action(format)
-  return withHelp(withClusterOptions(command), [
+  return withHelp(withSourceOptions(command), [
     'format',
-    'format hold --nats nats://nats-1:4222',
-    'format release',
+    'format hold --path ./data',
+    'format release --nats nats://nats-1:4222',
   ])
 }
 
-async function format(action: 'hold' | 'release' | undefined, flags: ClusterFlags): Promise<void> {
+async function format(action: Action, flags: SourceFlags): Promise<void> {
+  const isCluster = serversOf(flags) !== undefined
+  const report = isCluster ? await clusterFormat(action, flags) : await directoryFormat(action, flags)
+  const { written, heldSince, members = [] } = report
+  // The hold is stored all the same, since the operator may have placed it early, for a later release.
+  if (action === 'hold' && written >= CURRENT_FORMAT)
+    printError(
+      `warning: the hold comes too late for a rollback to a release that cannot read format ${written}, which is ` +
+        'written already. The hold only prevents a later format',
+    )
+  if (flags.json) return printJson(report)
+  printText(
+    formatFields([
+      ['writes', `format ${written}`],
+      ['held', heldSince === undefined ? 'no' : `since ${formatTime(heldSince)}`],
+      ...members.map(({ id, format }) => [`member ${id}`, `reads format ${format}`] as const),
+    ]),
+  )
+  if (!isCluster && heldSince === undefined && written < CURRENT_FORMAT)
+    printLine(`the directory gets format ${CURRENT_FORMAT} when a runtime of this version next starts on it`)
+}
+
+async function clusterFormat(action: Action, flags: SourceFlags): Promise<FormatReport> {
   const { holdFormat } = await import('#cluster/index.js')
   const { members, format } = await withClusterAsMember(
     flags,
@@ -37,24 +71,35 @@ async function format(action: 'hold' | 'release' | undefined, flags: ClusterFlag
       return { ...found, format }
     },
   )
-  const { written = FIRST_FORMAT, heldSince, at } = format ?? {}
-  if (action === 'hold' && written >= CURRENT_FORMAT) warnOfLateHold(written, at)
-  const reads = members.map(({ id, format = FIRST_FORMAT }) => ({ id, format }))
-  if (flags.json) return printJson({ written, heldSince, members: reads })
-  printText(
-    formatFields([
-      ['writes', `format ${written}`],
-      ['held', heldSince === undefined ? 'no' : `since ${formatTime(heldSince)}`],
-      ...reads.map(({ id, format }) => [`member ${id}`, `reads format ${format}`] as const),
-    ]),
-  )
+  return {
+    written: format?.written ?? FIRST_FORMAT,
+    heldSince: format?.heldSince,
+    members: members.map(({ id, format = FIRST_FORMAT }) => ({ id, format })),
+  }
 }
 
-/** The hold is stored all the same, since the operator may have placed it early, for a later release. */
-function warnOfLateHold(written: number, raisedAt: number | undefined): void {
-  const since = raisedAt === undefined ? '' : ` since ${formatTime(raisedAt)}`
-  printError(
-    `warning: the hold comes too late for a rollback to a release that cannot read format ${written}: the cluster ` +
-      `has written that format${since}. The hold only keeps the cluster from moving to a later format`,
-  )
+/** Works on the directory's files alone, since its runtime may be of the previous release. */
+async function directoryFormat(action: Action, flags: SourceFlags): Promise<FormatReport> {
+  const { assertNotHeldElsewhere, journalFiles } = await import('#journal/index.js')
+  const { shardsIn } = await import('#runtime/core/shard/directory-mode.js')
+  const { readFormatHold, writeFormatHold } = await import('#runtime/core/shard/format-hold.js')
+  const { openReadOnly } = await import('../sources/offline.js')
+  const path = dataDirectory(flags.path)
+  const partOfCluster = () =>
+    new UnavailableError(
+      `${path} belongs to a cluster, which has one format: name its servers with --nats`,
+      undefined,
+      false,
+    )
+  if (shardsIn(path).length > 0 && !existsSync(journalFiles(path).journal)) throw partOfCluster()
+  await assertNotHeldElsewhere(path)
+  const journal = openReadOnly(path)
+  try {
+    if (journal.logPosition !== undefined) throw partOfCluster()
+    if (action === 'hold') writeFormatHold(path, readFormatHold(path, journal) ?? new SystemClock().now())
+    if (action === 'release') writeFormatHold(path, undefined)
+    return { written: journal.format, heldSince: readFormatHold(path, journal) }
+  } finally {
+    journal.close()
+  }
 }

@@ -10,6 +10,7 @@ import type { Finding } from '#actors/contract/system.js'
 import type { Description, Pause } from '#actors/contract/views.js'
 import { PerdureError, SetupError, type SetupErrorCode } from '#actors/errors/errors.js'
 import { limits } from '#actors/limits/limits.js'
+import { CURRENT_FORMAT } from '#actors/model/formats.js'
 import { STORED_NAME } from '#actors/model/stored-names.js'
 import type { ActorCount, Journal, ListFilter } from '#actors/ports/journal.js'
 import {
@@ -27,6 +28,7 @@ import {
   type ActorFigures,
   actorFindings,
   type Found,
+  formatHoldFindings,
   groupFindingsOf,
   NAMED_MAX,
   named,
@@ -42,6 +44,7 @@ import { SOURCES } from '#runtime/api/verbs/system/sources.js'
 import { gapFindings, VERSION_GAPS } from '#runtime/api/verbs/system/version-gaps.js'
 import { type Bindings, bindHistories, lettersExpireAt } from '#runtime/core/engine/index.js'
 import { MEMBER_FILE, readMemberFile, shardsIn } from '#runtime/core/shard/directory-mode.js'
+import { readFormatHold } from '#runtime/core/shard/format-hold.js'
 import { readPause } from '#runtime/core/shard/pause-file.js'
 import { SystemClock } from '#runtime/core/util/system-clock.js'
 import { typeView } from '#runtime/core/views/views.js'
@@ -71,16 +74,18 @@ export async function directoryFindings(path: string, actors: string | undefined
   const bindings = actors === undefined ? undefined : await bindingsOf(actors)
   const { finding, running } = await runtimeFinding(path)
   const types = bindings?.types.map(type => typeView(bindings, type)) ?? running?.types
-  const ofActors = (journal: Journal) => {
+  const ofContents = (journal: Journal) => {
     const counts = boundCounts(journal, bindings)
+    const format = { written: journal.format, heldSince: readFormatHold(path, journal) }
     return [
+      ...formatHoldFindings(format, journal.format < CURRENT_FORMAT),
       ...actorFindings(actorFigures(journal)),
       ...versionFindings(counts, types),
       ...gapFindings(bindings, counts),
     ]
   }
   const shards = shardsIn(path).map(shard => checkShard(shard, path, bindings))
-  const checks = [...(isEmbedded ? [checkJournal('journal', path, ofActors)] : []), ...shards]
+  const checks = [...(isEmbedded ? [checkJournal('journal', path, ofContents)] : []), ...shards]
   return [
     finding,
     ...pauseFindings(readPause(path)),

@@ -6,7 +6,8 @@ import { type TestContext, test } from 'node:test'
 import Database from 'better-sqlite3'
 import fc from 'fast-check'
 import type { Commit } from '#actors/model/commit.js'
-import { CheckpointFiles, openJournal, schemaVersion } from '#journal/index.js'
+import { CheckpointFiles, openJournal } from '#journal/index.js'
+import { OLDEST_WRITTEN_SCHEMA } from '#journal/sqlite/tables/schema.js'
 import { revertToSchema } from '#test/support/earlier-schemas.js'
 import { fewRuns } from '#test/support/effort.js'
 import { CommitMaker, T0 } from '#test/support/journal-commits.js'
@@ -129,6 +130,6 @@ test('a journal of schema 12 is read as it is, and is migrated when it is opened
   reader.close()
   assert.deepEqual(schemaOf(path), [12, 0])
   const journal = openForTest(path)
-  assert.deepEqual([schemaOf(path), journal.read('order/1')?.record.seq], [[schemaVersion, 1], 1])
+  assert.deepEqual([schemaOf(path), journal.read('order/1')?.record.seq], [[OLDEST_WRITTEN_SCHEMA, 1], 1])
   journal.close()
 })

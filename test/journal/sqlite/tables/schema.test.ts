@@ -4,7 +4,8 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import Database from 'better-sqlite3'
 import { checkIntegrity } from '#journal/backup/integrity.js'
-import { openJournal, schemaVersion } from '#journal/index.js'
+import { openJournal } from '#journal/index.js'
+import { OLDEST_WRITTEN_SCHEMA, schemaVersion } from '#journal/sqlite/tables/schema.js'
 import { revertToSchema } from '#test/support/earlier-schemas.js'
 import { CommitMaker, remove, T0 } from '#test/support/journal-commits.js'
 import { openForTest, temporaryDirectory } from '#test/support/journal-files.js'
@@ -50,7 +51,7 @@ describe('a journal of an older schema', () => {
     await journal.append(new CommitMaker(7).make([{ address: 'order/new' }]))
     journal.close()
     onDatabase(db => {
-      assert.equal(db.pragma('user_version', { simple: true }), schemaVersion)
+      assert.equal(db.pragma('user_version', { simple: true }), OLDEST_WRITTEN_SCHEMA)
       assert.equal(db.prepare(`SELECT count(*) FROM history WHERE address = 'order/1'`).pluck().get(), 4)
     })
   })
@@ -116,7 +117,7 @@ describe('a journal of an older schema', () => {
     makeOld()
     assert.throws(
       () => openJournal({ path: directory.path, readOnly: true }),
-      refusal('JournalTooOld', /schema 1/, { found: 1, known: schemaVersion }),
+      refusal('JournalTooOld', /schema 1/, { found: 1, known: OLDEST_WRITTEN_SCHEMA }),
     )
   })
 })
@@ -139,7 +140,7 @@ for (const [schema, userVersion] of [
     assert.equal(journal.read('order/1')?.record.seq, 1)
     await journal.append(new CommitMaker(1).make([{ address: 'order/2' }]))
     journal.close()
-    onDatabase(db => assert.equal(db.pragma('user_version', { simple: true }), schemaVersion))
+    onDatabase(db => assert.equal(db.pragma('user_version', { simple: true }), OLDEST_WRITTEN_SCHEMA))
   })
 
 describe('a journal of a newer schema', () => {

@@ -1,0 +1,70 @@
+/**
+ * A hold keeps a data directory at its format (actors/model/formats.ts), so that the previous release can still run on
+ * it. Without a hold, a runtime gives the directory the current format when it starts.
+ *
+ * The hold is a file, which the command line can write beside a runtime of any release. A replica of Litestream has
+ * only the journal, so a starting runtime copies the hold into the journal. The file overrides that copy, and so the
+ * file stays when the hold ends.
+ */
+
+import { existsSync, readFileSync, renameSync } from 'node:fs'
+import { isJournalFull, SetupError } from '#actors/errors/errors.js'
+import { CURRENT_FORMAT } from '#actors/model/formats.js'
+import type { Journal } from '#actors/ports/journal.js'
+import { journalFiles, type SqliteJournal, syncDirectory, writePrivateFile } from '#journal/index.js'
+import { readSetting, type Setting, storeSetting } from './stored-setting.js'
+
+const HOLD: Setting = { scope: '$formatHold', initial: '{}' }
+
+/**
+ * Returns since when the directory is held, in ms since 1970, or undefined if it is not.
+ * @throws SetupError `JournalCorrupt`
+ */
+export function readFormatHold(directory: string, journal: Journal): number | undefined {
+  const file = journalFiles(directory).formatHold
+  const text = existsSync(file) ? readFileSync(file, 'utf8') : readSetting(journal, HOLD)
+  try {
+    const { heldSince } = JSON.parse(text) as { readonly heldSince?: number }
+    if (heldSince === undefined || Number.isFinite(heldSince)) return heldSince
+  } catch {
+    // Reported below.
+  }
+  throw new SetupError(
+    'JournalCorrupt',
+    `${file} is damaged: remove it, and check the hold with 'perdure format'`,
+    { file },
+  )
+}
+
+/** Holds the directory's format, or releases it if `heldSince` is undefined. A running runtime does not notice that. */
+export function writeFormatHold(directory: string, heldSince: number | undefined): void {
+  const file = journalFiles(directory).formatHold
+  writePrivateFile(`${file}.new`, JSON.stringify({ heldSince }), { flush: true })
+  renameSync(`${file}.new`, file)
+  syncDirectory(file)
+}
+
+export interface ChosenFormat {
+  readonly format: number
+  readonly heldSince: number | undefined
+}
+
+/** Decides which format a starting runtime writes until it stops. @throws SetupError `JournalCorrupt` */
+export function chooseFormat(directory: string, journal: Journal): ChosenFormat {
+  const heldSince = readFormatHold(directory, journal)
+  return { format: heldSince === undefined ? CURRENT_FORMAT : journal.format, heldSince }
+}
+
+/**
+ * Stores the format and the hold with which a runtime has started. If the format were left to the first commit, a hold
+ * that is placed on an idle runtime would seem to be in time.
+ */
+export function storeFormat(journal: SqliteJournal, { format, heldSince }: ChosenFormat): void {
+  try {
+    journal.raiseFormat(format)
+    storeSetting(journal, HOLD, JSON.stringify({ heldSince }))
+  } catch (error) {
+    // A runtime starts on a full disk too. Its first commit then raises the format.
+    if (!isJournalFull(error)) throw error
+  }
+}
