@@ -130,7 +130,13 @@ async function consume(
 /** Resolves with a function that stops it. */
 async function start(): Promise<() => Promise<unknown>> {
   if (role === 'member') {
-    const limits = { formatWaitMs: 2_000 }
+    // With frequent checkpoints, a member of the release starts from those of this build.
+    const limits = {
+      formatWaitMs: 2_000,
+      checkpointEntriesMin: 100,
+      checkpointEntriesPerActor: 0.1,
+      checkpointCheckMs: 1_000,
+    }
     const runtime = await createRuntime({
       actors,
       path: name,

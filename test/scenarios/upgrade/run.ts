@@ -1,7 +1,7 @@
 /**
  * Upgrades a cluster under load, from a built checkout of a release to this one, back, and forth again: `npm run test:upgrade -- DIR`. Its client, its worker and
  * some consumers stay on the release. This process is the outside world, which deduplicates by idempotency key.
- * Once the cluster writes this build's format, `defer` is deployed.
+ * Once the cluster writes this build's format, the release must refuse it, and `defer` is deployed.
  */
 import assert from 'node:assert/strict'
 import { execFile, fork } from 'node:child_process'
@@ -11,18 +11,22 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { isDeepStrictEqual, promisify } from 'node:util'
-import Database from 'better-sqlite3'
 import { CURRENT_FORMAT } from '#actors/model/formats.js'
+import { shardsIn } from '#runtime/core/shard/directory-mode.js'
+import { shardReports } from '#runtime/tools/cli/sources/shard-reports.js'
 import { withCluster } from '#runtime/tools/cli/sources/source.js'
 import { startNatsServer } from '#runtime/tools/testing/index.js'
-import { until } from '#test/support/until.js'
+import { until, untilCostly } from '#test/support/until.js'
 import { upgradeBank } from '../bank/upgrade.js'
 import { BOOKING_PAYMENTS } from './booking.js'
+import { assertRefuses, perdure, THIS_DIST, TOO_NEW } from './command-line.js'
 import type { Report, Setup } from './program.js'
 
 assert.ok(process.argv[2], 'expected the directory of a built release')
-const OLD = pathToFileURL(resolve(process.argv[2], 'dist/bundle/index.js')).href
+const OLD_DIST = resolve(process.argv[2], 'dist')
+const OLD = pathToFileURL(join(OLD_DIST, 'bundle/index.js')).href
 const NEW = new URL('../../../bundle/index.js', import.meta.url).href
+const PROGRAM = fileURLToPath(new URL('./program.js', import.meta.url))
 /**
  * By their consumers: only old ones, old and new ones together, an old one beside the local consumers of the new
  * members, and old ones that are killed and replaced.
@@ -31,6 +35,7 @@ const GROUPS = ['old', 'mixed', 'local', 'replaced']
 
 const directory = mkdtempSync(join(tmpdir(), 'perdure-upgrade-'))
 const nats = await startNatsServer()
+const IN_CLUSTER = ['--nats', nats.url]
 const running = new Set<() => Promise<void>>()
 const orders: string[] = []
 const bookings: string[] = []
@@ -64,7 +69,7 @@ function effectsOf(name: string): string[] {
 }
 
 async function start(build: string, role: Setup['role'], name = '', defers = false) {
-  const child = fork(new URL('./program.js', import.meta.url), [
+  const child = fork(PROGRAM, [
     JSON.stringify({ build, role, name, defers, isNew: build === NEW, servers: nats.url }),
   ])
   const exited = once(child, 'exit')
@@ -99,13 +104,51 @@ async function replace(members: Member[], build: string, step: string, defers = 
   }
 }
 
-function perdure(...words: string[]): Promise<unknown> {
-  return promisify(execFile)(process.execPath, [
-    fileURLToPath(new URL('main.js', NEW)),
-    ...words,
-    '--nats',
-    nats.url,
-  ])
+async function readCheckpoints(): Promise<number[]> {
+  const reports = await withCluster({ nats: nats.url }, shardReports)
+  return reports.map(({ checkpoint = 0 }) => checkpoint)
+}
+
+/** The release must restore this build's backup of a held cluster, and start a member from this build's checkpoints. */
+async function rollBack(members: Member[]): Promise<void> {
+  const backup = join(directory, 'held backup')
+  await perdure(THIS_DIST, 'backup', backup, ...IN_CLUSTER)
+  await perdure(OLD_DIST, 'restore', backup, join(directory, 'restored'))
+  const earlier = await readCheckpoints()
+  await untilCostly(
+    async () => (await readCheckpoints()).every((at, shard) => at > earlier[shard]!) || undefined,
+  )
+  // The first member loses its disk.
+  members[0] = { ...members[0]!, path: join(directory, 'empty') }
+  await replace(members, OLD, 'rolled back')
+}
+
+/** The release must refuse the cluster, a member's journal and the backup. */
+async function assertReleaseRefuses(members: Member[]): Promise<void> {
+  const { path, stop } = members[0]!
+  await stop()
+  for (const name of [path, join(directory, 'new')]) {
+    const setup = JSON.stringify({ build: OLD, role: 'member', name, servers: nats.url })
+    await assert.rejects(promisify(execFile)(process.execPath, [PROGRAM, setup]), { stderr: TOO_NEW })
+  }
+  assert.notDeepEqual(shardsIn(path), [])
+  for (const shard of shardsIn(path))
+    await assertRefuses(OLD_DIST, 'stats', '--path', join(path, `shard-${shard}`))
+  members[0] = { path, ...(await start(NEW, 'member', path)) }
+  const backup = join(directory, 'raised backup')
+  await assertRefuses(OLD_DIST, 'backup', backup, ...IN_CLUSTER)
+  await perdure(THIS_DIST, 'backup', backup, ...IN_CLUSTER)
+  await assertRefuses(OLD_DIST, 'restore', backup, join(directory, 'refused'))
+  await perdure(THIS_DIST, 'restore', backup, '--cluster-name', 'restored', ...IN_CLUSTER)
+  await assertRefuses(
+    OLD_DIST,
+    'backup',
+    join(directory, 'refused'),
+    '--cluster-name',
+    'restored',
+    ...IN_CLUSTER,
+  )
+  await underLoad('the release refused')
 }
 
 async function isUpgraded(): Promise<boolean> {
@@ -126,27 +169,17 @@ async function deployDefer(members: Member[]): Promise<void> {
   await guest.stop()
 }
 
-/** The release must continue a directory of its own schema. It must refuse a migrated one, and leave it whole. */
+/** The release must continue a held directory, also the events that this build has deferred there. */
 async function rollBackDirectory(): Promise<void> {
   const program = fileURLToPath(new URL('./embedded-program.js', import.meta.url))
   const path = join(directory, 'embedded')
   const run = (build: string, step: string) =>
     promisify(execFile)(process.execPath, [program, build, path, step])
   await run(OLD, 'start')
-  const released = readSchemaVersion(path)
+  await perdure(THIS_DIST, 'format', 'hold', '--path', path)
   await run(NEW, 'defer')
-  const current = readSchemaVersion(path)
-  const isMigrated = current !== released
-  if (isMigrated) await assert.rejects(run(OLD, 'start'), new RegExp(`schema.* ${current}`))
-  assert.deepEqual(JSON.parse((await run(isMigrated ? NEW : OLD, 'pay')).stdout), BOOKING_PAYMENTS)
-  console.log(`the release ${isMigrated ? 'refuses' : 'continues'} a directory that this build has written`)
-}
-
-function readSchemaVersion(path: string): unknown {
-  const database = new Database(join(path, 'journal.db'), { readonly: true })
-  const version = database.pragma('user_version', { simple: true })
-  database.close()
-  return version
+  assert.deepEqual(JSON.parse((await run(OLD, 'pay')).stdout), BOOKING_PAYMENTS)
+  console.log('the release continues a held directory that this build has written')
 }
 
 async function upgrade(): Promise<void> {
@@ -158,13 +191,14 @@ async function upgrade(): Promise<void> {
   const client = await start(OLD, 'client')
   await start(NEW, 'consumer', 'mixed')
   await underLoad('on the release')
-  await perdure('format', 'hold')
+  await perdure(THIS_DIST, 'format', 'hold', ...IN_CLUSTER)
   await replace(members, NEW, 'upgraded under a hold')
-  await replace(members, OLD, 'rolled back')
-  await perdure('format', 'release')
+  await rollBack(members)
+  await perdure(THIS_DIST, 'format', 'release', ...IN_CLUSTER)
   await replace(members, NEW, 'upgraded')
   await until(async () => (await isUpgraded()) || undefined)
   await underLoad(`format ${CURRENT_FORMAT}, with even shards`)
+  await assertReleaseRefuses(members)
   consumers.at(-1)?.kill()
   await underLoad('a consumer killed')
   await start(NEW, 'consumer', 'replaced')

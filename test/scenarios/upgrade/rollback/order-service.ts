@@ -9,11 +9,13 @@ import { sumAmounts } from '#apps/orders/actors/common/money.js'
 import { OrderService } from '#test/support/order-service.js'
 import { until, untilCostly } from '#test/support/until.js'
 import { Providers } from '../../order-service/providers.js'
-import { type Build, verify } from './build.js'
+import { TOO_NEW } from '../command-line.js'
+import { type Build, type Deploy, operate, verify } from './build.js'
 
 const AMOUNT = 7_200
 const REFUND = { type: 'REFUND', id: 'r', amount: 1_000 }
 const LANES = 3
+const DEFINITIONS = 'apps/orders/service/definitions.js'
 /** The orders that each process must finish before it is killed. */
 const ORDERS_PER_DEPLOY = 18
 
@@ -90,7 +92,7 @@ class Shop {
   }
 }
 
-export async function rollBackOrderService(path: string, builds: readonly Build[]): Promise<void> {
+export async function rollBackOrderService(path: string, builds: readonly Deploy[]): Promise<void> {
   await using providers = new Providers()
   // Without those settings, the bundled model scores the orders, and people review them.
   const {
@@ -110,12 +112,14 @@ export async function rollBackOrderService(path: string, builds: readonly Build[
   const shop = new Shop(service)
   const lanes = Promise.all(Array.from({ length: LANES }, () => shop.sell()))
 
+  const release = builds[0]!
   for (const build of builds) {
     const [first, goal] = [shop.placed, shop.finished + ORDERS_PER_DEPLOY]
     await start(build)
     // A shop may repeat a purchase at any time, so each build gets all that the earlier ones have stored.
     for (const orderId of [...shop.verdicts.keys()]) await shop.send(purchaseOf(orderId))
     await Promise.race([lanes, until(() => shop.finished >= goal || undefined)])
+    await operate(build, path)
     providers.chargesAnsweredMax = 0
     await until(() => providers.unanswered.pop())
     await service.stop('SIGKILL')
@@ -128,14 +132,18 @@ export async function rollBackOrderService(path: string, builds: readonly Build[
       `the service is killed on ${build.name}: ${shop.placed} orders, ${stopped.length} newly stopped`,
     )
     if (build.isNew) assert.deepEqual(stopped, [], 'the fraud check has stopped good orders')
+    if (build.action === 'release') await verify(release, path, DEFINITIONS)
   }
+
+  await assert.rejects(start(release), TOO_NEW)
+  console.log('the release refuses the directory')
 
   shop.isOpen = false
   await start(builds.at(-1)!)
   await lanes
   await assertMoneyMovedOnce(service, shop, providers)
   assert.equal(await service.stop('SIGTERM'), 0)
-  for (const build of new Set(builds)) await verify(build, path, 'apps/orders/service/definitions.js')
+  await verify(builds.at(-1)!, path, DEFINITIONS)
   console.log(
     `nothing lost or doubled: ${shop.placed} orders, ${providers.ledger.size} charges, ${providers.refunds.size} refunds`,
   )

@@ -18,8 +18,9 @@ import {
 import { startNatsServer } from '#runtime/tools/testing/index.js'
 import { FILTERED } from '#test/support/provider-rules.js'
 import { until } from '#test/support/until.js'
+import { TOO_NEW } from '../command-line.js'
 import type { Reading } from './actors.js'
-import type { Build } from './build.js'
+import { type Build, type Deploy, operate } from './build.js'
 import type { Report, Setup } from './program.js'
 
 /** What each process must get done before it is killed. */
@@ -92,7 +93,7 @@ class OutsideWorld {
   }
 }
 
-export async function rollBackProgram(path: string, builds: readonly Build[]): Promise<void> {
+export async function rollBackProgram(path: string, builds: readonly Deploy[]): Promise<void> {
   const world = new OutsideWorld()
   await using server = await startNatsServer()
   await using model = await startModelServer(request => world.answer(request))
@@ -124,6 +125,7 @@ export async function rollBackProgram(path: string, builds: readonly Build[]): P
         },
         () => log,
       )
+      if (child.exitCode === null) await operate(build, path)
     } finally {
       child.kill('SIGKILL')
     }
@@ -132,6 +134,11 @@ export async function rollBackProgram(path: string, builds: readonly Build[]): P
     console.log(`the program is killed on ${build.name}:`, world.acknowledged)
   }
   await nats.close()
+
+  const refused = start(builds[0]!)
+  assert.deepEqual(await refused.closed, [1, null])
+  assert.match(log, TOO_NEW)
+  console.log('the release refuses the directory')
 
   const last = start(builds.at(-1)!, Object.fromEntries(METERS.map(meter => [meter, world.readings])))
   assert.deepEqual(await last.closed, [0, null], `the program's last process has found a fault:\n${log}`)
