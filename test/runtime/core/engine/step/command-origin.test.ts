@@ -5,7 +5,7 @@ import type { Command } from '#actors/model/command.js'
 import { CURRENT_FORMAT } from '#actors/model/formats.js'
 import type { Delivery } from '#actors/ports/inbox.js'
 import type { OpenCommit } from '#runtime/core/engine/commit/open-commit.js'
-import { mayQueue } from '#runtime/core/engine/overflow/admission.js'
+import { mayQueue } from '#runtime/core/engine/waiting/admission.js'
 import { defineStore } from '#runtime/index.js'
 import { deadLetters, engineFixture } from '#test/support/engine-fixture.js'
 

@@ -1,7 +1,7 @@
 /**
  * Holds commands whose actor needs code that the shard's owner lacks, as during a rolling deploy.
  *
- * In a cluster, each such command is stored once, as a waiting command (overflow/waiting-commands.ts). This class is the
+ * In a cluster, each such command is stored once, as a waiting command (waiting-commands.ts). This class is the
  * inbox that releases those commands, which means that it delivers them again: when the shard starts on a host that has
  * the code, or when they have waited for `deployWaitMsMax`.
  *
@@ -30,11 +30,11 @@ import { withoutDeployFields } from '../commit/command-fields.js'
 import type { Extension } from '../commit/extension.js'
 import type { OpenCommit } from '../commit/open-commit.js'
 import { isInRecord, refuse, refusedBy } from '../commit/unapplied.js'
-import { isInternal, keyOf, type WaitingCommands, type WaitsForCode } from '../overflow/waiting-commands.js'
 import type { ShardOptions } from '../ports/shard-options.js'
 import { isDeadLetterCommand } from '../step/apply-operation.js'
 import { isReplyAwaited } from '../step/command-origin.js'
 import { mayReopen } from '../step/create-actor.js'
+import { isInternal, keyOf, type WaitingCommands, type WaitsForCode } from './waiting-commands.js'
 
 /** The commands that wait for one type or version. */
 export interface HeldSummary extends MissingCode {
