@@ -48,7 +48,7 @@ function buildVersion12() {
 function compile(cwd) {
   console.log('No prebuilt binary could be downloaded: compiling SQLite, which takes about a minute.')
   // Full optimization takes twice as long to compile, and an order then costs the same CPU time.
-  const env = { JOBS: 'max', CFLAGS: '-O1', ...process.env }
+  const env = { JOBS: 'max', CFLAGS: '-O1', ...ownHeaders(), ...process.env }
   const { status, stderr } = spawnSync('npm run build-release', {
     cwd,
     env,
@@ -60,6 +60,12 @@ function compile(cwd) {
     `${stderr}\nSQLite could not be compiled. Install Python, make and a C++ compiler, or use Node.js 22.14 or later, which needs none.`,
   )
   process.exit(1)
+}
+
+/** node-gyp downloads the headers of Node.js unless it is told where they are, and a closed network refuses that. */
+function ownHeaders() {
+  const prefix = join(process.execPath, '../..')
+  return existsSync(join(prefix, 'include/node/node.h')) ? { npm_config_nodedir: prefix } : {}
 }
 
 function hasVersion12() {
