@@ -77,5 +77,5 @@ export const orderV1 = defineMachine({
   version: '1',
   input: Purchase.extend({ key: z.string() }),
   events: { PAYMENT: z.object({ cents: z.number().int().positive() }) },
-  defer: ['PAYMENT'], // an order obeys only its own version, so version 2's `defer` would not cover it
+  cancelEvent: { type: 'CANCEL' },
 })

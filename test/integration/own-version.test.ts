@@ -1,11 +1,11 @@
-/** An actor obeys its own version, also in its selectors, its dead letters and its memory of calls. */
+/** An actor obeys its own version, also in its selectors and its memory of calls. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createMachine } from 'xstate'
-import { calls, defineMachine, defineStore, defineWorkflow, sends } from '#runtime/index.js'
+import { calls, defineMachine, defineStore, defineWorkflow } from '#runtime/index.js'
 import { redeploys } from '#test/support/redeploys.js'
 import { retryAll } from '#test/support/retry-fixture.js'
-import { until, untilEqual } from '#test/support/until.js'
+import { until } from '#test/support/until.js'
 
 test('a selector is that of the own version, unless that version lacks it or is not listed', async t => {
   const deploy = redeploys(t)
@@ -65,33 +65,6 @@ test("a child's selector is not chosen by the version of its parent", async t =>
   await parent.start()
   assert.equal(await parent.child(wallet, 'wallet').select('cents'), 50)
 })
-
-for (const [unhandled, letters] of [
-  [undefined, 1],
-  ['ignore', 0],
-] as const)
-  test(`'refuse' in the newest version leaves ${letters} dead letters if the old one has ${unhandled}`, async t => {
-    const deploy = redeploys(t)
-    const machineWith = (on: object) =>
-      createMachine({ id: 'order', initial: 'paid', states: { paid: { on }, refunded: {} } })
-    const v1 = defineMachine({ version: '1', machine: machineWith({}), unhandled })
-    const machine = machineWith({ REFUND: 'refunded' })
-    const v2 = defineMachine({ version: '2', machine, previous: [v1], unhandled: 'refuse' })
-    const recall = defineWorkflow({
-      type: 'recall',
-      version: '1',
-      actors: { tell: sends(v2) },
-      *run({ tell }) {
-        yield* tell({ key: 'o-1', event: { type: 'REFUND' } })
-      },
-    })
-    await (await deploy(v1)).runtime.actor(v1, 'o-1').start()
-    const { runtime } = await deploy(v2, recall)
-    await runtime.actor(recall, 'r-1').start(undefined, { until: 'done' })
-    // The event becomes either a dead letter or the order's second entry.
-    const seq = async () => (await runtime.actor(v2, 'o-1').getSnapshot())?.seq
-    await untilEqual(async () => [(await runtime.stats()).deadLetters, await seq()], [letters, 2 - letters])
-  })
 
 for (const called of [
   'on the old version',

@@ -274,7 +274,7 @@ test('a delayed event of a store passes the new schema too', async () => {
     context: { last: {} },
     on: { PAY: (_: object, last: object) => ({ last }) },
   }
-  const v1 = defineStore({ type: 'till', version: '1', store })
+  const v1 = defineStore({ type: 'till', version: '1', store, events: { PAY: z.object({}) } })
   const v2 = defineStore({
     type: 'till',
     version: '2',

@@ -10,7 +10,7 @@ import { withWallets } from '#test/support/wallets.js'
 
 /** A booking on version 1 that holds its confirmation and two refunds. */
 async function startHolding(t: TestContext, defineNext: (first: AnyDefinition) => AnyDefinition) {
-  const { world, booking } = bookingWith({ onBug: 'wait' })
+  const { world, booking } = bookingWith({ onBug: 'wait', events: { REFUND: z.looseObject({}) } })
   const next = defineNext(booking) as typeof booking
   const { rt } = withWallets(t, [next])
   const handle = rt.actor(next, 'b')
