@@ -67,17 +67,21 @@ export class LiveEvents {
   }
 
   /** @throws for an event that cannot be encoded, or exceeds the server's `max_payload` */
-  publish(address: Address, event: ActorEvent): void {
-    publishIfOpen(this.#nc, this.#names.live(address), encode([address, event]))
+  publish(address: Address, event: ActorEvent, incarnation: number): void {
+    publishIfOpen(this.#nc, this.#names.live(address), encode([address, event, incarnation]))
   }
 
   /** A client without permission for the subject gets no events. */
-  subscribe(address: Address, listener: (event: ActorEvent) => void, signal: AbortSignal): void {
+  subscribe(
+    address: Address,
+    listener: (event: ActorEvent, incarnation: number | undefined) => void,
+    signal: AbortSignal,
+  ): void {
     if (signal.aborted) return
     const subscription = subscriptionsOf(this.#nc).subscribe(this.#names.live(address), {
       onMessage: message => {
-        const event = eventOf(address, message.data)
-        if (event !== undefined) listener(event)
+        const [event, incarnation] = eventOf(address, message.data) ?? []
+        if (event !== undefined) listener(event, incarnation)
       },
     })
     onAbort(signal, () => subscription.unsubscribe())
@@ -85,10 +89,13 @@ export class LiveEvents {
 }
 
 /** Undefined for another actor under the same root, and for a malformed message. */
-function eventOf(address: Address, bytes: Uint8Array): ActorEvent | undefined {
+function eventOf(
+  address: Address,
+  bytes: Uint8Array,
+): [ActorEvent, incarnation?: number | undefined] | undefined {
   try {
-    const [from, event] = decodeReceived(bytes) as [Address, ActorEvent]
-    return from === address && typeof event.type === 'string' ? event : undefined
+    const [from, event, incarnation] = decodeReceived(bytes) as [Address, ActorEvent, number?]
+    return from === address && typeof event.type === 'string' ? [event, incarnation] : undefined
   } catch {
     return undefined
   }

@@ -99,7 +99,7 @@ export async function eventsUntilEndContract(
     const response = await runtime.fetch(
       new Request('http://localhost/actors/import/runtime/events?after=1&until=done'),
     )
-    assert.deepEqual((await response.text()).match(/^(event|id): .*/gm), [
+    assert.deepEqual((await response.text()).match(/^(event|id): [^@\n]*/gm), [
       ...['event: emitted', 'id: 2.1'],
       ...['event: emitted', 'id: 2.2'],
       'event: end',

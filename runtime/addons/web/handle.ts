@@ -22,7 +22,7 @@ import { addressOf } from '#actors/model/address.js'
 import type { Duration } from '#actors/options/duration.js'
 import { defined } from '#actors/util/defined.js'
 import type { Sequencer } from '#actors/util/sequencer.js'
-import { assertSameActor, ifReadable, type SeenState } from '#runtime/core/handle/same-actor.js'
+import { assertSameActor, hasPosition, ifReadable, type SeenState } from '#runtime/core/handle/same-actor.js'
 import type { Wait } from '#runtime/core/handle/types.js'
 import { type Connection, hexOf, isRetryable, repeated, type WebRequest } from './connection.js'
 import { type Deadline, pause, within } from './deadline.js'
@@ -363,10 +363,12 @@ export class FetchHandle {
     for (let failures = 0; !signal?.aborted; await pause(failures++, signal, { page })) {
       if (page?.hidden) continue
       try {
+        // The server checks an id that has a position.
+        if (hasPosition(after)) seen = undefined
         if (seen && failures > 0) await assertSameActor(this.id, seen, view)
         // A stream that begins after a given id has seen no state, so the current one is read. With 0, the stream
         // begins before the first entry, and the actor need not exist yet.
-        if (!seen && Number(after) !== 0) seen = await ifReadable(view())
+        if (!seen && Number(after) !== 0 && !hasPosition(after)) seen = await ifReadable(view())
         for await (const { event, id, json } of connection.events(
           { path: `${this.#path}/${route}`, query: { after, until }, page },
           signal,
@@ -376,7 +378,7 @@ export class FetchHandle {
           // An event lacks the time that `seen` needs, so a stream of events reads the state once. That may fail, since
           // the caller may have access to nothing but the events.
           if (route === 'changes') seen = json as ActorView
-          else if (seen === null) seen = await view().catch(() => undefined)
+          else if (seen === null && !hasPosition(id)) seen = await view().catch(() => undefined)
           after = id
           failures = 0
           yield convert(connection.revive(json), id)

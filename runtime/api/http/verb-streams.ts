@@ -19,6 +19,7 @@ interface Deps {
   readonly clock: Clock
   readonly limits: Limits
   readonly logger: WarningLogger
+  readonly isLocal?: boolean
 }
 
 export async function streamOf(
@@ -28,12 +29,20 @@ export async function streamOf(
   deps: Deps,
 ): Promise<VerbStream> {
   if (name === 'events' && input.until === 'done') return streamUntilEnd(api, input as Input<'events'>, deps)
+  // A stream without `after` would go on with the next actor under the key. Only the listeners of a client want that.
+  const start = name === 'events' &&
+    deps.isLocal !== true && { after: await startOf(api, input as Input<'events'>) }
   const idField = verbOf(name).stream!.id
   // A stream whose items have no field for their id announces each id through `onId`.
   const ids: string[] = []
-  const items = callByName(api, name, { ...input, onId: (id: string) => ids.push(id) })
+  const items = callByName(api, name, { ...input, ...start, onId: (id: string) => ids.push(id) })
   const idOf = (item: object) => (idField === undefined ? ids.pop() : String(Reflect.get(item, idField)))
   return { items: items as AsyncIterable<object>, idOf }
+}
+
+/** Returns the id after which a stream of events begins. By default it begins now. */
+async function startOf(api: Api, { address, after }: Input<'events'>): Promise<string> {
+  return after ?? String((await api.get({ address }))?.seq ?? 0)
 }
 
 async function streamUntilEnd(
@@ -43,7 +52,7 @@ async function streamUntilEnd(
 ): Promise<VerbStream> {
   if (watch === undefined) throw new UnavailableError('this server cannot watch actors', undefined, false)
   const { address, signal } = input
-  const after = input.after ?? String((await api.get({ address }))?.seq ?? 0)
+  const after = await startOf(api, input)
   async function* follow(closing: AbortSignal): AsyncGenerator<EventWithId> {
     const ids: string[] = []
     for await (const event of api.events({ address, after, signal: closing, onId: id => ids.push(id) }))

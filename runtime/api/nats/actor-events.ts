@@ -13,7 +13,7 @@ import type { WarningLogger } from '#actors/options/option-names.js'
 import { sleep } from '#actors/ports/timers.js'
 import { onAbort } from '#actors/util/listeners.js'
 import type { ClusterClient } from '#cluster/index.js'
-import { EventQueue, resumedEvents } from '#runtime/core/handle/events.js'
+import { type EventOrigin, EventQueue, resumedEvents } from '#runtime/core/handle/events.js'
 import type { FeedListener } from '../remote/transport.js'
 import type { EventExport } from './cluster-events.js'
 import { type EventsView, openFeed } from './feeds.js'
@@ -29,9 +29,11 @@ interface Deps {
   readonly client: ClusterClient
   readonly limits: Limits
   readonly logger: WarningLogger | undefined
-  readonly api: Pick<Api, 'published' | 'get'>
+  readonly api: Pick<Api, 'published'>
   exportOf(address: Address): Promise<EventExport>
 }
+
+type StreamEvent = [event: ActorEvent, seq: number, position: number, incarnation?: number]
 
 export async function* actorEvents(request: Input<'events'>, deps: Deps): AsyncGenerator<ActorEvent> {
   const { address, onOpen } = request
@@ -45,7 +47,6 @@ export async function* actorEvents(request: Input<'events'>, deps: Deps): AsyncG
     // A stream that begins in the history is established once the owner has responded.
     if (request.after === undefined) onOpen?.()
     const api: Deps['api'] = {
-      get: deps.api.get,
       async published(input) {
         const page = await deps.api.published(input)
         onOpen?.()
@@ -84,7 +85,7 @@ class EventFollower {
    */
   #unchecked: { seq: number } | undefined
   /** Events from the stream that wait for the check that it lacks none before them. */
-  readonly #held: { readonly event: ActorEvent; readonly seq: number; readonly position: number }[] = []
+  readonly #held: StreamEvent[] = []
   /** Resolves when all events that were passed on are in the queue. */
   #queued = Promise.resolve()
   #queuedCount = 0
@@ -111,16 +112,21 @@ class EventFollower {
     this.#after = seq
     this.#position = position
     // The events of running activities are not stored, so they come neither from the stream nor from a feed.
-    client.liveEvents.subscribe(this.#address, this.#queue.push, this.#signal)
+    client.liveEvents.subscribe(
+      this.#address,
+      (event, incarnation) => this.#queue.push(event, { incarnation }),
+      this.#signal,
+    )
     if (!isExported) return this.#readFeed()
     this.#watchOwners()
     await client.events(this.#address, this.#fromStream, this.#leavingStream.signal, onlyNew, this.#fail)
   }
 
-  readonly #fromStream = (event: ActorEvent, seq: number, position: number): void => {
-    if (this.#unchecked === undefined && this.#held.length === 0) this.#pass(event, seq, position)
+  readonly #fromStream = (...streamed: StreamEvent): void => {
+    const [, seq] = streamed
+    if (this.#unchecked === undefined && this.#held.length === 0) this.#pass(streamed)
     // The first held event starts `#passHeld`, which also takes the events that are held while it runs.
-    else if (this.#held.push({ event, seq, position }) === 1) void this.#passHeld()
+    else if (this.#held.push(streamed) === 1) void this.#passHeld()
     // This event is later than any possible gap, so its check covers all the events after it.
     if (this.#unchecked !== undefined && seq > this.#unchecked.seq) this.#unchecked = undefined
   }
@@ -133,7 +139,7 @@ class EventFollower {
     while (this.#held.length > 0 && !this.#leavingStream.signal.aborted) {
       const count = this.#held.length
       await this.#leaveIfOmitted()
-      for (const { event, seq, position } of this.#held.splice(0, count)) this.#pass(event, seq, position)
+      for (const streamed of this.#held.splice(0, count)) this.#pass(streamed)
     }
   }
 
@@ -154,19 +160,19 @@ class EventFollower {
     this.#readFeed()
   }
 
-  #pass(event: ActorEvent, seq: number, position: number): void {
+  #pass([event, seq, position, incarnation]: StreamEvent): void {
     if (this.#leavingStream.signal.aborted) return
     // More events of this entry may follow, so only the entry before it counts as complete. The positions are compared
     // too, since the next actor at this address may repeat a `seq`.
     this.#passed = seq === this.#after + 1 && position === this.#position ? this.#passed + 1 : 1
     this.#after = seq - 1
     this.#position = position
-    this.#enqueue(event, seq, this.#passed === 1)
+    this.#enqueue(event, { seq, position, incarnation, isFirst: this.#passed === 1 })
   }
 
-  #enqueue(event: ActorEvent, seq: number, isFirst: boolean): void {
+  #enqueue(event: ActorEvent, origin: EventOrigin): void {
     this.#queued = this.#queued.then(async () => {
-      this.#queue.push(event, seq, isFirst)
+      this.#queue.push(event, origin)
       if (++this.#queuedCount % EVENTS_PER_TURN === 0)
         await new Promise<void>(resolve => this.#deps.client.clock.soon(resolve))
     })
@@ -234,10 +240,11 @@ class EventFollower {
     }
   }
 
-  #fromFeed({ seq, events, position }: EventsView): void {
+  #fromFeed({ seq, events, position, origin }: EventsView): void {
     // The stream may have brought the first events of this entry already.
     const passed = seq === this.#after + 1 ? this.#passed : 0
-    for (const [index, event] of events.entries()) if (index >= passed) this.#enqueue(event, seq, index === 0)
+    for (const [index, event] of events.entries())
+      if (index >= passed) this.#enqueue(event, { ...origin, seq, isFirst: index === 0 })
     this.#after = seq
     this.#passed = 0
     this.#position = position

@@ -16,6 +16,7 @@ import { onAbort, Wakeup } from '#actors/util/listeners.js'
 import { shortLived } from '#actors/util/short-lived.js'
 import { type ClusterClient, type OwnerFeedListener, packFrame, readFrame } from '#cluster/index.js'
 import type { StateView } from '#runtime/core/handle/encoded-state.js'
+import type { EventOrigin } from '#runtime/core/handle/events.js'
 import type { CommittedState } from '#runtime/core/handle/service.js'
 import { actorView } from '#runtime/core/views/views.js'
 import { errorIn } from '../control/wire-reply.js'
@@ -69,6 +70,8 @@ export interface EventsView {
   readonly events: readonly ActorEvent[]
   /** The position of the journal when the entry was read. */
   readonly position?: number
+  /** The position of the entry itself, and the actor's incarnation. */
+  readonly origin?: EventOrigin | undefined
 }
 
 /** Encodes the events of an entry in the form of `stateMessage`, with empty places for the fields of the state. */
@@ -77,8 +80,9 @@ export function eventsMessage(
   seq: number,
   events: readonly ActorEvent[],
   position: number,
+  origin?: EventOrigin,
 ): Uint8Array {
-  return packFrame([STATE, address, seq, null, null, null, null, [], { events, position }])
+  return packFrame([STATE, address, seq, null, null, null, null, [], { events, position, origin }])
 }
 
 export function errorMessage(error: PerdureError | SetupError): Uint8Array {

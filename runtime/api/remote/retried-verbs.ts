@@ -7,8 +7,7 @@
 import { type Input, type VerbName, verbOf } from '#actors/contract/contract.js'
 import { PerdureError, UnavailableError } from '#actors/errors/errors.js'
 import { assertMayResend } from '#actors/model/command-id.js'
-import type { WarningLogger } from '#actors/options/option-names.js'
-import { assertSameActor, ifReadable, type SeenState } from '#runtime/core/handle/same-actor.js'
+import { assertSameActor, hasPosition, ifReadable, type SeenState } from '#runtime/core/handle/same-actor.js'
 import { callByName } from '#runtime/core/views/forwarding-api.js'
 import { isAway, type Reconnecting } from './reconnecting.js'
 import type { Transport } from './transport.js'
@@ -16,7 +15,6 @@ import type { Transport } from './transport.js'
 interface RetryingDeps {
   readonly transport: Transport
   readonly reconnecting: Reconnecting
-  readonly logger?: WarningLogger
   mintId(): string
 }
 
@@ -84,11 +82,13 @@ function resumed(deps: RetryingDeps, name: VerbName, input: StreamInput): AsyncI
       input.onId?.(id)
     }
     async function* open(opening: object): AsyncGenerator<object> {
-      if (address !== undefined && seen !== undefined && openings > 0)
-        await assertSameActor(address, seen, atSeq => transport.get({ address, atSeq }), deps.logger)
-      // A reader that continues after a given id has seen no state yet, so the current one serves. At 0 it has read
-      // nothing, so any actor at the address will do.
-      if (address !== undefined && Number(cursor) !== 0) seen ??= await ifReadable(transport.get({ address }))
+      if (address !== undefined && !hasPosition(cursor)) {
+        if (seen !== undefined && openings > 0)
+          await assertSameActor(address, seen, atSeq => transport.get({ address, atSeq }))
+        // A reader that continues after a given id has seen no state yet, so the current one serves. At 0 it has read
+        // nothing, so any actor at the address will do.
+        if (Number(cursor) !== 0) seen ??= await ifReadable(transport.get({ address }))
+      }
       openings++
       const request = { ...input, ...opening, after: cursor, onId }
       yield* callByName(transport, name, request) as AsyncIterable<object>
@@ -98,7 +98,8 @@ function resumed(deps: RetryingDeps, name: VerbName, input: StreamInput): AsyncI
       if (idField !== undefined) cursor = Reflect.get(item, idField)
       if (idField === 'seq') seen = item as SeenState
       // An event cannot serve as `seen`, since it has no time. So the actor's state is read.
-      else if (address !== undefined) seen ??= await transport.get({ address }).catch(() => undefined)
+      else if (address !== undefined && !hasPosition(cursor))
+        seen ??= await transport.get({ address }).catch(() => undefined)
       yield item
     }
   }

@@ -274,11 +274,8 @@ class SharedFeed {
       const { address } = this.#request
       // During an outage, another actor may have got the address. If `#after` is 0, there was no actor to compare.
       if (wasLost && this.#after && !this.#isClosed)
-        await assertSameActor(
-          address,
-          { seq: this.#after, at: this.#at },
-          atSeq => this.#deps.transport.get({ address, atSeq }),
-          this.#deps.logger,
+        await assertSameActor(address, { seq: this.#after, at: this.#at }, atSeq =>
+          this.#deps.transport.get({ address, atSeq }),
         )
       return this.#follow(outage)
     }

@@ -7,7 +7,7 @@ import type { ActorEvent } from '#actors/model/command.js'
 import { onAbort } from '#actors/util/listeners.js'
 import { parseEventId } from './events.js'
 import { type EventWithId, eventsUntilEnd } from './events-until-end.js'
-import { assertSameActor, ifReadable, type SeenState } from './same-actor.js'
+import { assertSameActor, hasPosition, ifReadable, type SeenState } from './same-actor.js'
 import type { ActorService } from './service.js'
 
 type Published = { readonly id: string; readonly event: ActorEvent }
@@ -67,7 +67,7 @@ async function* readFrom(
     const closing = new AbortController()
     const removeAbortListener = signal && onAbort(signal, () => closing.abort())
     let nextId: string | undefined
-    let isChecked = false
+    let isChecked = hasPosition(after)
     const onId = (next: string) => {
       nextId = next
     }
@@ -80,8 +80,8 @@ async function* readFrom(
         if (id === undefined) continue
         // Another actor may have got the address while no stream was open.
         if (!isChecked) {
-          if (seen === undefined) seen = await ifReadable(read())
-          else await assertSameActor(address, seen, read, service.logger)
+          if (seen !== undefined) await assertSameActor(address, seen, read)
+          else if (!hasPosition(id)) seen = await ifReadable(read())
           if (closing.signal.aborted) return
           isChecked = true
         }

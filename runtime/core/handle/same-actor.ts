@@ -5,15 +5,16 @@
  */
 
 import { PerdureError } from '#actors/errors/errors.js'
-import { processWarnings, type WarningLogger } from '#actors/options/option-names.js'
 
 export interface SeenState {
   readonly seq: number
   readonly at: number
 }
 
-/** The last start that a reader was warned of. A reader of events checks the same state each time that it resumes. */
-const warnedStarts = new WeakMap<SeenState, number>()
+/** Whether a cursor is the id of an event with its position. The stream that resumes after it checks the actor itself. */
+export function hasPosition(cursor: unknown): boolean {
+  return typeof cursor === 'string' && cursor.includes('@')
+}
 
 /**
  * Resolves with undefined instead of a lasting error, since the entry may be pruned, or the caller may be allowed to
@@ -29,40 +30,21 @@ export function ifReadable(state: Promise<SeenState | undefined>): Promise<SeenS
  */
 export async function assertSameActor(
   actorId: string,
-  seen: SeenState,
-  read: (atSeq?: number) => Promise<SeenState | undefined>,
-  logger: WarningLogger = processWarnings,
-): Promise<void> {
-  const { seq, at } = seen
-  // If entry `seq` was pruned and the actor was started after the reader's state, it may be a new actor or a restart of
-  // the same one, which continues the history. The two cannot be told apart, so the reader only gets a warning.
-  const warnIfStartedSince = (error: PerdureError): never => {
-    const message = `a reader may have missed entries of ${actorId}: it was started again, and \`keep\` has pruned the entry that shows whether it is the same actor`
-    // Only the error for a pruned entry has `startedAt`. For any other error this is NaN, and nothing is logged.
-    const startedAt = Number(error.details?.startedAt)
-    if (startedAt > (warnedStarts.get(seen) ?? at)) {
-      warnedStarts.set(seen, startedAt)
-      logger.warn({ actor: actorId }, message)
-    }
-    throw error
-  }
-  if (await isReplaced(seen, atSeq => read(atSeq).catch(warnIfStartedSince)))
-    throw replacedError(actorId, seq)
-}
-
-/**
- * A reader has got the state `seen` of an actor. Returns whether a new actor has replaced that actor at its address.
- * @throws a retryable error of `read`
- */
-export async function isReplaced(
   { seq, at }: SeenState,
   read: (atSeq?: number) => Promise<SeenState | undefined>,
-): Promise<boolean> {
+): Promise<void> {
+  // If entry `seq` was pruned, the error has `startedAt`, unless no actor of the type was ever deleted.
+  let startedAt = at
+  const noteStart = (error: PerdureError): never => {
+    startedAt = Number(error.details?.startedAt ?? at)
+    throw error
+  }
   // `then` is the state after entry `seq`. If that cannot be read, for example because a new actor has not reached
   // `seq` yet, it is the present state. If that cannot be read either, the actor counts as the same.
-  const then = (await ifReadable(read(seq))) ?? (await ifReadable(read()))
+  const then = (await ifReadable(read(seq).catch(noteStart))) ?? (await ifReadable(read()))
   // The same actor cannot have written this entry, or an earlier one, later than the reader's state.
-  return then !== undefined && then.seq <= seq && then.at > at
+  const hasLaterEntry = then !== undefined && then.seq <= seq && then.at > at
+  if (hasLaterEntry || startedAt > at) throw replacedError(actorId, seq)
 }
 
 export function replacedError(actorId: string, atSeq: number): PerdureError {

@@ -205,7 +205,7 @@ async function* read<Item>(
     if (seen !== undefined && signal?.aborted !== true)
       await new Promise<void>((resolve, reject) => {
         const stopListening = signal && onAbort(signal, () => resolve())
-        void assertSameActor(address, seen, atSeq => service.getState(address, atSeq), service.logger)
+        void assertSameActor(address, seen, atSeq => service.getState(address, atSeq))
           .then(resolve, reject)
           .finally(stopListening)
       })

@@ -9,9 +9,10 @@ import { encodedLength } from '#actors/codec/codec.js'
 import type { Input } from '#actors/contract/contract.js'
 import type { PublishedPage, PublishedView } from '#actors/contract/views.js'
 import type { Limits } from '#actors/limits/limits.js'
+import type { Address } from '#actors/model/address.js'
 import type { Clock } from '#actors/ports/clock.js'
 import type { Journal } from '#actors/ports/journal.js'
-import { assertHistoryAfter } from './views.js'
+import { assertHistoryAfter, lastRemovalOf } from './views.js'
 
 export interface PublishedDeps {
   /** The journal at this moment: it may be closed and opened again between two calls. */
@@ -34,7 +35,7 @@ export async function publishedPage(
   const events: PublishedView[] = []
   const firstSeq = journal().events(address, after, 1)[0]?.seq ?? 0
   // If the entries right after `after` were pruned, the page tells the reader where the kept history begins.
-  const page = firstSeq > after + 1 ? { events, firstSeq } : { events }
+  const page = { events, ...(firstSeq > after + 1 && { firstSeq }), ...identityOf(address, journal()) }
   let bytes = 0
   for (let last = after; ; ) {
     const entries = journal().events(address, last, readShareEntriesMax, readAheadBytesMax)
@@ -44,8 +45,8 @@ export async function publishedPage(
       // the gap with `firstSeq`.
       if (last > after && seq > last + 1) return { ...page, next: last }
       last = seq
-      for (const { at, event } of published) {
-        events.push({ seq, at, event })
+      for (const { at, position, event } of published) {
+        events.push({ seq, at, position: entryPosition(address, seq, position, journal()), event })
         bytes += encodedLength(event)
       }
       if (events.length >= eventsMax || bytes >= pageBytesMax || seq - after >= pageRowsMax)
@@ -53,4 +54,22 @@ export async function publishedPage(
     }
     await new Promise<void>(resolve => clock.soon(resolve))
   }
+}
+
+/** Returns what a reader needs to tell the present actor from the deleted ones that have had its address. */
+function identityOf(address: Address, journal: Journal): Pick<PublishedPage, 'since' | 'incarnation'> {
+  const incarnation = journal.read(address)?.record.incarnation
+  if (incarnation === undefined) return { since: journal.position + 1 }
+  const [first] = journal.entries(address, 0, 1)
+  if (first?.seq === 1) return { since: first.position, incarnation }
+  // The beginning of the history is gone, and with `reopen` it may have had earlier runs than the oldest that is known.
+  // Those runs belong to this actor if no actor of the type has been deleted since.
+  const oldestRun = (first && journal.recordAt(address, first.seq - 1)?.incarnation) ?? incarnation
+  return { since: Math.min(oldestRun, lastRemovalOf(address, journal) + 1), incarnation }
+}
+
+/** A restore gives events new positions, while their entries keep theirs. */
+function entryPosition(address: Address, seq: number, eventPosition: number, journal: Journal): number {
+  const isRestored = eventPosition <= (journal.rebuiltUpTo ?? 0)
+  return isRestored ? journal.entries(address, seq - 1, 1)[0]!.position : eventPosition
 }

@@ -180,7 +180,8 @@ async function applyReport(
       return {}
     }
     assertLeased(host, token)
-    if (report.type === 'emit') host.followers.notifyLive(actor, liveEventOf(report, token, service.limits))
+    if (report.type === 'emit')
+      host.followers.notifyLive(actor, liveEventOf(report, token, service.limits), token.incarnation)
     else {
       const operation = operationOf(report, token)
       await service.submit({ kind: 'operator', commandId: service.mintId(), target: actor, order: operation })

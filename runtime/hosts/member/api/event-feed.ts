@@ -108,7 +108,11 @@ export class EventFeed {
     for (const { seq, published } of page) {
       if (seq > this.#after + 1) throw new HistoryPrunedError(this.#address, this.#after + 1, seq)
       const events = published.map(item => item.event)
-      send(eventsMessage(this.#address, seq, events, this.#position))
+      const origin = published[0] && {
+        position: published[0].position,
+        incarnation: service.incarnationOf(this.#address),
+      }
+      send(eventsMessage(this.#address, seq, events, this.#position, origin))
       this.#after = seq
     }
     return page.length

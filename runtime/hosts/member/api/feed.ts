@@ -22,6 +22,7 @@ export interface FeedDeps {
   readonly service: StateSource & {
     readonly journal: Journal
     readSync(address: Address): CommittedState | undefined
+    incarnationOf(address: Address): number | undefined
   }
   readonly clock: Clock
   /** `changesWaitMs` and `readAheadEntriesMax` end the feed. */

@@ -23,7 +23,7 @@ async function weigh(fixture: HttpFixture, from: number, to: number): Promise<vo
 const upTo = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, n) => from + n)
 
 suite('streams over HTTP', () => {
-  test('a stream whose actor was replaced tells the browser to reconnect at the beginning', async () => {
+  test('a stream whose actor was replaced gives the browser an id from which it cannot resume', async () => {
     await using fixture = await HttpFixture.open()
     await born(fixture)
     await weigh(fixture, 1, 2)
@@ -33,7 +33,9 @@ suite('streams over HTTP', () => {
     await born(fixture)
     let last = await stream.next()
     while (last?.event === 'change') last = await stream.next()
-    assert.deepEqual([last?.event, last?.id], ['failed', '0'])
+    assert.equal(last?.event, 'failed')
+    await weigh(fixture, 1, 9)
+    assert.equal((await fixture.events(`${P}/changes?after=${last.id}`)).response.status, 404)
   })
 
   test('changes: past states, then live ones, each with its seq as event id', async () => {

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { limits } from '#actors/limits/limits.js'
+import { defineWorkflow } from '#runtime/index.js'
 import { engineFixture } from '#test/support/engine-fixture.js'
 import { noteTakerWith } from '#test/support/note-taker.js'
 
@@ -17,7 +18,7 @@ test('events begins with what is kept, and warns if entries after its id were pr
   await rt.advance(2 * limits.retentionSweepMs)
   const firstAfter = (after: string) => ann.events({ after, signal: t.signal })[Symbol.asyncIterator]().next()
   for (const after of ['0', '1.1', '2.1', '6', '7']) {
-    assert.equal((await firstAfter(after)).value.id, '8.1')
+    assert.match((await firstAfter(after)).value.id, /^8\.1@/)
     assert.equal(/may have missed/.test(logged.splice(0).join()), !['0', '7'].includes(after), after)
   }
 })
@@ -43,17 +44,18 @@ for (const when of ['before its first read', 'after its queue has overflowed'])
     const events = ann.events({ after: hasRead ? '0' : '2.1', signal: t.signal })[Symbol.asyncIterator]()
     if (hasRead) await events.next()
     for (let seq = 3; seq <= 4; seq++) await ann.send(note)
-    if (hasRead) assert.equal((await events.next()).value.id, '3.1')
+    if (hasRead) assert.match((await events.next()).value.id, /^3\.1@/)
     await ann.erase()
     await rt.advance(1)
     for (let seq = 2; seq <= 5; seq++) await ann.send(note)
     await assert.rejects(events.next(), { code: 'NotFound', message: /another actor has its key/ })
   })
 
-test('events warns if pruning hides whether the actor was replaced, and not if it is the same', async t => {
-  const logged: string[] = []
-  const log = (_: object, message: string) => void logged.push(message)
-  await using rt = await engineFixture([person], {}, { warn: log, error: log })
+const quiet = { warn() {}, error() {} }
+const REPLACED = { code: 'NotFound', message: /another actor has its key/ }
+
+test('events fails if the actor was replaced and then pruned, and not if it was only pruned', async t => {
+  await using rt = await engineFixture([person], {}, quiet)
   for (const key of ['same', 'replaced']) {
     const actor = rt.actor(person, key)
     await actor.send(note)
@@ -62,8 +64,7 @@ test('events warns if pruning hides whether the actor was replaced, and not if i
     await rt.advance(1)
     for (let sent = 0; sent < 8; sent++) await actor.send(note)
     await rt.advance(2 * limits.retentionSweepMs)
-    await events.next()
-    assert.equal(/was started again/.test(logged.splice(0).join()), key === 'replaced')
+    await (key === 'replaced' ? assert.rejects(events.next(), REPLACED) : events.next())
   }
 })
 
@@ -91,10 +92,8 @@ test('changes fails when an actor that has had no step since the call is replace
   await failed
 })
 
-test('a reader of a pruned child warns if the parent was replaced, and not if it is the same', async t => {
-  const logged: string[] = []
-  const log = (_: object, message: string) => void logged.push(message)
-  await using rt = await engineFixture([person], {}, { warn: log, error: log })
+test('a reader of a pruned child fails if the parent was replaced, and not if it is the same', async t => {
+  await using rt = await engineFixture([person], {}, quiet)
   for (const key of ['same', 'replaced']) {
     const parent = rt.actor(person, key)
     await parent.send(note)
@@ -103,20 +102,40 @@ test('a reader of a pruned child warns if the parent was replaced, and not if it
     if (key === 'replaced') await parent.erase()
     for (let sent = 0; sent < 8; sent++) await parent.send(note)
     await rt.advance(2 * limits.retentionSweepMs)
-    await changes[Symbol.asyncIterator]().next()
-    assert.equal(/was started again/.test(logged.splice(0).join()), key === 'replaced')
+    const next = changes[Symbol.asyncIterator]().next()
+    await (key === 'replaced' ? assert.rejects(next, REPLACED) : next)
   }
 })
 
-test('an open stream gives the events of the next actor the ids that they have in its history', async t => {
-  await using rt = await engineFixture([person])
-  const ann = rt.actor(person, 'ann')
-  const events = ann.events({ signal: t.signal })[Symbol.asyncIterator]()
-  for (let actors = 0; actors < 2; actors++) {
-    const next = events.next()
-    await rt.advance(1)
-    await ann.send(note)
-    assert.equal((await next).value.id, '2.1')
-    await ann.erase()
+const job = defineWorkflow({
+  type: 'job',
+  version: '1',
+  reopen: 'ended',
+  keep: { entries: 2 },
+  snapshotEvery: 2,
+  types: { emitted: {} as { type: 'began'; run: string } },
+  *run({ emit, sleep }, run: string) {
+    for (let second = 0; second < 5; second++) yield* sleep('1s')
+    emit({ type: 'began', run })
+  },
+})
+
+test('a saved id whose run was pruned stays valid after a reopen, and not after a deletion', async t => {
+  await using rt = await engineFixture([job], {}, quiet)
+  const nightly = rt.actor(job, 'nightly')
+  const run = async (name: string) => {
+    await nightly.start(name)
+    await rt.advance(5_000 + 2 * limits.retentionSweepMs)
   }
+  const firstAfter = async (after: string) =>
+    (await nightly.events({ after, signal: t.signal })[Symbol.asyncIterator]().next()).value
+  await run('first')
+  const { id } = await firstAfter('0')
+  await run('second')
+  await assert.rejects(nightly.getSnapshot({ atSeq: 7 }), { message: /was pruned/ })
+  assert.equal((await firstAfter(id)).event.run, 'second')
+
+  await nightly.erase()
+  for (const name of ['third', 'fourth']) await run(name)
+  await assert.rejects(firstAfter(id), REPLACED)
 })

@@ -3,12 +3,10 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { test } from 'node:test'
-import { limits as defaults } from '#actors/limits/limits.js'
 import { createClient } from '#runtime/addons/web/client.js'
-import { assertSameActor } from '#runtime/core/handle/same-actor.js'
 import { connect, type Runtime } from '#runtime/index.js'
 import { add, counter } from '#test/contracts/client.contract.js'
-import { engineFixture } from '#test/support/engine-fixture.js'
+import { nextActorContract } from '#test/contracts/next-actor.contract.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { noteTakerWith } from '#test/support/note-taker.js'
 import { createRuntime } from '#test/support/runtime-here.js'
@@ -84,15 +82,13 @@ test('so does one that began at an id, and has had no item', async t => {
   await Promise.all(failures)
 })
 
-test('over the control socket a pruned entry is an error, so that readers of a replaced actor warn', async t => {
+test('over the control socket a pruned entry is an error, and readers of a replaced actor fail', async t => {
   const { path, remove } = temporaryDirectory()
   const person = noteTakerWith({ keep: { entries: 2 } })
   const limits = { ...testLimits, controlCloseMsMax: 50, retentionSweepMs: 10 }
   const options = { actors: [person], path, limits, logger: { warn() {}, error() {} } }
   let runtime = await createRuntime(options)
-  const logged: string[] = []
-  const log = (_: object, message: string) => void logged.push(message)
-  const remote = await connect({ ...options, logger: { warn: log, error: log } })
+  const remote = await connect(options)
   t.after(async () => {
     await remote.close()
     await runtime.stop().finally(remove)
@@ -117,8 +113,7 @@ test('over the control socket a pruned entry is an error, so that readers of a r
   await runtime.stop()
   runtime = await createRuntime(options)
   await assert.rejects(ann.getSnapshot({ atSeq: 2 }), { code: 'NotFound', message: /was pruned/ })
-  await events.next()
-  assert.match(logged.join(), /was started again/)
+  await assert.rejects(events.next(), { code: 'NotFound', message: /another actor has its key/ })
 })
 
 test('an abort ends changes while its check waits for the runtime', async t => {
@@ -142,28 +137,4 @@ test('an abort ends changes while its check waits for the runtime', async t => {
   assert.equal((await next).done, true)
 })
 
-for (const sink of ['its logger', 'the process'])
-  test(`a reader that keeps reconnecting warns ${sink} once for each replacement`, async t => {
-    const person = noteTakerWith({ keep: { entries: 2 } })
-    const note = { type: 'NOTE', text: 'hello' } as const
-    const logged: string[] = []
-    const warn = (_: object, message: string) => void logged.push(message)
-    const logger = sink === 'its logger' ? { warn } : undefined
-    if (logger === undefined) t.mock.method(process, 'emitWarning', (text: unknown) => warn({}, String(text)))
-    await using rt = await engineFixture([person])
-    for (const key of ['ann', 'bob']) {
-      const actor = rt.actor(person, key)
-      const read = (atSeq?: number) => rt.engine.service.api.get({ address: actor.id, atSeq })
-      await actor.send(note)
-      const seen = await read()
-      assert.ok(seen)
-      for (const replacements of [1, 2]) {
-        await actor.erase()
-        await rt.advance(1)
-        for (let sent = 0; sent < 8; sent++) await actor.send(note)
-        await rt.advance(2 * defaults.retentionSweepMs)
-        for (let checks = 0; checks < 3; checks++) await assertSameActor(actor.id, seen, read, logger)
-        assert.equal(logged.filter(line => line.includes(actor.id)).length, replacements, key)
-      }
-    }
-  })
+test('readers of an embedded runtime tell a deleted actor from the next one', t => nextActorContract(t))

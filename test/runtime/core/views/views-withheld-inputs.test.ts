@@ -1,7 +1,9 @@
 /** With `keepInput: false`, no view shows a call's input, although the journal keeps it so that the call can be repeated. */
 import assert from 'node:assert/strict'
+import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { inspect } from 'node:util'
+import Database from 'better-sqlite3'
 import { setup } from 'xstate'
 import { verbNames, verbOf } from '#actors/contract/contract.js'
 import { markerOf } from '#actors/model/unstored-result.js'
@@ -105,6 +107,10 @@ async function sceneFor(t: TestContext, definition: AnyDefinition) {
       )
       assert.ok(stdout !== '' && !hasPassword(stdout), command)
     }
+    const db = new Database(join(path, 'journal.db'), { readonly: true })
+    const rows = db.prepare('SELECT * FROM history').all()
+    db.close()
+    assert.ok(rows.length > 0 && !hasPassword(rows), 'the SQL view')
     assert.equal((await perdure(path, 'mentions', password)).code, 0, 'the files still have the input')
   }
 
