@@ -7,7 +7,7 @@ import { Wakeup } from '#actors/util/listeners.js'
 import { activity, connect, createWorker, defineWorkflow } from '#runtime/index.js'
 import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
 import { clientBlobsContract } from '#test/contracts/client-blobs.contract.js'
-import { bytesOf, gone, report, sha256, shelf } from '#test/support/blob-actors.js'
+import { bytesOf, gone, report, sha256, shelf, shelfWith } from '#test/support/blob-actors.js'
 import { ChildMembers } from '#test/support/child-members.js'
 import { clusterFixture } from '#test/support/cluster-fixture.js'
 import { isSoak } from '#test/support/effort.js'
@@ -86,6 +86,29 @@ test('the sweep overwrites objects and chunks that no commit named, and nothing 
   )
   await sweeping.actor(shelf, 'a').erase()
   assert.equal((await store.state()).messages, 0)
+})
+
+test('an erasure with wait deletes the young blobs that its actor has lost, and leaves an upload', async t => {
+  const brief = shelfWith({ type: 'brief', retainMs: 1 })
+  const fixture = await RepairFixture.open(t, [brief, shelf])
+  const member = await fixture.start('a', { shards: 2 }, { retentionSweepMs: 10 })
+  const blobs = member.handlerDeps.blobs!()
+  const upload = async (text: string) => blobs.write(await sha256(Buffer.from(text)), new Blob([text]))
+  const exists = async (text: string) => (await blobs.size(await sha256(Buffer.from(text)))) !== undefined
+  const ann = member.actor(brief, 'ann')
+  await ann.start({ item: new Blob(['secret-sent']) })
+  await ann.send({ type: 'PUT', item: new Blob(['terms']) })
+  await member.actor(shelf, 'bob').start({ item: new Blob(['held by bob']) })
+  await ann.send({ type: 'END' })
+  await until(async () => (await ann.getSnapshot()) === undefined || undefined)
+  assert.ok(await exists('secret-sent'))
+
+  // Another caller uploads a file of its own, and the same terms that Ann had.
+  const kept = ['fresh upload', 'terms']
+  for (const text of kept) await upload(text)
+  await ann.erase({ wait: true })
+  assert.deepEqual(filesWith(fixture.server.storeDir, 'secret-'), [])
+  for (const text of [...kept, 'held by bob']) assert.ok(await exists(text), text)
 })
 
 test('a blob is not deleted with its last holder while a command that names it waits in an inbox', async t => {
