@@ -54,8 +54,8 @@ function wrap<Source>(
     if (typeof real !== 'function') continue
     const wrapper: AnyFunction = function (...parameters) {
       const result = real.apply(this, parameters)
-      const found = source()
-      if (found === undefined || typeof parameters.at(-1) === 'function') return result
+      const found = typeof parameters.at(-1) === 'function' ? undefined : source()
+      if (found === undefined) return result
       return replace(found, result as never, parameters as never)
     }
     Reflect.set(owner, name, Object.defineProperties(wrapper, ownProperties(real)))

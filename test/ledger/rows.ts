@@ -21,6 +21,7 @@ import { failedEventRow } from './failed-events.js'
 import { groupResetRow } from './group-resets.js'
 import { growthRows } from './growth.js'
 import type { ClusterHost, DirectoryHost, HostKind } from './hosts.js'
+import { inviteTwice } from './invitations.js'
 import { keptRecordRow } from './kept-records.js'
 import { sendLate } from './late-events.js'
 import { localConsumersRow } from './local-consumers.js'
@@ -594,6 +595,12 @@ const redaction: Row = {
     chargeCard(scene, () => (draw.pick([true, false]) ? machine.crash.run(scene) : sends(scene, draw))),
 }
 
+const invitation: Row = {
+  weight: 1,
+  hosts: REAL,
+  run: scene => inviteTwice(scene, () => machine.crash.run(scene)),
+}
+
 const movesIn: Row = {
   weight: 1,
   run: (scene, draw) =>
@@ -684,6 +691,7 @@ const table = {
   ...correctionRows(machine.crash.run),
   ...machine,
   redaction,
+  invitation,
   movesIn,
   lateEvent,
   searchedErasure,

@@ -1,5 +1,6 @@
 /** The definitions of all actor types, in the version that a deploy brings. */
 
+import { randomUUID } from 'node:crypto'
 import { type AnyDefinition, activity, defineMachine, defineWorkflow, each, starts } from 'perdure'
 import type { Outside } from '../outside.js'
 import { echoAgent, echoMachine, helpdeskAgent, payingAgent, refundingAgent } from './agent.js'
@@ -47,6 +48,7 @@ export type Definitions = Record<
   | 'quote'
   | 'voucher'
   | 'dossier'
+  | 'invitation'
   | 'invoice'
   | 'bill'
   | 'parcel'
@@ -122,6 +124,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
       invoice: defineWorkflow({ ...after('invoice'), ...invoiceParts, type: 'invoice' }),
       bill: defineMachine({ ...after('bill'), ...migrate, machine: billMachine }),
       dossier: dossierOf(after('dossier'), code.version === 2),
+      invitation: invitationOf(after('invitation')),
       tally: tallyOf(after('tally')),
       courier: courierOf(after('courier')),
       payroll: payroll(outside.bank, settings, after('payroll')),
@@ -211,6 +214,23 @@ function letterOf(options: { version: string; retainMs?: number }) {
     types: { events: {} as { type: 'END' } },
     *run({ receive }, _: Blob) {
       yield* receive('END')
+    },
+  })
+}
+
+function invitationOf(versioned: { version: string }) {
+  return defineWorkflow({
+    ...versioned,
+    type: 'invitation',
+    types: {
+      events: {} as { type: 'ACCEPT' },
+      emitted: {} as { type: 'invited' | 'accepted'; token: string },
+    },
+    *run({ emit, receive }) {
+      const token = randomUUID()
+      emit({ type: 'invited', token })
+      yield* receive('ACCEPT')
+      emit({ type: 'accepted', token })
     },
   })
 }

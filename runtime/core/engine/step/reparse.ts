@@ -16,7 +16,8 @@ import { runDeterministically, seedWithActor } from '#machines/index.js'
 import { type ActorInstance, isDelayedEvent } from './actor-instance.js'
 import { storable } from './parse-command.js'
 
-type Moment = Pick<ActorRecord, 'address' | 'position' | 'at'>
+/** The entry keeps what the schemas return, so it need not record their `entropy`. */
+type Moment = Pick<ActorRecord, 'address' | 'position' | 'at'> & { readonly entropy: string | undefined }
 
 export interface Reparser extends Conversion {
   /** The values that the schemas have changed so far, if any. */
@@ -92,10 +93,10 @@ export class SchemaReparser implements Reparser {
     const index = this.#count++
     const { parser, version } = this.#to
     if (parser === undefined) return stored
-    const { address, position, at } = this.#moment
+    const { address, position, at, entropy } = this.#moment
     const run = (schemas: Parser): Parsed => {
       const seed = seedWithActor(position, `${address} ${index}`)
-      const { value, problem } = runDeterministically({ at, seed }, () => parse(schemas))
+      const { value, problem } = runDeterministically({ at, seed, entropy }, () => parse(schemas))
       // The cache tells the new parser from the old one, and an input from an event.
       const key = `${schemas === parser} ${what === INPUT} ${digest(stored)}`
       if (problem !== undefined) return this.#passed.get(key) ?? { problem }
