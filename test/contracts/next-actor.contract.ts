@@ -42,7 +42,7 @@ export async function nextActorContract(
   const chat = chatWith(exportEvents)
   const { path, remove } = temporaryDirectory()
   const limits = { ...testLimits, leaveMsMax: 100, readAheadEntriesMax: 2 }
-  const settings = { actors: [chat], limits, logger: { warn() {}, error() {} }, authorize: () => 'tester' }
+  const settings = { actors: [chat], limits, logger: { warn() {}, error() {} }, authorize: () => true }
   const runtime = await startRuntime({
     ...settings,
     path,

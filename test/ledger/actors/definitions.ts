@@ -1,6 +1,5 @@
 /** The definitions of all actor types, in the version that a deploy brings. */
 
-import { randomUUID } from 'node:crypto'
 import { type AnyDefinition, activity, defineMachine, defineWorkflow, each, starts } from 'perdure'
 import type { Outside } from '../outside.js'
 import { echoAgent, echoMachine, helpdeskAgent, payingAgent, refundingAgent } from './agent.js'
@@ -227,7 +226,8 @@ function invitationOf(versioned: { version: string }) {
       emitted: {} as { type: 'invited' | 'accepted'; token: string },
     },
     *run({ emit, receive }) {
-      const token = randomUUID()
+      // biome-ignore lint/nursery/noJsRestrictedProperties: an actor's code gets recorded values
+      const token = crypto.randomUUID()
       emit({ type: 'invited', token })
       yield* receive('ACCEPT')
       emit({ type: 'accepted', token })

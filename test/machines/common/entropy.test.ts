@@ -61,7 +61,7 @@ async function installation(t: TestContext, actors: readonly AnyDefinition[]) {
   const { path, remove } = temporaryDirectory()
   const logged: unknown[] = []
   const note = (...line: unknown[]) => void logged.push(line)
-  const settings = { actors, path, authorize: () => 'viewer', limits: { retentionSweepMs: 10 } }
+  const settings = { actors, path, authorize: () => true, limits: { retentionSweepMs: 10 } }
   const start = () => createRuntime({ ...settings, logger: { warn: note, error: note } })
   const started = {
     path,
