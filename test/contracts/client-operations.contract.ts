@@ -276,7 +276,7 @@ export function clientOperationsContract(name: string, fixture: FixtureMaker): v
         text += chunk
         if (text.includes('data:')) break
       }
-      assert.match(text, /id: \d\.1\ndata: {"type":"ADDED","n":2}/)
+      assert.match(text, /id: \d\.1@\d+\ndata: {"type":"ADDED","n":2}/)
     })
   })
 }
