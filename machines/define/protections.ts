@@ -98,7 +98,7 @@ function uncheckedEvents(older: Behavior, newest: Behavior, option: string): Lac
   return { option, names }
 }
 
-/** Whether the version has that type of event. Undefined for a workflow that declares it only in TypeScript, if at all. */
+/** Whether the version has that type of event. Undefined if only a workflow's TypeScript types or code would tell. */
 function takesEvent({ kind, logic, storeEvents, options }: Behavior, type: string): boolean | undefined {
   if (storeEvents !== undefined) return storeEvents.includes(type)
   if (kind === 'machine') return knowsEvent(logic, type)

@@ -30,8 +30,8 @@ export async function streamOf(
 ): Promise<VerbStream> {
   if (name === 'events' && input.until === 'done') return streamUntilEnd(api, input as Input<'events'>, deps)
   // A stream without `after` would go on with the next actor under the key. Only the listeners of a client want that.
-  const start = name === 'events' &&
-    deps.isLocal !== true && { after: await startOf(api, input as Input<'events'>) }
+  const followsOneActor = name === 'events' && deps.isLocal !== true
+  const start = followsOneActor && { after: await startOf(api, input as Input<'events'>) }
   const idField = verbOf(name).stream!.id
   // A stream whose items have no field for their id announces each id through `onId`.
   const ids: string[] = []

@@ -11,7 +11,7 @@ export interface SeenState {
   readonly at: number
 }
 
-/** Whether a cursor is the id of an event with its position. The stream that resumes after it checks the actor itself. */
+/** Whether a cursor is an event's id with a position. A stream that resumes after such an id checks the actor. */
 export function hasPosition(cursor: unknown): boolean {
   return typeof cursor === 'string' && cursor.includes('@')
 }
