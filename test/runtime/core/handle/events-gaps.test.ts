@@ -139,3 +139,15 @@ test('a saved id whose run was pruned stays valid after a reopen, and not after 
   for (const name of ['third', 'fourth']) await run(name)
   await assert.rejects(firstAfter(id), REPLACED)
 })
+
+test('changes goes on after a reopen, although the state at which it was called has been pruned', async t => {
+  await using rt = await engineFixture([job], {}, quiet)
+  const nightly = rt.actor(job, 'nightly')
+  await nightly.start('first')
+  const changes = nightly.changes({ signal: t.signal })[Symbol.asyncIterator]()
+  await rt.advance(5_000 + 2 * limits.retentionSweepMs)
+  await nightly.start('second')
+  await rt.advance(2 * limits.retentionSweepMs)
+  await assert.rejects(nightly.getSnapshot({ atSeq: 1 }), { message: /was pruned/ })
+  await assert.doesNotReject(changes.next())
+})
