@@ -4,12 +4,16 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { after, before, type TestContext, test } from 'node:test'
 import { Wakeup } from '#actors/util/listeners.js'
+import { namesOf } from '#cluster/connection/names.js'
+import { ClusterMetadata, Reservation } from '#cluster/index.js'
+import { SystemClock } from '#runtime/core/util/system-clock.js'
 import { activity, connect, createWorker, defineWorkflow } from '#runtime/index.js'
 import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
 import { clientBlobsContract } from '#test/contracts/client-blobs.contract.js'
 import { bytesOf, gone, report, sha256, shelf, shelfWith } from '#test/support/blob-actors.js'
 import { ChildMembers } from '#test/support/child-members.js'
 import { clusterFixture } from '#test/support/cluster-fixture.js'
+import { connectionFor } from '#test/support/cluster-log.js'
 import { isSoak } from '#test/support/effort.js'
 import { connectionTo, jetstreamOf, managerOf } from '#test/support/nats/nats-fixture.js'
 import { RepairFixture } from '#test/support/repair-fixture.js'
@@ -101,7 +105,17 @@ test('an erasure with wait deletes the young blobs that its actor has lost, and 
   await member.actor(shelf, 'bob').start({ item: new Blob(['held by bob']) })
   await ann.send({ type: 'END' })
   await until(async () => (await ann.getSnapshot()) === undefined || undefined)
+
+  // A running backup may need the blobs that other actors have lost, so none is deleted meanwhile.
+  const metadata = new ClusterMetadata(await connectionFor(t, fixture.server.url), namesOf())
+  const backup = await Reservation.take('backup', metadata, new SystemClock())
+  t.after(() => backup.abandon())
+  await assert.rejects(ann.erase({ wait: true }), {
+    code: 'Unavailable',
+    message: /while a backup is running/,
+  })
   assert.ok(await exists('secret-sent'))
+  await backup.release()
 
   // Another caller uploads a file of its own, and the same terms that Ann had.
   const kept = ['fresh upload', 'terms']

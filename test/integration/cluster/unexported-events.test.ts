@@ -96,7 +96,7 @@ test('groups, on and events get every event once while deploys turn the export o
   const read: string[] = []
   const reading = (async () => {
     for await (const { id, event } of actor.events({ after: '0' }))
-      if (read.push(`${id.split('.')[1]}:${numberOf(event)}`) === 6) break
+      if (read.push(`${id.split(/[.@]/)[1]}:${numberOf(event)}`) === 6) break
   })()
   await publish(client, 'a', 1, 2)
   await has(heard, 2)
