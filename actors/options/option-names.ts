@@ -192,7 +192,7 @@ function topicWith(lastWords: string): { lastWords: string; warned: WeakMap<Warn
   return { lastWords, warned: new WeakMap() }
 }
 
-export const processWarnings: WarningLogger = {
+const processWarnings: WarningLogger = {
   warn: (_fields, message) =>
     typeof process === 'object' && typeof process.emitWarning === 'function'
       ? process.emitWarning(message, { type: 'PerdureWarning', code: 'PERDURE_OPTION' })

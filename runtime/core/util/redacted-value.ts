@@ -7,7 +7,7 @@ import { Reference } from '#actors/model/address.js'
 
 export const REDACTED = '[redacted]'
 /** The field that has the hash of a blob in JSON. Among the names, it stands for all blobs. */
-export const BLOBS = '$blob'
+const BLOBS = '$blob'
 
 export type Names = ReadonlySet<string>
 export type Fields = Readonly<Record<string, unknown>>
