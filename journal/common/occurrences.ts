@@ -15,9 +15,9 @@ import {
   isInProblem,
   isOfCompensation,
   isOfTasks,
+  isOfTicks,
   SAGA_COMPENSATION,
   SCHEDULE_TICKS,
-  TICKS_SKIPPED,
 } from '#actors/model/problem.js'
 import type { ActorRecord, Invocation, Task } from '#actors/model/record.js'
 import type { StoredLetter } from '#actors/ports/journal.js'
@@ -85,7 +85,7 @@ function taskOccurrence(address: Address, failure: TaskFailure, past: Past): Cau
     source === SAGA_COMPENSATION && error
       ? failure.message.endsWith(`: ${error.message}`)
       : error?.message === failure.message
-  const cause = causeOf('failed', address, failure.name === TICKS_SKIPPED ? SCHEDULE_TICKS : source, failure)
+  const cause = causeOf('failed', address, isOfTicks(failure) ? SCHEDULE_TICKS : source, failure)
   // The entry with the error has the time of the failure. Once the search is past that time, it returns 0, since there
   // is no such entry. Undefined means that the search must go on in older entries.
   const seqIn = (entries: Iterable<JournalEntry>): number | undefined => {

@@ -202,6 +202,7 @@ for (const members of [0, 3])
       const schedule = await runtime.schedule('yearly', {
         cron: '0 0 1 1 *',
         start: report,
+        missed: 'last',
         input: { n: 21 },
         overlap: 'allow',
       })

@@ -180,7 +180,12 @@ for (const mode of ['embedded', 'cluster'])
       await t.test(condition, async () => {
         const expected = Object.fromEntries(rows.map(row => [row[0]!, row[index + 1]!]))
         const id = `desks${index}`
-        const schedule = await runtime.schedule(id, { cron: '@yearly', start: desk, input: {} })
+        const schedule = await runtime.schedule(id, {
+          cron: '@yearly',
+          start: desk,
+          missed: 'last',
+          input: {},
+        })
         const key = await schedule.trigger()
         const handle = runtime.actor(desk, key)
         await until(() => handle.getSnapshot())

@@ -234,7 +234,7 @@ test('values from a schedule and a batch are parsed once, at the time of the ste
     },
   })
   await using runtime = await createTestRuntime({ actors: [job, till] })
-  await runtime.schedule('hourly', { cron: '0 * * * *', start: job, input: { fee: '1' } })
+  await runtime.schedule('hourly', { cron: '0 * * * *', start: job, missed: 'last', input: { fee: '1' } })
   await runtime.advance('1h')
   const output = await runtime.actor(job, 'hourly-2026-01-01T01:00:00Z').output()
   assert.deepEqual(output, [100, '2026-01-01T01:00:00.000Z'])

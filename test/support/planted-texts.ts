@@ -173,7 +173,12 @@ export async function plant(client: Client): Promise<void> {
     later('dead-letter', 'FAIL', 1),
     boxOf('command-id').send({ type: 'NOTHING' }, { id: `signup:${emailOf('command-id')}` }),
     emptied('reason').then(() => boxOf('reason').quarantine(`complaint of ${emailOf('reason')}`)),
-    client.schedule('weekly', { cron: '0 3 1 1 *', start: flow, input: { value: emailOf('schedule') } }),
+    client.schedule('weekly', {
+      cron: '0 3 1 1 *',
+      start: flow,
+      missed: 'last',
+      input: { value: emailOf('schedule') },
+    }),
     put('file-name', email => new File(['a scan'], `${email}.pdf`)),
     put('blob', email => new Blob([email])),
   ])

@@ -11,6 +11,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { ErrorValue } from '#actors/errors/errors.js'
 import type { Effect, Stimulus } from '#actors/model/logic.js'
+import { defined } from '#actors/util/defined.js'
 import {
   type Counted,
   type CountRequest,
@@ -120,7 +121,9 @@ export class ScheduleStep {
       }
       case 'BACKFILL': {
         const backfill = { id: event.id, from: event.from, to: event.to, runsInPause: paused !== undefined }
-        this.#set({ backfills: [...backfills, backfill] })
+        this.#set({
+          backfills: [...backfills, event.rerun === true ? { ...backfill, rerun: true } : backfill],
+        })
         return true
       }
       default:
@@ -248,7 +251,13 @@ export class ScheduleStep {
     const waiting = runs
       .filter(({ after, until }) => after < period.until && until > period.after)
       .filter(run => !backfill.runsInPause || run.runsInPause)
-    this.#invoke('countTicks', { id, type: plan.type, ...period, waiting })
+    this.#invoke('countTicks', {
+      id,
+      type: plan.type,
+      ...period,
+      waiting,
+      ...defined({ rerun: backfill.rerun }),
+    })
   }
 
   #counted(result: Counted | ErrorValue): void {

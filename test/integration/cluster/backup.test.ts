@@ -70,9 +70,9 @@ test('an embedded runtime moves to a cluster and back with its timers, schedules
   const first = await fixture.start('first')
   await first.actor(account, 'ann').send(book(1), { id: 'once' })
   await first.actor(account, 'ann').send(book(5), { delayMs: NEVER_MS })
-  await (await first.schedule('yearly', { cron: '0 0 1 1 *', start: account, input: {} as never })).pause(
-    'closed',
-  )
+  await (
+    await first.schedule('yearly', { cron: '0 0 1 1 *', start: account, missed: 'last', input: {} as never })
+  ).pause('closed')
   await assert.rejects(first.actor(list, 'l').send({ type: 'add', item: -1 }), { code: 'StepFailed' })
   await makeDeadLetter(first, 'list/l', { type: 'add', item: -1 })
   await first.actor(vault, 'v').send({ type: 'put', file: new Blob(['title deed']) })

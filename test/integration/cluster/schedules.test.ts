@@ -89,7 +89,7 @@ test('a backfill waits for actors of other shards across a change of owner, and 
   })
   assert.match(`${refused.status} ${await refused.text()}`, /^400 .*a type of job.*jop/)
 
-  const schedule = await client.schedule('s', { ...pattern, start: job, input: {}, overlap: 'queue' })
+  const schedule = await client.schedule('s', { ...pattern, start: job, input: {}, missed: 'all' })
   assert.equal(await schedule.backfill(new Date('2001-01-01'), new Date('2006-01-01')), 6)
   for (let count = 1; count <= 6; count++) {
     const actor = client.actor(job, `s-${2000 + count}-01-01T00:00:00Z`)

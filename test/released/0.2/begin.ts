@@ -26,6 +26,7 @@ export async function begin(host: Host): Promise<void> {
       cron: '0 3 1 1 *',
       timeZone: 'Europe/Berlin',
       start: report,
+      missed: 'last',
       input: { customer: 'ann' },
     })
   ).pause('kept')

@@ -20,7 +20,7 @@ const CRASHES = SUSPENDING_CRASHES + 1
 const SCHEDULE = 'perdure:schedule/hourly'
 const job = defineWorkflow({ type: 'job', version: '1', *run(_, _input: { at: number }) {} })
 const idle = defineMachine({ version: '1', machine: createMachine({ id: 'idle' }) })
-const hourly = { cron: '0 * * * *', start: job, input: {} }
+const hourly = { cron: '0 * * * *', start: job, missed: 'last' as const, input: {} }
 
 function open(options: Partial<TestRuntimeOptions> = {}) {
   const warnings: string[] = []

@@ -25,7 +25,8 @@ test('a schedule is set, triggered, paused and backfilled, and is listed without
     return { code, printed: stdout + stderr }
   }
   const set = ['yearly', '0 3 1 1 *', 'report', '{"for":"ann"}', '--time-zone', 'Europe/Berlin']
-  assert.deepEqual(await run('set', ...set), {
+  assert.match((await run('set', ...set)).printed, /--missed, which says .*'all'.*'last'.*'skip'/)
+  assert.deepEqual(await run('set', ...set, '--missed', 'last'), {
     code: 0,
     printed: "yearly starts report at '0 3 1 1 *', Europe/Berlin\n",
   })
@@ -36,7 +37,12 @@ test('a schedule is set, triggered, paused and backfilled, and is listed without
   assert.deepEqual(started, ['ann'])
   assert.equal((await run('pause', 'yearly', 'no paper')).code, 0)
 
-  await runtime.schedule('often', { cron: '* * * * * *', start: report, input: { for: 'bob' } })
+  await runtime.schedule('often', {
+    cron: '* * * * * *',
+    start: report,
+    missed: 'last',
+    input: { for: 'bob' },
+  })
   for (const [from, to, code, says] of [
     ['2020-01-01T00:00:00Z', '2020-01-01T00:00:02Z', 0, /^often starts 3 actors\n$/],
     ['2020-01-02', '2020-01-01', 2, /the earlier first/],
@@ -46,8 +52,11 @@ test('a schedule is set, triggered, paused and backfilled, and is listed without
     assert.match(result.printed, says)
     assert.equal(result.code, code)
   }
-  assert.match((await run('set', 'x', '0 3 * * *', 'raport')).printed, /a type of report.*raport/)
-  const spring = await run('set', 'spring', '0 0 12 ? * 2', 'report')
+  assert.match(
+    (await run('set', 'x', '0 3 * * *', 'raport', '--missed=last')).printed,
+    /a type of report.*raport/,
+  )
+  const spring = await run('set', 'spring', '0 0 12 ? * 2', 'report', '--missed=last')
   assert.match(spring.printed, /warning: .*means TUE.*Quartz/)
   assert.equal(spring.code, 0)
   await run('remove', 'spring')
@@ -74,7 +83,7 @@ test('resume does not wait for a tick that will never come', async t => {
     const at = new Date(Date.now() + 2_000)
     const time = `${at.getUTCSeconds()} ${at.getUTCMinutes()} ${at.getUTCHours()}`
     const cron = `${time} ${at.getUTCDate()} ${at.getUTCMonth() + 1} * ${at.getUTCFullYear()}`
-    await runtime.schedule('launch', { cron, start: report, input: { for: 'ann' } })
+    await runtime.schedule('launch', { cron, start: report, missed: 'last', input: { for: 'ann' } })
     return at
   })
   await runtime.schedule('launch').then(schedule => schedule.pause('not ready'))

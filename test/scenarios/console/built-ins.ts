@@ -16,6 +16,7 @@ export async function builtInTasks(t: TestContext, fixture: Fixture): Promise<vo
   const schedule = await runtime.schedule('club', {
     cron: '0 0 9 1 3 * 2020,2021,2099',
     start: order,
+    missed: 'last',
     input,
     overlap: 'allow',
   })

@@ -14,7 +14,13 @@ export async function systemTasks(t: TestContext, fixture: Fixture): Promise<voi
     'see when a schedule runs next, that a queue has no worker, and that a group is behind',
     async t => {
       const cron = '0 0 9 1 3 * 2099'
-      await runtime.schedule('spring', { cron, timeZone: 'Europe/Berlin', start: newsletter, input: {} })
+      await runtime.schedule('spring', {
+        cron,
+        timeZone: 'Europe/Berlin',
+        start: newsletter,
+        missed: 'last',
+        input: {},
+      })
       const group = await runtime.consumerGroup('archive', newsletter)
       for (const key of ['n-1', 'n-2', 'n-3']) await runtime.actor(newsletter, key).start({})
 

@@ -115,7 +115,12 @@ export class Life implements AsyncDisposable {
   }
 
   async begin(): Promise<void> {
-    await this.runtime.schedule('daily', { cron: '@daily', start: this.types.report, input: {} })
+    await this.runtime.schedule('daily', {
+      cron: '@daily',
+      start: this.types.report,
+      missed: 'last',
+      input: {},
+    })
     await this.#mailer()
     await this.actor('device/busy').send({ type: 'MANUAL', file: new Blob(['the manual']) })
   }

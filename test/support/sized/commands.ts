@@ -111,7 +111,7 @@ async function argumentsOf(scene: Scene, name: string, command: Command): Promis
   const input = JSON.stringify({ scale })
   const optional: Record<string, () => string[][]> = {
     start: () => [[input]],
-    'schedule set': () => [[input]],
+    'schedule set': () => [[input, '--missed=last']],
     list: () => [[], ['--why']],
     verify: () => [['--actors', bundled(new URL('./actors.js', import.meta.url))]],
     restore: () => [[`${path}-restored`]],

@@ -215,9 +215,9 @@ export function actorFindings(figures: ActorFigures): Finding[] {
       "these workflows still run: 'perdure problems' shows the error, and 'perdure retry' repeats the compensation",
     ),
     ...problemFindings(
-      'skipping schedules',
+      'blocked schedules',
       figures.problems.filter(({ activity }) => activity === SCHEDULE_TICKS),
-      "each skips its ticks until an earlier actor ends: 'perdure problems show' names it",
+      "each skips or queues its ticks until an earlier actor ends: 'perdure problems show' names it",
     ),
     ...batchFindings(figures.batches),
     actors(

@@ -211,7 +211,7 @@ function problemText(problem: ProblemView): string {
         : activity === SAGA_COMPENSATION
           ? 'failed compensation of a running workflow'
           : activity === SCHEDULE_TICKS
-            ? 'skipping schedule'
+            ? 'blocked schedule'
             : KINDS[kind],
     ],
     ['type', type],

@@ -54,7 +54,7 @@ const report = defineWorkflow({
 
 test("each tick has its own trace, and so has the schedule's work for it", async t => {
   const runtime = await tracedRuntime(t, [report])
-  await runtime.schedule('often', { cron: '* * * * * *', start: report, input: {} })
+  await runtime.schedule('often', { cron: '* * * * * *', start: report, missed: 'last', input: {} })
   assert.equal(distinctTraces(await ended('run report/query', 2)), 2)
   assert.equal(distinctTraces(await ended('apply perdure:schedule/$timer', 2)), 2)
 })
@@ -65,6 +65,7 @@ for (const overlap of ['allow', 'queue'] as const)
     const schedule = await runtime.schedule('yearly', {
       cron: '0 3 1 1 *',
       start: report,
+      missed: 'last',
       input: {},
       overlap,
     })

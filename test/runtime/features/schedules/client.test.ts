@@ -44,6 +44,7 @@ suite('a schedule', () => {
       cron: '0 3 * * *',
       timeZone: 'Europe/Berlin',
       start: report,
+      missed: 'last',
       input: { for: 'ann' },
       overlap: 'allow',
     })
@@ -64,7 +65,13 @@ suite('a schedule', () => {
   })
 
   test('follows the wall clock of its time zone across both daylight saving changes', async () => {
-    const zone = { cron: '30 2 * * *', timeZone: 'Europe/Berlin', start: report, input: { for: 'x' } }
+    const zone = {
+      cron: '30 2 * * *',
+      timeZone: 'Europe/Berlin',
+      start: report,
+      missed: 'last' as const,
+      input: { for: 'x' },
+    }
     for (const [now, ticks] of [
       ['2027-03-27T12:00:00Z', ['2027-03-28T01:00:00Z', '2027-03-29T00:30:00Z']],
       ['2027-10-30T12:00:00Z', ['2027-10-31T00:30:00Z', '2027-11-01T01:30:00Z']],
@@ -86,7 +93,13 @@ suite('a schedule', () => {
       ['allow', 3],
     ] as const) {
       await using runtime = await runtimeAt('2026-05-01T00:30:00Z')
-      await runtime.schedule('hourly', { cron: '0 * * * *', start: report, input: { for: 'x' }, overlap })
+      await runtime.schedule('hourly', {
+        cron: '0 * * * *',
+        start: report,
+        missed: 'last',
+        input: { for: 'x' },
+        overlap,
+      })
       await runtime.advance(3 * HOUR)
       const [first = ''] = await keysOf(runtime)
       assert.equal((await keysOf(runtime)).length, started, overlap)
@@ -100,7 +113,13 @@ suite('a schedule', () => {
 
   test('can be paused, resumed, triggered, backfilled, changed and removed', async () => {
     await using runtime = await runtimeAt('2026-05-01T00:30:00Z')
-    const given = { cron: '0 * * * *', start: report, input: { for: 'x' }, overlap: 'allow' } as const
+    const given = {
+      cron: '0 * * * *',
+      start: report,
+      missed: 'last' as const,
+      input: { for: 'x' },
+      overlap: 'allow',
+    } as const
     const hourly = await runtime.schedule('hourly', given)
     await hourly.pause('the printer is broken')
     assert.equal(await hourly.next(), undefined)
@@ -157,6 +176,7 @@ suite('a schedule', () => {
     const hourly = await runtime.schedule('hourly', {
       cron: '30 * * * *',
       start: report,
+      missed: 'last',
       input: { for: 'x' },
       overlap: 'queue',
     })
@@ -185,7 +205,7 @@ suite('a schedule', () => {
 
   test('refuses invalid options before anything is stored', async () => {
     await using runtime = await runtimeAt('2026-05-01T00:30:00Z')
-    const given = { start: report, input: { for: 'x' } }
+    const given = { start: report, input: { for: 'x' }, missed: 'last' as const }
     for (const [wrong, named] of [
       [{ cron: '61 * * * *' }, /minute.*61/],
       [{ cron: '0 3 * *' }, /0 3 \* \*/],
@@ -208,7 +228,7 @@ suite('a schedule', () => {
   })
 })
 
-const hourly = { cron: '0 * * * *', start: report, input: { for: 'x' } }
+const hourly = { cron: '0 * * * *', start: report, missed: 'last' as const, input: { for: 'x' } }
 const at = (hour: number) => new Date(Date.parse('2026-01-01T00:00:00Z') + hour * HOUR)
 const hoursOf = async (runtime: TestRuntime) =>
   (await keysOf(runtime)).map(key => key.slice(13, 15)).join(' ')
@@ -312,7 +332,13 @@ suite('ticks that wait', () => {
     for (const key of ['s-1', 's-1-2026-01-01T00:00:00Z', 's-x'])
       await runtime.actor(other, key).start(undefined)
     await runtime.advance(HOUR)
-    await runtime.schedule('s', { cron: hourly.cron, start: other, input: {}, overlap: 'queue' })
+    await runtime.schedule('s', {
+      cron: hourly.cron,
+      start: other,
+      missed: 'last',
+      input: {},
+      overlap: 'queue',
+    })
     await runtime.advance(HOUR)
     assert.equal(await runtime.count(other), 3)
     await endAll(runtime)

@@ -14,7 +14,12 @@ const billing = defineWorkflow({
 test('a schedule that keeps skipping is a problem until it starts an actor or is paused', async t => {
   const runtime = runtimeFor(t, [billing])
   const problems = async () => (await getJson(runtime, '/problems')).problems
-  const nightly = await runtime.schedule('nightly', { cron: '7 3 * * *', start: billing, input: {} })
+  const nightly = await runtime.schedule('nightly', {
+    cron: '7 3 * * *',
+    start: billing,
+    missed: 'last',
+    input: {},
+  })
   await runtime.advance('3d')
   assert.deepEqual(await problems(), [])
   await runtime.advance('2d')

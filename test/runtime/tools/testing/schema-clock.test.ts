@@ -36,7 +36,7 @@ for (const kind of ['parses', 'checks'] as const)
     await handle.send(event)
     assert.equal((await post()).ok, true)
     await runtime.batch('b', meeting, {}, { send: event })
-    await runtime.schedule('s', { cron: '0 0 1 6 *', start: meeting, input: { due: NOON } })
+    await runtime.schedule('s', { cron: '0 0 1 6 *', start: meeting, missed: 'last', input: { due: NOON } })
 
     await runtime.advance('13h')
     await assert.rejects(handle.send(event), /in the past/)

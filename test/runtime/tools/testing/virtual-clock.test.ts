@@ -166,7 +166,7 @@ const WITH_FAKE_TIMERS = `
   await runtime.advance('1h')
   await runtime.crash()
   const output = await runtime.actor(job, 'a').output()
-  await runtime.schedule('daily', { cron: '0 9 * * *', timeZone: 'Asia/Tokyo', start: job })
+  await runtime.schedule('daily', { cron: '0 9 * * *', timeZone: 'Asia/Tokyo', start: job, missed: 'last', })
   await runtime.advance('1d')
   const jobs = await runtime.count(job)
   await runtime.stop()

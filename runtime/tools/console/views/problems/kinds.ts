@@ -57,5 +57,5 @@ export const hasFailedTasks = ({ kind, activity }: ProblemView) => kind === 'fai
 /** Whether the problem is about failed compensations. The name must equal `SAGA_COMPENSATION` in that module. */
 export const hasFailedUndos = ({ kind, activity }: ProblemView) => kind === 'failed' && activity === '(undo)'
 
-/** Whether the problem is about schedules that skip ticks. The name must equal `SCHEDULE_TICKS` in that module. */
-export const skipsTicks = ({ kind, activity }: ProblemView) => kind === 'failed' && activity === '(ticks)'
+/** Whether the problem is about blocked schedules. The name must equal `SCHEDULE_TICKS` in that module. */
+export const isOfSchedules = ({ kind, activity }: ProblemView) => kind === 'failed' && activity === '(ticks)'

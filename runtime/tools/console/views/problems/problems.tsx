@@ -16,7 +16,7 @@ import { Card, View } from '../../ui/view.js'
 import { FailStuckEvents, SettleAll } from '../settle.js'
 import { UnservedQueues } from '../why.js'
 import { ProblemDetails } from './details.js'
-import { hasFailedTasks, hasFailedUndos, KINDS, type Kind, skipsTicks } from './kinds.js'
+import { hasFailedTasks, hasFailedUndos, isOfSchedules, KINDS, type Kind } from './kinds.js'
 import { RetryAll } from './retry-all.js'
 
 export function ProblemsView() {
@@ -147,8 +147,8 @@ function Group({ problem, isOpen }: { problem: ProblemView; isOpen: boolean }) {
                 ? 'Task failed, still running'
                 : hasFailedUndos(problem)
                   ? 'Compensation failed, still running'
-                  : skipsTicks(problem)
-                    ? 'Skips its ticks'
+                  : isOfSchedules(problem)
+                    ? 'Falls behind its ticks'
                     : badge}
             </Badge>
             <span class="mono">
@@ -186,7 +186,7 @@ function Group({ problem, isOpen }: { problem: ProblemView; isOpen: boolean }) {
         {kind === 'paused' ? (
           <SettleAll problem={problem} />
         ) : (
-          !skipsTicks(problem) && <RetryAll problem={problem} />
+          !isOfSchedules(problem) && <RetryAll problem={problem} />
         )}
       </div>
       {isOpen && <ProblemDetails problem={problem} />}

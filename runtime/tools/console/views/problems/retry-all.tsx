@@ -10,14 +10,14 @@ import { Button } from '../../ui/controls.js'
 import { confirm, toast } from '../../ui/dialog.js'
 import { messageOf } from '../../ui/states.js'
 import { formatCount, plural, Text } from '../../ui/text.js'
-import { hasFailedTasks, KINDS, skipsTicks } from './kinds.js'
+import { hasFailedTasks, isOfSchedules, KINDS } from './kinds.js'
 import { type Harmless, RetryPreview, retryOperation } from './retry-preview.js'
 
 const TASK_EFFECT =
   'These workflows still run, and a failed background task cannot be resumed, so each is left as it is. Reset it to an entry before the failure, or cancel it.'
 
 const TICKS_EFFECT =
-  'A schedule skips its ticks while an actor of it is active. Find out why that actor waits, or cancel it.'
+  'A schedule skips or queues its ticks while an actor of it is active. Find out why that actor waits, or cancel it.'
 
 export function RetryEffect({
   problem,
@@ -29,7 +29,7 @@ export function RetryEffect({
 }) {
   const { id, type } = problem
   if (isOfDoubleClicks(problem)) return <p class="muted">{RETRY_ONE_BY_ONE}</p>
-  if (skipsTicks(problem)) return <p class="muted">{TICKS_EFFECT}</p>
+  if (isOfSchedules(problem)) return <p class="muted">{TICKS_EFFECT}</p>
   return (
     <>
       <p class="muted">{hasFailedTasks(problem) ? TASK_EFFECT : KINDS[problem.kind].effect}</p>

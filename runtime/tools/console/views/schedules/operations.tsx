@@ -33,10 +33,15 @@ const CONFIRMATIONS = {
 
 const requiring = (properties: object) => ({ type: 'object', properties, required: Object.keys(properties) })
 
-const PERIOD = requiring({
-  from: { title: 'From', type: 'string', format: 'date-time' },
-  to: { title: 'Until', type: 'string', format: 'date-time' },
-})
+const PERIOD = {
+  type: 'object',
+  properties: {
+    from: { title: 'From', type: 'string', format: 'date-time' },
+    to: { title: 'Until', type: 'string', format: 'date-time' },
+    rerun: { title: 'Also start ticks whose actors may have run and been deleted', type: 'boolean' },
+  },
+  required: ['from', 'to'],
+}
 
 const PLAN = requiring({
   cron: { title: 'Pattern', type: 'string', description: 'Minute, hour, day of month, month, day of week' },
@@ -82,7 +87,8 @@ export function ScheduleOperations({ address, plan, isPaused }: Props) {
   const backfill = async (fields: unknown) => {
     const [from, to] = [Date.parse(Object(fields).from), Date.parse(Object(fields).to)]
     if (from > to) throw new Error('the period ends before it begins')
-    await commands.send(address, { type: 'BACKFILL', id: `${from}-${to}`, from, to })
+    const { rerun } = fields as { rerun?: boolean }
+    await commands.send(address, { type: 'BACKFILL', id: `${from}-${to}`, from, to, ...(rerun && { rerun }) })
     close()
   }
   return (

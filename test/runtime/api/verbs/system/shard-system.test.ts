@@ -94,7 +94,13 @@ test('a queue shows what waits, and whether a worker is connected', async t => {
 test('schedules, groups and findings are the same without the runtime', async t => {
   const { runtime, api } = start(t)
   const schedule = (id: string) =>
-    runtime.schedule(id, { cron: '0 9 * * *', timeZone: 'Europe/Berlin', start: letter, input: {} })
+    runtime.schedule(id, {
+      cron: '0 9 * * *',
+      timeZone: 'Europe/Berlin',
+      start: letter,
+      missed: 'last',
+      input: {},
+    })
   await schedule('daily')
   await (await schedule('held')).pause('holidays')
   await (await schedule('gone')).remove()

@@ -259,7 +259,7 @@ test('new short timers and schedules are on time, and the others fire at the bou
   })
   const { rt, bidsOf, logged } = await fixture(t, [job])
   await rt.actor(auction, 'old').start(1_000)
-  await rt.schedule('tick', { cron: '* * * * *', start: job, input: { ms: 1 } })
+  await rt.schedule('tick', { cron: '* * * * *', start: job, missed: 'last', input: { ms: 1 } })
   await rt.crash()
   await rt.actor(auction, 'short').start(59_999)
   await rt.actor(auction, 'long').start(60_000)

@@ -1,8 +1,8 @@
-/** The two cases in which retention surprises: children that pile up, and a backfill of ticks that were deleted. */
+/** The warning about ended children that pile up under a parent which keeps running. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { createMachine, setup, spawnChild } from 'xstate'
-import { type AnyDefinition, defineMachine, defineWorkflow } from '#runtime/index.js'
+import { type AnyDefinition, defineMachine } from '#runtime/index.js'
 import { createTestRuntime } from '#runtime/tools/testing/index.js'
 
 const RETAINED = { retainMs: '1d', rememberIdsMs: '1d' } as const
@@ -57,23 +57,3 @@ for (const tenant of TENANTS)
     assert.equal(lines.length, tenant.warnings, lines.join('\n'))
     for (const line of lines) assert.match(line, /'tenant' keeps running, and its ended children pile up/)
   })
-
-test('a backfill warns only if it starts ticks that retention may have deleted', async t => {
-  const bill = defineWorkflow({ type: 'bill', version: '1', ...RETAINED, *run(_, _tick: { at: number }) {} })
-  const { runtime, lines } = await started(t, bill)
-  const schedule = await runtime.schedule('billing', {
-    cron: '@daily',
-    start: bill,
-    input: {},
-    missed: 'all',
-  })
-  await runtime.advance('2d')
-  await schedule.pause('maintenance')
-  await runtime.advance('1d')
-  await schedule.resume()
-  assert.equal(await schedule.backfill(new Date('2026-01-04'), new Date('2026-01-04')), 1)
-  assert.equal(lines.length, 0)
-  assert.equal(await schedule.backfill(new Date('2026-01-02'), new Date('2026-01-04')), 2)
-  assert.equal(lines.length, 1)
-  assert.match(lines[0]!, /further back than the 'retainMs' of 'bill', so it may repeat ticks/)
-})

@@ -88,7 +88,7 @@ test('timers, schedules and retention wait for the resume, while commands are ap
   const [timed, over] = [rt.actor(bell, 'timed'), rt.actor(bell, 'over')]
   for (const one of [timed, over]) await one.start(undefined)
   await over.send({ type: 'END' })
-  await ended(rt.schedule('hourly', { cron: '@hourly', start: bell, input: {} }))
+  await ended(rt.schedule('hourly', { cron: '@hourly', start: bell, missed: 'last', input: {} }))
   const seen = async () => [
     (await timed.getSnapshot())?.value,
     (await over.getSnapshot())?.value,

@@ -180,7 +180,13 @@ test('each tick of a schedule keeps its keys, also at another position in the jo
     if (isShifted) await rt.actor(parcel, 'shifts-the-positions').start()
     await rt.advance(0)
     keys = []
-    await rt.schedule('often', { cron: '*/10 * * * * *', start: parcel, input: {}, overlap: 'allow' })
+    await rt.schedule('often', {
+      cron: '*/10 * * * * *',
+      start: parcel,
+      missed: 'last',
+      input: {},
+      overlap: 'allow',
+    })
     await rt.advance('25s')
     assertReplays(rt)
     return [...keys]
