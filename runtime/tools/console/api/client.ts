@@ -12,6 +12,9 @@ import { token } from './session.js'
 const READ_MS_MAX = 30_000
 const WRITE_MS_MAX = 60_000
 
+/** Whether Perdure has ever answered a request, which shows that the page has the right URL for the API. */
+let hasAnswered = false
+
 /** The verbs that are not streams. */
 export type Callable = {
   [Name in VerbName]: ReturnType<Api[Name]> extends Promise<unknown> ? Name : never
@@ -101,6 +104,8 @@ async function received(
   try {
     const response = await ask(own.signal)
     const body = await response.json().catch(error => (error instanceof SyntaxError ? {} : unreachable()))
+    // Only the responses of the API have `ok`.
+    if (typeof body?.ok === 'boolean') hasAnswered = true
     return { response, body: Object(body) }
   } catch (error) {
     signal?.throwIfAborted()
@@ -160,7 +165,9 @@ function foreignResponse({ status, redirected }: Response): ApiError {
       message: 'You are signed out. Reload the page to sign in.',
     })
   const message = `A server in front of the console responded with status ${status}.`
-  return new ApiError(status, { code: 'Unavailable', message, retryable: status >= 500 })
+  // Some proxies, such as Traefik, answer 404 while the service is being replaced.
+  const isBeingReplaced = status === 404 && hasAnswered
+  return new ApiError(status, { code: 'Unavailable', message, retryable: status >= 500 || isBeingReplaced })
 }
 
 /** The bytes of a stored blob. @throws ApiError */

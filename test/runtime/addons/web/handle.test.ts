@@ -38,6 +38,18 @@ test('a handle over fetch', async t => {
     },
   )
 
+  await t.test("repeats a request after a proxy's 404, but only once Perdure has answered", async () => {
+    let missingRoutes = 1
+    const handle = clientWith({
+      fetch: async (...request) =>
+        missingRoutes-- > 0 ? new Response('no such route', { status: 404 }) : fetch(...request),
+    }).actor('account', 'deployed')
+    await assert.rejects(handle.call({ type: 'ADD', n: 1 }), /status 404.*check 'url'/)
+    assert.equal(await handle.call({ type: 'ADD', n: 10 }), 10)
+    missingRoutes = 2
+    assert.equal(await handle.call({ type: 'ADD', n: 100 }), 110)
+  })
+
   await t.test('calls each listener of a shared stream in the async context that has added it', async t => {
     const tenants = new AsyncLocalStorage<string>()
     t.after(() => tenants.disable())
