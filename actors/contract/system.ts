@@ -121,6 +121,7 @@ export const SourceView = object(
     lag: described(integer, 'Messages that have not taken effect yet.'),
     oldestAt: described(number, 'When the oldest message that is being delivered was stored.'),
     missedAt: number,
+    subjects: described(array(string), 'The subject filters with which it has read.'),
     problem: described(string, 'Why it fails or waits.'),
   },
 )

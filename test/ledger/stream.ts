@@ -9,7 +9,7 @@ export interface Stream {
   readonly servers: string
   readonly js: JetStreamClient
   readonly streams: StreamAPI
-  /** If given, the source connects through it, and has `onOutage`. */
+  /** If given, the source connects through it. */
   readonly link?: { readonly url: string; refuse(): Promise<void>; heal(): Promise<void> }
 }
 
@@ -17,7 +17,7 @@ export function sourceOf({ servers, link }: Stream, definitions: Definitions): S
   return streamSource({
     name: 'notes',
     servers,
-    ...(link && { servers: link.url, onOutage: 'wait' }),
+    ...(link && { servers: link.url }),
     stream: 'ORDERS',
     route(message, to) {
       const {

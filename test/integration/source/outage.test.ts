@@ -1,4 +1,4 @@
-/** A source whose real servers are behind links that fail, and its option `onOutage`. */
+/** A source whose real servers are behind links that fail. */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
@@ -78,7 +78,7 @@ test("onOutage takes only 'wait'", () => {
 
 test('a payment that is stored in time beats its deadline, whether the link is closed or silent', async t => {
   const { link, start, placeOrders } = await fixture(t)
-  const runtime = await start({ servers: link.url, onOutage: 'wait' })
+  const runtime = await start({ servers: link.url })
   for (const fault of ['refuse', 'partition'] as const) {
     await untilCatchingUp(runtime, 0)
     await link[fault]()
@@ -91,7 +91,7 @@ test('a payment that is stored in time beats its deadline, whether the link is c
 
 test('a payment from the last moment of an outage beats its deadline, however late it is delivered', async t => {
   const { link, start, placeOrders } = await fixture(t)
-  const runtime = await start({ servers: link.url, onOutage: 'wait' })
+  const runtime = await start({ servers: link.url })
   await untilCatchingUp(runtime, 0)
   await link.partition()
   await untilCatchingUp(runtime, 1)
@@ -105,25 +105,21 @@ test('a payment from the last moment of an outage beats its deadline, however la
   assert.deepEqual(await outputs(), ['shipped', 'canceled', 'canceled'])
 })
 
-for (const [when, source, limits] of [
-  ['without the option', {}, {}],
-  ['after catchUpMsMax', { onOutage: 'wait' }, { catchUpMsMax: 300 }],
-] as const)
-  test(`deadlines fire during an outage ${when}`, async t => {
-    const { link, start, placeOrders } = await fixture(t)
-    const runtime = await start({ servers: link.url, ...source }, { limits })
-    await untilCatchingUp(runtime, 0)
-    await link.refuse()
-    await sourceIs(runtime, { state: 'failing' })
-    await untilCatchingUp(runtime, 0)
-    const outputs = await placeOrders(runtime)
-    assert.deepEqual(await outputs(), ['canceled', 'canceled', 'canceled'])
-  })
+test('deadlines fire during an outage after catchUpMsMax', async t => {
+  const { link, start, placeOrders } = await fixture(t)
+  const runtime = await start({ servers: link.url }, { limits: { catchUpMsMax: 300 } })
+  await untilCatchingUp(runtime, 0)
+  await link.refuse()
+  await sourceIs(runtime, { state: 'failing' })
+  await untilCatchingUp(runtime, 0)
+  const outputs = await placeOrders(runtime)
+  assert.deepEqual(await outputs(), ['canceled', 'canceled', 'canceled'])
+})
 
 for (const victim of ['source', "source's member"])
   test(`the timers of another member wait while the ${victim} is cut off`, async t => {
     const { servers, link, start, placeOrders } = await fixture(t)
-    const source = { onOutage: 'wait', ...(victim === 'source' && { servers: link.url }) } as const
+    const source = victim === 'source' ? { servers: link.url } : {}
     // A takeover would end the outage.
     const limits = { memberAwayMsMax: '1m', leaveMsMax: 500 } as const
     const startMember = (member: string, url: string) =>

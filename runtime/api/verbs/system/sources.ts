@@ -19,8 +19,8 @@ const MISSED_MS = 7 * 24 * 3_600_000
  */
 export function sourceViews(journal: Journal, readers?: ReadonlyMap<string, AttachedReader>): SourceView[] {
   const views = new Map<string, SourceView>()
-  for (const [name, { stream, sequence, missed, missedAt }] of sourcesIn(journal.taken()))
-    views.set(name, { name, stream, state: 'stopped', sequence, missed, ...defined({ missedAt }) })
+  for (const [name, { stream, sequence, missed, missedAt, subjects }] of sourcesIn(journal.taken()))
+    views.set(name, { name, stream, state: 'stopped', sequence, missed, ...defined({ missedAt, subjects }) })
   for (const [name, reader] of readers ?? []) views.set(name, reader.view())
   return [...views.values()]
 }

@@ -2,7 +2,7 @@
  * Lets an event that was stored in time beat its deadline after downtime. After a start, a resume or a move, timers
  * wait until the shard has stepped its stored input: its streams in a cluster, the sources, the outbox, the queued
  * events for which their actors have room, and the messages that all of those cause. In normal running this module does
- * nothing, unless a source with `onBug` or `onOutage` reports that it has stopped.
+ * nothing, unless a source or the outbox reports that it has stopped.
  *
  * Suppose an order must be paid by 12:00, and the shard was down from 11:50 to 12:10:
  * 1. `resumed` begins a `Round`, which is one period of catching up. The loop now takes due timers from `punctual`,
