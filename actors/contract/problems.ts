@@ -88,6 +88,21 @@ const StuckGroup = object(
 )
 export type StuckGroup = Described<typeof StuckGroup>
 
+/** Ended actors that are kept beyond `retainMs`. */
+const KeptActors = object(
+  {
+    type: string,
+    /** Each shard counts at most 1,000. */
+    count: integer,
+    example: string,
+  },
+  {
+    /** The removed version that keeps them. Absent if their dead letters do. */
+    version: string,
+  },
+)
+export type KeptActors = Described<typeof KeptActors>
+
 export const ProblemsReply = object(
   {
     /** Largest first. */
@@ -101,6 +116,8 @@ export const ProblemsReply = object(
     /** Queues without a worker in which attempts wait, largest first. Only a running runtime knows them. */
     queues: array(UnservedQueue),
     consumerGroups: array(StuckGroup),
+    /** Only from a running runtime. */
+    keptActors: array(KeptActors),
     /** Sources that keep failing, or wait for an operator. */
     sources: array(SourceView),
   },

@@ -132,3 +132,11 @@ test('and for a history that is pruned across an edit', async () => {
     /an edited machine: accepted.* are pruned/,
   )
 })
+
+test('and for a start that is repeated after an erasure', async () => {
+  const order = { type: 'order', key: 'a', program: nodes('wait', 'pay') } as const
+  assert.match(
+    await played(order, ['start', 'repeatAfterErasure', 'send'], 1, { host: 'virtual' }),
+    /lease.* is erased, .* its repeated start gets AlreadyExists/,
+  )
+})

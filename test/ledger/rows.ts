@@ -35,6 +35,7 @@ import { keepsPast } from './past-states.js'
 import { prunedAcrossEditRow } from './pruned-histories.js'
 import { overflow, QUEUE_FATES } from './queued-events.js'
 import { chargeCard } from './redaction.js'
+import { repeatAfterErasureRow } from './removed-ids.js'
 import { rescheduledTimerRow } from './rescheduled-timers.js'
 import { sagaRows } from './saga-trouble.js'
 import { type Actor, idOf, type Request, type Scene } from './scene.js'
@@ -700,6 +701,7 @@ const table = {
   catchesUp,
   sourceOutage,
   beginsWork,
+  repeatAfterErasure: repeatAfterErasureRow(machine.crash.run),
   rescheduledTimer: rescheduledTimerRow('renewal', deploys.newVersion.run, machine.crash.run),
   correctedSleep: rescheduledTimerRow('lease', deploys.newVersion.run, machine.crash.run),
   prunedAcrossEdit: prunedAcrossEditRow(deploys.editedMachine.run, machine.crash.run),

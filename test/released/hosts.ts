@@ -47,7 +47,7 @@ export function hostOptions({ path, servers, clusterName }: Host) {
   return {
     path,
     // Dead letters must outlast the age of the archive.
-    limits: { ...testLimits, deadLetterAgeMsMax: 50 * 365 * 86_400_000, memberAwayMsMax: 10_000 },
+    limits: { ...testLimits, memberAwayMsMax: 10_000 },
     ...(servers !== undefined && { cluster: { servers, name: clusterName, shards: 2, member: 'm1' } }),
   }
 }

@@ -109,6 +109,11 @@ export class MemTables {
     return undefined
   }
 
+  /** The ids that the commits here have moved out of the records at this address, also those of a removed actor. */
+  indexedIdsOf(address: Address): IndexedId[] {
+    return this.#memTables.flatMap(memTable => memTable.indexedIdsOf(address))
+  }
+
   /** The ids that the commits here have moved out of records. */
   indexedIds(): IndexedId[] {
     const ids = this.#memTables.flatMap(memTable => memTable.keptIds())

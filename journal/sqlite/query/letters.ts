@@ -4,6 +4,7 @@
  */
 
 import { decode, encode, toJson } from '#actors/codec/codec.js'
+import { type Address, rootOf } from '#actors/model/address.js'
 import type {
   LetterFilter,
   StoredDeadLetter,
@@ -15,6 +16,7 @@ import { type DeadLetterLocation, deadLetterLocation, letterId } from '../../com
 import type { Connection } from '../../files/database.js'
 import { deadLetterRow } from '../../segment/rows.js'
 import type { MemTables } from '../memtable/memtables.js'
+import { inFamilies } from '../tables/actor-table.js'
 import { IS_RARE_LETTER } from '../tables/schema.js'
 
 /**
@@ -46,6 +48,24 @@ export class Letters {
 
   waiting(after: string | undefined, limit: number): StoredWaitingCommand[] {
     return firstOf(this.#after(after, [IS_RARE_LETTER]), isWaiting, limit)
+  }
+
+  rootsWithLetters(roots: readonly Address[]): Set<Address> {
+    const memTables = this.#memTables()
+    const sql = `SELECT address, segment AS "commit", ordinal FROM ${inFamilies('dead_letter')}
+      WHERE NOT ${IS_WAITING}`
+    const stored = this.#db
+      .all<DeadLetterLocation & { address: Address }>(sql, JSON.stringify(roots))
+      .map(row => ({ id: letterId(row), root: rootOf(row.address) }))
+    const recent = memTables
+      .letters()
+      .filter(isDead)
+      .map(({ id, command }) => ({ id, root: rootOf(command.target) }))
+    const wanted = new Set(roots)
+    const kept = [...stored, ...recent].filter(
+      ({ id, root }) => wanted.has(root) && !memTables.isLetterRemoved(id),
+    )
+    return new Set(kept.map(({ root }) => root))
   }
 
   *#newestOf(address: string): IterableIterator<StoredLetter> {

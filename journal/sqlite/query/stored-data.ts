@@ -13,6 +13,7 @@ import type { Address } from '#actors/model/address.js'
 import type { Command } from '#actors/model/command.js'
 import type { JournalEntry } from '#actors/model/commit.js'
 import { plainRecord } from '#actors/model/record.js'
+import { isOfRemovedIds } from '#actors/model/removed-ids.js'
 import type { Scanned, StoredValue } from '#actors/ports/stored-data.js'
 import { type DeadLetterLocation, deadLetterLocation, letterId } from '../../common/query.js'
 import { unpackRecord } from '../../segment/rows.js'
@@ -234,7 +235,9 @@ function* actor(journal: ScannedJournal, address: Address): Generator<Scanned> {
 
 function recentIds(journal: ScannedJournal): StoredValue[] {
   const ids = journal.read(({ memTables }) => memTables.indexedIds())
-  return ids.map(({ address, command }) => ({ address, place: 'commandId', value: command }))
+  return ids
+    .filter(({ address }) => !isOfRemovedIds(address))
+    .map(({ address, command }) => ({ address, place: 'commandId', value: command }))
 }
 
 function actorsWithIds({ db }: Readers, after: Address): Address[] {
@@ -243,6 +246,8 @@ function actorsWithIds({ db }: Readers, after: Address): Address[] {
 }
 
 function* indexedIds(journal: ScannedJournal, address: Address): Generator<StoredValue> {
+  // The ids of removed actors are hashes, which a short text could match by chance.
+  if (isOfRemovedIds(address)) return
   const sql = `SELECT id, outcome FROM command_id WHERE address = ? AND id > ? ORDER BY id LIMIT ${KEYS_AT_ONCE}`
   const isDeleted = () => journal.read(({ memTables }) => memTables.isRemoved(address))
   // Text sorts before bytes, which are the hash of a long id.

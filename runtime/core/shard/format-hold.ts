@@ -12,7 +12,7 @@ import { isJournalFull, SetupError } from '#actors/errors/errors.js'
 import { CURRENT_FORMAT } from '#actors/model/formats.js'
 import type { Journal } from '#actors/ports/journal.js'
 import { journalFiles, type SqliteJournal, syncDirectory, writePrivateFile } from '#journal/index.js'
-import { readSetting, type Setting, storeSetting } from './stored-setting.js'
+import { readSetting, type Setting, storeSetting } from '../util/stored-setting.js'
 
 const HOLD: Setting = { scope: '$formatHold', initial: '{}' }
 

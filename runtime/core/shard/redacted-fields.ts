@@ -6,7 +6,7 @@
 import { existsSync, readFileSync, rmSync } from 'node:fs'
 import type { Journal } from '#actors/ports/journal.js'
 import { journalFiles } from '#journal/index.js'
-import { readSetting, type Setting, storeSetting } from './stored-setting.js'
+import { readSetting, type Setting, storeSetting } from '../util/stored-setting.js'
 
 const REDACT: Setting = { scope: '$redact', initial: '[]' }
 

@@ -81,7 +81,8 @@ describe('rows that the writer thread has not reported yet', () => {
     holdUntil(reader => reader.backlog().segments === 0)
     assert.ok(journal.backlog().segments > 0, 'it has not been told')
     assertSameAsModel(journal, model, ADDRESSES)
-    assert.deepEqual(journal.ended('order', T0 + 1_000, 10), model.ended('order', T0 + 1_000, 10))
+    const query = { type: 'order', versions: ['v1'], until: T0 + 1_000 }
+    assert.deepEqual(journal.ended(query, 10), model.ended(query, 10))
     journal.putMetadataOnce('order', 'new', 'f')
     assert.equal(journal.backlog().segments, 0)
     assertSameAsModel(journal, model, ADDRESSES)

@@ -28,16 +28,16 @@ test('verify and doctor name each gap in one line, and exit with 0', async t => 
     await using runtime = await createRuntime({ actors: [invoice], path })
     for (const key of 'abc') await runtime.actor(invoice, key).start(undefined, { until: 'done' })
   }
-  const removed = write('removed.mjs', "version: '2', retainMs: '30d'")
-  const deleted =
-    "invoice@1 is not under 'previous', so the 'retainMs' of the remaining versions deletes its ended actors (3 actors)"
+  const removed = write('removed.mjs', "version: '2', selectors: { view: () => 1 }")
+  const gap =
+    "invoice@1 is not under 'previous', so the newest 'selectors' read its ended actors, whose fields may be different (3 actors)"
   const verified = await perdure(undefined, 'verify', path, '--actors', removed, '--waiting')
   assert.deepEqual(
     [verified.code, verified.stdout],
-    [0, `note: ${deleted}\n0 active actors: 0 cannot continue\n`],
+    [0, `note: ${gap}\n0 active actors: 0 cannot continue\n`],
   )
   const offline = await perdure(undefined, 'doctor', '--path', path, '--actors', removed)
-  assert.deepEqual([offline.code, offline.stdout.split(deleted).length - 1], [0, 1])
+  assert.deepEqual([offline.code, offline.stdout.split(gap).length - 1], [0, 1])
 
   const invoice = await load(write('both.mjs', "version: '2', previous: [v1], attributes: () => ({ a: 1 })"))
   await using _ = await createRuntime({ actors: [invoice], path, logger: { warn() {}, error() {} } })

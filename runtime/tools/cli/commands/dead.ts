@@ -28,7 +28,9 @@ const PAGE_LETTERS = 100
 export function deadCommand(): Command {
   const command = new Command('dead')
     .summary('dead letters: list, count, show, retry, drop')
-    .description('Dead letters: commands that could not be applied. They are stored, by default for 30 days.')
+    .description(
+      'Dead letters: commands that could not be applied. They stay until they are retried or dropped.',
+    )
     .addCommand(listSubcommand())
     .addCommand(countSubcommand())
     .addCommand(showSubcommand())

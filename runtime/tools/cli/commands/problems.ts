@@ -15,6 +15,7 @@ import {
 } from '#actors/model/problem.js'
 import { STUCK_MS, shellWord } from '#actors/model/settlement.js'
 import { ownFramesFirst } from '#runtime/core/util/stack-frames.js'
+import { keptActorsText } from '#runtime/core/views/kept-actors.js'
 import { sourceAdvice, sourceText } from '#runtime/core/views/source-text.js'
 import { stuckGroupText } from '#runtime/core/views/stuck-group.js'
 import { unservedText } from '#runtime/core/views/wait-sentence.js'
@@ -107,9 +108,9 @@ async function listProblems(flags: Flags): Promise<void> {
 }
 
 function printProblems(reply: ProblemsReply, flags: Flags): void {
-  const { problems, more, isPartial, queues = [], consumerGroups = [], sources = [] } = reply
+  const { problems, more, isPartial, queues = [], consumerGroups = [], sources = [], keptActors = [] } = reply
   if (flags.json) for (const problem of problems) printJson(problem)
-  else if (problems.length + queues.length + consumerGroups.length + sources.length === 0)
+  else if ([problems, queues, consumerGroups, sources, keptActors].every(list => list.length === 0))
     printLine('no problems')
   else if (problems.length > 0)
     printTable(
@@ -131,6 +132,7 @@ function printProblems(reply: ProblemsReply, flags: Flags): void {
     )
   for (const queue of queues) print(`the queue ${unservedText(queue)}`)
   for (const source of sources) print(`the source ${sourceText(source)}: ${sourceAdvice(source)}`)
+  for (const kept of keptActors) print(keptActorsText(kept))
   for (const group of consumerGroups) {
     print(`the consumer group ${stuckGroupText(group)}: see the log of its consumers`)
     if (group.stuck !== undefined)

@@ -2,6 +2,7 @@
 import './problems.css'
 import { useRef } from 'preact/hooks'
 import type { ProblemView } from '#actors/contract/problems.js'
+import { keptActorsText } from '#runtime/core/views/kept-actors.js'
 import { sourceAdvice, sourceText } from '#runtime/core/views/source-text.js'
 import { stuckGroupText } from '#runtime/core/views/stuck-group.js'
 import { useQuery } from '../../api/queries.js'
@@ -29,7 +30,7 @@ export function ProblemsView() {
       actions={<TypeSelect value={type} onChange={type => setParameters({ type, open: undefined })} />}
     >
       <Loaded query={query}>
-        {({ problems, more, isPartial, queues, consumerGroups, sources }) => (
+        {({ problems, more, isPartial, queues, consumerGroups, sources, keptActors }) => (
           <>
             <Totals problems={problems} />
             <Batches />
@@ -45,8 +46,13 @@ export function ProblemsView() {
                 errors. {group.stuck && <FailStuckEvents group={group} />}
               </Notice>
             ))}
+            {keptActors?.map(kept => (
+              <Notice key={kept.example} tone="warning">
+                <Text>{keptActorsText(kept)}</Text>
+              </Notice>
+            ))}
             {/* An empty list would say "No problems", so it is left out while one of the warnings above is shown. */}
-            {((queues ?? consumerGroups ?? sources) === undefined || problems.length > 0) && (
+            {((queues ?? consumerGroups ?? sources ?? keptActors) === undefined || problems.length > 0) && (
               <Groups problems={problems} />
             )}
             {(more > 0 || isPartial) && (

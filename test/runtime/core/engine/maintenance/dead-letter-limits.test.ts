@@ -73,8 +73,16 @@ test('large letters are limited by their bytes', async t => {
   assert.deepEqual(kept(), [4, 5])
 })
 
-test('a letter is dropped after 30 days, although nothing else happens', async t => {
+test('a letter has no default age', async t => {
   const { runtime, send, kept } = await fixture(t, {})
+  await send(1)
+  await runtime.advance(1_000 * DAY_MS)
+  assert.deepEqual(kept(), [1])
+  assert.equal(lettersExpireAt(runtime.engine.service.journal, runtime.engine.service.clock.now()), undefined)
+})
+
+test('a letter is dropped after deadLetterAgeMsMax, although nothing else happens', async t => {
+  const { runtime, send, kept } = await fixture(t, { deadLetterAgeMsMax: 30 * DAY_MS })
   await send(1)
   await runtime.advance(20 * DAY_MS)
   await send(1)
@@ -86,7 +94,10 @@ test('a letter is dropped after 30 days, although nothing else happens', async t
 })
 
 test('a failed timer stays as long as its actor waits for it', async t => {
-  const { runtime, actor, send, kept } = await fixture(t, { deadLettersMax: 1 })
+  const { runtime, actor, send, kept } = await fixture(t, {
+    deadLettersMax: 1,
+    deadLetterAgeMsMax: 30 * DAY_MS,
+  })
   const event = { type: 'FAIL' }
   await runtime.engine.service.submit({
     kind: 'message',
@@ -105,8 +116,8 @@ test('a failed timer stays as long as its actor waits for it', async t => {
   assert.deepEqual(kept(), [])
 })
 
-test('letters of a release without limits stay for 30 days after the upgrade', async t => {
-  const { runtime, send, kept } = await fixture(t, { deadLettersMax: 2 })
+test('letters of a release without limits age from the upgrade', async t => {
+  const { runtime, send, kept } = await fixture(t, { deadLettersMax: 2, deadLetterAgeMsMax: 30 * DAY_MS })
   await send(2)
   runtime.engine.shard.host.kill()
   const db = new Database(join(runtime.directory, 'journal.db'))
@@ -133,10 +144,23 @@ test('without a limit of the user, only unreadable messages are limited by numbe
   for (const n of [-1, -2, -3]) await sendUnreadable(n)
   await runtime.crash()
   await sendUnreadable(-4)
-  assert.deepEqual(kept(), [1, 2, 3, -3, -4])
+  assert.deepEqual(kept(), [1, 2, 3, -3, undefined, -4])
+
+  // One notice reports the drops. Once an operator has dropped it, the next drop makes another.
+  const notices = async () =>
+    (await runtime.engine.api.problems()).problems.filter(
+      ({ example }) => example.error?.name === 'LettersDropped',
+    )
+  const [notice] = await notices()
+  assert.equal(notice!.count, 1)
+  await runtime.engine.deadLetters.drop(notice!.example.letter!)
+  await runtime.advance(1000)
+  assert.deepEqual(await notices(), [])
+  await sendUnreadable(-5)
+  assert.equal((await notices()).length, 1)
 })
 
-slowTest('many letters stay, a start reads few of them, and all expire', async t => {
+slowTest('many letters stay, and a start reads few of them', async t => {
   // They are more than the limit of unreadable messages, which only the soak leaves at its default.
   const count = isSoak ? 10_500 : 1_500
   const { runtime, send } = await fixture(t, isSoak ? {} : { unreadableLettersMax: 1_000 })
@@ -155,8 +179,6 @@ slowTest('many letters stay, a start reads few of them, and all expire', async t
   )
   assert.match(JSON.stringify(plan.all()), /dead_letter_if_rare/)
   db.close()
-  await runtime.advance(30 * DAY_MS)
-  assert.equal(journal().countDeadLetters(), 0)
 })
 
 test('doctor warns a week before a letter is dropped, also from the files alone', async t => {

@@ -14,7 +14,7 @@ import { SystemClock } from '#runtime/core/util/system-clock.js'
 import { defineMachine, defineStore, defineWorkflow } from '#runtime/index.js'
 import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { counterMachine } from '#test/support/engine-counter.js'
-import { assertReplays, engineFixture, listeningLogger } from '#test/support/engine-fixture.js'
+import { assertReplays, engineFixture } from '#test/support/engine-fixture.js'
 import { filesWith } from '#test/support/stored-text.js'
 import { verbTransport } from '#test/support/verb-transport.js'
 
@@ -153,7 +153,7 @@ suite('the id of a caller', () => {
     assertReplays(rt)
   })
 
-  test('goes with its actor', async () => {
+  test('stays only as a hash after an erasure', async () => {
     await using rt = await engineFixture([counter])
     await isRepeat(rt, 'secret-id')
     await flood(rt)
@@ -161,7 +161,7 @@ suite('the id of a caller', () => {
     await rt.actor(counter, 'c').erase({ wait: true })
     assert.deepEqual(filesWith(rt.directory, 'secret-id'), [])
     await flood(rt)
-    assert.equal(await isRepeat(rt, 'secret-id'), false)
+    await assert.rejects(isRepeat(rt, 'secret-id'), { code: 'AlreadyExists' })
   })
 
   test('is not pushed out by an operation without a runtime', async () => {
@@ -201,25 +201,20 @@ suite('the id of a caller', () => {
 
 suite('a retention that is shorter than the time of ids', () => {
   const endsAfter = async (options: Options, hours: readonly number[]) => {
-    const [definition, logger] = [counterWith(options), listeningLogger()]
-    await using rt = await engineFixture([definition], { retentionSweepMs: 600_000 }, logger)
+    const definition = counterWith(options)
+    await using rt = await engineFixture([definition], { retentionSweepMs: 600_000 })
     await rt.actor(definition, 'c').send({ type: 'STOP' })
     const counts = []
     for (const passed of hours) {
       await rt.advance(`${passed}h`)
       counts.push(await rt.count(definition))
     }
-    return { counts, warnings: logger.logged.filter(line => line.includes('rememberIdsMs')).length }
+    return counts
   }
-
-  test('is logged', async () => {
-    assert.deepEqual(await endsAfter({ retainMs: '1h' }, [2]), { counts: [0], warnings: 1 })
-    assert.deepEqual(await endsAfter({ retainMs: '7d' }, [2]), { counts: [1], warnings: 0 })
-  })
 
   test('waits for rememberIdsMs', async () => {
     const options = { retainMs: '1h', rememberIdsMs: '3h' } as const
-    assert.deepEqual(await endsAfter(options, [2, 2]), { counts: [1, 0], warnings: 0 })
+    assert.deepEqual(await endsAfter(options, [2, 2]), [1, 0])
   })
 })
 
