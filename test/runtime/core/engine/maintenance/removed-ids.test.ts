@@ -33,7 +33,7 @@ test('a repeated start of a deleted actor is refused until its id expires, and a
   assert.equal((await second.start(900, { id: 'webhook' })).created, true)
 })
 
-test('an erasure keeps all ids of a busy actor, as hashes, and a repeat leaves no dead letter', async () => {
+test('an erasure keeps all ids of a busy actor, as hashes', async () => {
   await using runtime = await engineFixture([wallet])
   const handle = runtime.actor(wallet, 'ann-smith')
   // Most ids are in the index by then, and take several commits to copy. A long id is stored there as a hash.
@@ -47,15 +47,33 @@ test('an erasure keeps all ids of a busy actor, as hashes, and a repeat leaves n
 
   await handle.send({ type: 'ADD' }, { id: 'new' })
   await Promise.all(ids.map(id => assert.rejects(handle.send({ type: 'ADD' }, { id }), REPEAT)))
-  runtime.engine.shard.host.submit({
-    kind: 'message',
-    commandId: ids[0]!,
-    target: handle.id,
-    event: { type: 'ADD' },
-  })
-  await runtime.advance(0)
   assert.equal((await handle.getSnapshot())?.context.cents, 1)
   assert.deepEqual(deadLetters(runtime), [])
+})
+
+test('a repeat that nobody waits for leaves a dead letter only if a new actor has the key', async () => {
+  await using runtime = await engineFixture([wallet])
+  const handle = runtime.actor(wallet, 'ann')
+  const repeat = async () => {
+    const command = {
+      kind: 'message',
+      commandId: 'bonus',
+      target: handle.id,
+      event: { type: 'ADD' },
+    } as const
+    runtime.engine.shard.host.submit(command)
+    await runtime.advance(0)
+  }
+  await repeat()
+  await handle.erase()
+  await repeat()
+  assert.deepEqual([await handle.getSnapshot(), deadLetters(runtime)], [undefined, []])
+
+  await handle.send({ type: 'ADD' })
+  await repeat()
+  assert.equal((await handle.getSnapshot())?.context.cents, 1)
+  await runtime.engine.deadLetters.retry(deadLetters(runtime)[0]!.id)
+  assert.equal((await handle.getSnapshot())?.context.cents, 2)
 })
 
 test('under a hold at format 12, an erasure keeps no ids', async () => {
