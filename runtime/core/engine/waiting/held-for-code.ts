@@ -235,11 +235,11 @@ export class HeldForCode implements Extension, Inbox {
     this.#beginAgain()
   }
 
-  committed({ resolvedLetters, removals }: Commit, { waitingCommands }: OpenCommit): void {
+  committed({ removals }: Commit, { waitingCommands, releasedIds }: OpenCommit): void {
     this.#inPending = notRemovedBy(removals, this.#inPending)
     if (this.#released.size === 0 && this.#waiting.code.count === 0) return
     for (const { command } of waitingCommands) this.#candidates.add(rootOf(command.target))
-    const resolved = new Set(resolvedLetters.map(({ id }) => id))
+    const resolved = new Set(releasedIds)
     for (const [id, root] of this.#released) {
       if (!resolved.has(id) && !removals?.roots.includes(root)) continue
       this.#released.delete(id)

@@ -86,7 +86,7 @@ export class WaitingCommands implements Extension {
     this.#forget(
       required(this.code.byId.get(id) ?? this.room.byId.get(id), 'only a waiting command is removed'),
     )
-    open.resolvedLetters.set(id, { id, how: 'redriven' })
+    open.releasedIds.push(id)
   }
 
   read(id: string): Command {
