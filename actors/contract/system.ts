@@ -185,16 +185,11 @@ export const SystemView = object(
       object({ count: integer, longest: array(object({ actor: string, count: integer })) }),
       'Stored events that wait until their actor has room, and the longest queues. Absent if there are none.',
     ),
-    ignoredEarlyEvents: described(
-      object({ count: integer, actor: string, event: string }),
-      'Events that busy machines have ignored since the start, and that may have come early, with an example.',
-    ),
     sources: described(array(SourceView), 'Absent if there are none.'),
     catchingUp: described(array(CatchUpView), 'One for each shard whose timers wait for stored input.'),
   },
 )
 export type SystemView = Described<typeof SystemView>
-export type IgnoredEarlyEvents = NonNullable<SystemView['ignoredEarlyEvents']>
 
 export const Finding = object(
   {

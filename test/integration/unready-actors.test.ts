@@ -59,13 +59,8 @@ const courier = defineWorkflow({
   },
   *run(tools, { key, event }: { key: string; event: Job }) {
     const step = STEPS[event.name as keyof typeof STEPS]
-    try {
-      if (step === undefined) tools.sendTo(ref('desk', key), event)
-      else yield* tools[step]({ key, event })
-    } catch (error) {
-      // On a slow machine, the ask to the suspended desk may reach its default timeout. It stays held.
-      if (Object(error).code !== 'Timeout') throw error
-    }
+    if (step === undefined) tools.sendTo(ref('desk', key), event)
+    else yield* tools[step]({ key, event })
   },
 })
 

@@ -1,6 +1,7 @@
 /**
  * A busy machine defers notes. Whatever follows, each that was acknowledged is booked once and in order, can be found,
- * or is erased. A client cannot send the internal event that ends its wait.
+ * or is erased. An early event that is not listed waits behind them, and becomes a dead letter when the machine is busy
+ * again. A client cannot send the internal event that ends its wait.
  */
 import { until } from '#test/support/until.js'
 import { backUp, deadLettersOf, restore } from './operator.js'
@@ -26,6 +27,8 @@ export function earlyEventsRow(crash: (scene: Scene) => Promise<unknown>): Row {
     await request(() => handle().start(undefined))
     const names = ['a', 'b', 'c'].slice(0, host.setup.limits.heldCommandsMax)
     for (const name of names) await send(name)
+    const waivers = host.setup.limits.heldCommandsMax! <= names.length + 1 ? [] : ['waive']
+    for (const id of waivers) await request(() => handle().send({ type: 'WAIVE' }, { id }))
     await crash(scene)
     await send('a')
     const refusal = await request(() => handle().send({ type: 'OPENED' } as never)).catch(({ code }) => code)
@@ -50,7 +53,12 @@ export function earlyEventsRow(crash: (scene: Scene) => Promise<unknown>): Row {
     }
     const letters = (await deadLettersOf(scene)).filter(({ address }) => address === `tab/${key}`)
     const dead = letters.map(({ command }) => (command as { commandId: string }).commandId).sort()
-    expect(fate === 'erased' ? 6 : 1, 'the dead letters', dead, fate === 'terminated' ? names : [])
+    expect(
+      fate === 'erased' ? 6 : 1,
+      'the dead letters',
+      dead,
+      fate === 'erased' ? [] : [...(fate === 'terminated' ? names : []), ...waivers],
+    )
     return `tab/${key} defers ${names}, and is ${fate}`
   }
   return { weight: 1, run }

@@ -185,17 +185,17 @@ suite('messages, asks and agents', () => {
     for await (const { address, event } of runtime.deadLetters.list())
       if (event !== 'ADD') letters.push(`${address} ${event}`)
     assert.deepEqual(letters.sort(), ['once/missing GO', 'once/started GO', 'plain/p MISSPELLED'])
-    for (const whom of ['plain', 'hasty'])
-      assert.equal(await runtime.actor(asker, whom).output(), 'StepFailed')
-    assert.equal(
-      (await runtime.actor(asker, 'patient').getSnapshot())!.status,
-      'active',
-      'an ask waits for the fix',
-    )
+    assert.equal(await runtime.actor(asker, 'hasty').output(), 'StepFailed')
+    for (const whom of ['patient', 'plain'])
+      assert.equal(
+        (await runtime.actor(asker, whom).getSnapshot())!.status,
+        'active',
+        'an ask waits for the fix',
+      )
     hasBug = false
     await runtime.crash()
     await runtime.advance('1h')
-    assert.equal(await runtime.actor(asker, 'patient').output(), 1)
+    for (const whom of ['patient', 'plain']) assert.equal(await runtime.actor(asker, whom).output(), 1)
   })
 })
 
@@ -277,23 +277,21 @@ suite('receipts, ignored events and quarantines', () => {
       error => error.code,
     )
 
-  test('an event that a state does not take has no effect', async () => {
+  test('an early event for a machine that is on time is refused, or becomes a dead letter', async () => {
     await using runtime = await startRuntime()
     const b = runtime.actor(plainBooking, 'b')
     await b.start()
     assert.deepEqual(
       [await fate(b.send({ type: 'CONFIRM' })), await fate(b.ask({ type: 'CONFIRM' }))],
-      ['no effect', 'no effect'],
+      ['NotHandled', 'NotHandled'],
     )
     await runtime.actor(sender, 's').start(undefined, { until: 'done' })
     answer()
     await runtime.advance('1h')
-    assert.equal(
-      (await b.getSnapshot())!.value,
-      'paid',
-      'an event that comes during an invoke is ignored, and not kept for the next state',
-    )
-    for await (const letter of runtime.deadLetters.list()) assert.fail(`a dead letter for ${letter.address}`)
+    assert.equal((await b.getSnapshot())!.value, 'paid', 'a refused event is not kept for the next state')
+    const letters: string[] = []
+    for await (const { address, event } of runtime.deadLetters.list()) letters.push(`${address} ${event}`)
+    assert.deepEqual(letters, ['booking/b CONFIRM'])
     assert.deepEqual(
       [
         await fate(b.send({ type: 'CONFIRM' })),

@@ -4,7 +4,7 @@ import { defineMachine } from '#runtime/index.js'
 /**
  * A booking that a bug suspends soon after `PAY`. Once the bug is fixed, it goes on to `paid`, which ignores `CANCEL`.
  */
-export function fragileBooking(options: { unhandled?: 'refuse' } = {}) {
+export function fragileBooking(options: { unhandled?: 'refuse' | 'ignore' } = {}) {
   let isFixed = false
   const book = assign(() => {
     if (!isFixed) throw new TypeError('a bug')

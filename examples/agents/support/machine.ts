@@ -186,7 +186,7 @@ export function defineSupport(model: LanguageModel, shop: Shop) {
     },
     // APPROVE is never deferred, since it could then approve a later call.
     defer: ['MESSAGE', 'CLOSE'],
-    unhandled: 'ignore', // a second APPROVE is expected, so the log should not advise deferring it
+    unhandled: 'ignore', // a second APPROVE is expected, and is no error
     cancelEvent: { type: 'CLOSE' },
   })
 }

@@ -61,8 +61,6 @@ export const stock = defineMachine({
   events: { RESTOCK: z.object({ count: z.int().positive() }) },
   // The first event for a product starts its actor, with this input.
   create: () => ({ available: 10 }),
-  // If a deploy brings a bug, the orders' messages wait for the fix.
-  onBug: 'wait',
   selectors: {
     isReservedFor: ({ context }, _now, order: string) =>
       context.reservedFor.includes(order),

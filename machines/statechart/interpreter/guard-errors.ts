@@ -1,4 +1,4 @@
-/** XState replaces what a guard throws with a plain error. The option `onBug` needs to know the original. */
+/** XState replaces what a guard throws with a plain error. Only the original tells whether that is a bug. */
 
 import { type AnyMachineSnapshot, and } from 'xstate'
 import { inPlaceOf } from '#actors/errors/bugs.js'

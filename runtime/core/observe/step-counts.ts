@@ -24,7 +24,7 @@ export class StepCounts {
   readonly durations = new ActorDurations()
   /** The receiver's type for each message that it could not take. */
   readonly lost: string[] = []
-  /** The receiver's type for each event that it has ignored while it was busy. */
+  /** The receiver's type for each early event that it has neither taken nor deferred. */
   readonly early: string[] = []
   #hadFailed = false
   total = 0

@@ -131,7 +131,9 @@ async function walk(
     if (step === STEPS || !isActive()) break
     const move = moveOf(random, expected.outside)
     await expected.take(move)
-    await Promise.all(move.events.map(type => handle.send({ type })))
+    // An early event that is refused counts as one that is ignored.
+    const unlessEarly = (error: Error) => assert.equal(error.name, 'UnexpectedEvent', error)
+    await Promise.all(move.events.map(type => handle.send({ type }).catch(unlessEarly)))
     outside.slow.get(move.settles)?.()
     // `advance` would wait for the slow promises.
     const until = runtime.clock.now() + move.ms

@@ -76,18 +76,21 @@ async function afterBacklog(t: TestContext, defer?: string[]) {
     metrics: true,
   })
   await untilAllArrived(runtime, booking)
-  return { found: await endOutage(runtime, booking, directory), metrics: await read(runtime, '/metrics') }
+  const found = await endOutage(runtime, booking, directory)
+  const letters = []
+  for await (const { address } of runtime.deadLetters.list()) letters.push(address)
+  return { found, letters, metrics: await read(runtime, '/metrics') }
 }
 
 test('after a backlog and an outage of the gateway', async t => {
   assert.deepEqual((await afterBacklog(t)).found, endings)
 })
 
-test('without the option they end differently, and a metric counts the ignored events', async t => {
-  const { found, metrics } = await afterBacklog(t, [])
-  assert.notDeepEqual(found, endings)
-  const { length } = stories.flatMap(({ events }) => events)
-  assert.match(metrics, new RegExp(`^perdure_ignored_early_events_total{type="booking"} ${length}$`, 'm'))
+test('without the option, a possible second click is a dead letter, and a metric counts the refused events', async t => {
+  const { found, letters, metrics } = await afterBacklog(t, [])
+  for (const [index, { key }] of stories.entries())
+    assert.ok(found[index] === endings[index] || letters.includes(`booking/${key}`), key)
+  assert.match(metrics, /^perdure_ignored_early_events_total{type="booking"} [1-9]/m)
 })
 
 test('after an outage in which one of two members is killed', async t => {

@@ -6,7 +6,7 @@ import { tagged } from '#machines/invoke/source-tag.js'
 import { defineWorkflow } from '#runtime/index.js'
 import { serverFor } from '#test/support/nats/nats-fixture.js'
 import { runningMember } from '#test/support/running-member.js'
-import { ended } from '#test/support/until.js'
+import { ended, until } from '#test/support/until.js'
 import { creditOf, wallet } from '#test/support/wallets.js'
 
 /** An `asks` whose default timeout is over before any other shard can answer. */
@@ -41,15 +41,13 @@ const payroll = defineWorkflow({
   },
 })
 
-test('an overdue ask gets its answer from another shard, and times out only if its actor is suspended', async t => {
+test('an overdue ask gets its answer from another shard, and waits while its actor is suspended', async t => {
   const { url } = await serverFor(t)
   const member = await runningMember(t, [wallet, broken, payroll], { servers: url, name: 'asks', shards: 3 })
-  for (const [name, expected] of [
-    ['healthy', 5],
-    ['suspended', 'Timeout'],
-  ] as const) {
-    await member.actor(payroll, name).start(name)
-    assert.deepEqual(await ended(member.actor(payroll, name).output()), [expected])
-  }
+  for (const name of ['suspended', 'healthy'] as const) await member.actor(payroll, name).start(name)
+  assert.deepEqual(await ended(member.actor(payroll, 'healthy').output()), [5])
+  // An ask that had timed out meanwhile would have the code `Timeout`.
+  for (let n = 0; n < 20; n++) await until(() => member.actor(broken, `k-${n}`).terminate('no fix will come'))
+  assert.deepEqual(await ended(member.actor(payroll, 'suspended').output()), ['NotHandled'])
   await member.stop()
 })

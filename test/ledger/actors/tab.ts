@@ -11,7 +11,7 @@ export const tabMachine = setup({
   initial: 'opening',
   states: {
     opening: { tags: 'defer', on: { OPEN: { actions: raise({ type: 'OPENED' }) }, OPENED: 'open' } },
-    open: { on: { NOTE: 'booking', CLOSE: 'closed' } },
+    open: { on: { NOTE: 'booking', CLOSE: 'closed', WAIVE: 'closed' } },
     booking: {
       entry: assign({ booked: ({ context, event }) => [...context.booked, event.name] }),
       invoke: { src: 'book', onDone: 'open' },

@@ -55,7 +55,9 @@ async function finish(host: Host, seen: Record<string, string>): Promise<Record<
   await applyDeferredEvents(runtime, answer)
   await continueEditedActors(runtime)
   await continueConversations(runtime)
-  for await (const letter of runtime.deadLetters.list()) assert.fail(`a dead letter for ${letter.address}`)
+  // The last ball may reach a peer that has stopped playing.
+  for await (const { address, event } of runtime.deadLetters.list())
+    assert.equal(event, 'BALL', `a dead letter for ${address}`)
   await runtime.stop()
   const open = ['held deposit', 'crowded deposit', 'proven job', 'inferred job', 'reset job', 'model']
   const keys = Object.fromEntries(calls)

@@ -5,7 +5,7 @@ import type { Host } from './hosts.js'
 
 type Kind = readonly [Payment['from'], Payment['by'], readonly Receiver[], Payment['type']?]
 
-/** A jar refuses payments during a bug, and an escrow ends. */
+/** Before format 13, a jar refuses payments during a bug. An escrow ends. */
 const ANY: readonly Receiver[] = [...RELIABLE, 'jar', 'escrow']
 /** A `sendTo` that finds its receiver ended is only counted, so none goes to an escrow. */
 const PLAIN: readonly Kind[] = [

@@ -10,6 +10,10 @@ import { perdure } from './in-process.js'
 
 test('send, ask and dead retry end with 0 for a held event, and with 1 for an ignored one', async t => {
   let rates: { cents: number } | undefined
+  const credit = ({ context }: { context: { cents: number } }) => {
+    if (rates === undefined) throw new Error('the rates are missing')
+    return { cents: context.cents + rates.cents }
+  }
   const wallet = defineMachine({
     version: '1',
     defer: ['CREDIT'],
@@ -21,7 +25,7 @@ test('send, ask and dead retry end with 0 for a held event, and with 1 for an ig
         open: {
           on: {
             LOCK: 'locked',
-            CREDIT: { actions: assign({ cents: ({ context }) => context.cents + rates!.cents }) },
+            CREDIT: { actions: assign(credit) },
           },
         },
         locked: { tags: 'defer', on: { OPEN: 'open' } },

@@ -62,13 +62,13 @@ export async function deferredTasks(t: TestContext, { browser, isCluster }: Fixt
   const url = `${await serve(t, runtime.console)}/admin/console#/find?type=booking`
   for (const key of ['b-1', 'b-2']) await runtime.actor(booking, key).start()
 
-  await t.test('a busy machine ignores one event, and holds another', async t => {
+  await t.test('a busy machine refuses one event, and holds another', async t => {
     const tab = await Tab.open(t, context, url)
     await tab.click(/b-1$/)
     await tab.click('Send event')
     await tab.fill('Type', 'CHECK_IN')
     await tab.click('Send')
-    await tab.shows(/did not take CHECK_IN/)
+    await tab.shows(/cannot take 'CHECK_IN' yet/)
     await tab.fill('Type', 'CONFIRM')
     await tab.click('Send')
     await tab.shows(/CONFIRM is held/)

@@ -111,7 +111,11 @@ test('the long way, without ids or defer, and with a deploy that has changed the
   async function repeat(facts: Fact[]): Promise<void> {
     for (const fact of facts) {
       const actor = `booking/${fact.guest}`
-      if (fact.kind === 'message') await hotel.sendByHand(fact)
+      if (fact.kind === 'message')
+        await hotel.sendByHand(fact).catch(error => {
+          const isSecondClick = fact.guest === 'hasty' && error.code === 'NotHandled'
+          if (!isSecondClick) throw error
+        })
       if (fact.kind === 'deadline') await hotel.run('send', actor, 'CANCEL')
       if (fact.kind !== 'call') continue
       const outcome = isDeclined(fact.guest)

@@ -120,8 +120,8 @@ export const afterSaleMachine = afterSaleSetup.createMachine({
                 enqueue({ type: 'judgeNext', params: sale })
               }),
             },
-            // A bug in the order's code makes the ask fail. `idle` opens the case of a refund that is still unmatched
-            // after a day, and polls while a message waits for the order.
+            // The ask fails if the order throws an error that is no bug. `idle` opens the case of a refund that is
+            // still unmatched after a day, and polls while a message waits for the order.
             onError: 'idle',
           },
         },

@@ -12,7 +12,6 @@ import type { Bindings } from '#runtime/core/engine/index.js'
 import { unservedText } from '#runtime/core/views/wait-sentence.js'
 import { PENDING_MAX } from '#runtime/features/consumer-groups/group-offsets.js'
 import { catchUpFindings } from './catching-up.js'
-import { earlyEventFindings } from './early-events.js'
 import { type BatchState, batchFindings, recentBatches } from './failed-batches.js'
 import { queuedEventFindings } from './queued-events.js'
 import { sourceFindings } from './sources.js'
@@ -243,7 +242,7 @@ function queueFinding(queue: UnservedQueue): Finding {
 
 /**
  * Returns all findings that come from the verb `system`: the consumer groups that hold back retention, the sources,
- * queued and early events, and timers that wait for input. Never rejects.
+ * queued events, and timers that wait for input. Never rejects.
  */
 export async function groupFindingsOf(api: Pick<Api, 'system'>): Promise<Finding[]> {
   const about = 'consumer groups'
@@ -275,7 +274,6 @@ export async function groupFindingsOf(api: Pick<Api, 'system'>): Promise<Finding
       ...ofGroups,
       ...sourceFindings(system),
       ...queuedEventFindings(system),
-      ...earlyEventFindings(system),
       ...catchUpFindings(system),
     ]
   } catch (error) {

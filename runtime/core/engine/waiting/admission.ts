@@ -66,17 +66,18 @@ export function mustWaitForRoom(
   // stores only those that it defers, and a running store stores none.
   const { logic, defer } = actor.binding
   const storesAllEvents = !isRunning(actor) || logic.mailbox !== undefined
-  if (!storesAllEvents && defer === undefined) return false
+  if (!storesAllEvents && (defer ?? actor.record.earlyEvents) === undefined) return false
   if (hasRoom(actor, 1, delivery?.bytes ?? encodedLength(command), open.options.limits)) return false
-  if (!storesAllEvents) return mayBeDeferred(command, actor)
+  if (!storesAllEvents) return mayBeDeferred(command, actor, open.now)
   // No queue is begun for an actor that would never drain it.
   return queue !== undefined || mayMakeRoom(actor.record)
 }
 
 /** Whether a busy machine could defer the event. If a guard lets it pass after all, it leaves the queue at once. */
-function mayBeDeferred({ event, ask }: MessageCommand, actor: ActorInstance): boolean {
-  if (ask !== undefined || !listsEvent(actor.binding.defer, event.type)) return false
-  return busyFor(event.type, actor) !== undefined
+function mayBeDeferred({ event, ask }: MessageCommand, actor: ActorInstance, now: number): boolean {
+  if (ask !== undefined) return false
+  if (listsEvent(actor.binding.defer, event.type)) return busyFor(event.type, actor) !== undefined
+  return new Readiness(actor, now).wouldDefer(event.type)
 }
 
 /** Whether the command's step would reply without needing room, so that a wait would only delay the reply. */
@@ -105,6 +106,7 @@ function letsAskWait(actor: ActorInstance, command: MessageCommand): boolean {
 /** Whether the actor would take an event of that type now: a `receive` awaits it, or a machine does not defer it. */
 export function awaitsType(actor: ActorInstance | undefined, type: string, now: number): boolean {
   if (!isRunning(actor)) return false
-  if (actor.binding.defer !== undefined) return !new Readiness(actor, now).wouldDefer(type)
+  if ((actor.binding.defer ?? actor.record.earlyEvents) !== undefined)
+    return !new Readiness(actor, now).wouldDefer(type)
   return actor.binding.logic.mailbox?.(actor.state).awaitedTypes.includes(type) ?? false
 }

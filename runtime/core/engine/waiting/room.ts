@@ -29,7 +29,7 @@ export function hasRoom(actor: ActorInstance, count: number, bytes: number, limi
       quarantine.held.length + count <= limits.heldCommandsMax &&
       isRecordWithin(actor, EVENTS_SHARE * limits.recordBytesMax - bytes)
     )
-  if (actor.binding.defer !== undefined)
+  if ((actor.binding.defer ?? earlyEvents) !== undefined)
     return (
       (earlyEvents?.length ?? 0) + count <= limits.heldCommandsMax &&
       isRecordWithin(actor, DEFERRED_EVENTS_SHARE * limits.recordBytesMax - bytes)

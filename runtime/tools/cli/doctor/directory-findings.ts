@@ -22,7 +22,6 @@ import {
 import { ControlConnection } from '#runtime/api/control/connection.js'
 import { runningHolder } from '#runtime/api/control/socket-path.js'
 import { TIMERS } from '#runtime/api/verbs/system/catching-up.js'
-import { EARLY_EVENTS } from '#runtime/api/verbs/system/early-events.js'
 import { recentBatchesIn } from '#runtime/api/verbs/system/failed-batches.js'
 import {
   type ActorFigures,
@@ -105,7 +104,7 @@ export async function directoryFindings(path: string, actors: string | undefined
 }
 
 /** What only a running runtime knows about. Its other findings would repeat those from its files. */
-const LIVE_SUBJECTS = [REPLICA, OUTBOX, QUEUES, SOURCES, TIMERS, EARLY_EVENTS]
+const LIVE_SUBJECTS = [REPLICA, OUTBOX, QUEUES, SOURCES, TIMERS]
 
 /**
  * Asks the running runtime for the findings that cannot be read from its files.

@@ -1,7 +1,7 @@
 /** What becomes of the listed events that a machine ignores, or still holds when it is stopped. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { type AnyEventObject, createMachine, forwardTo, setup } from 'xstate'
+import { type AnyEventObject, forwardTo, setup } from 'xstate'
 import { limits } from '#actors/limits/limits.js'
 import { verifyJournal } from '#runtime/core/engine/index.js'
 import { Bindings } from '#runtime/core/engine/step/bindings.js'
@@ -138,31 +138,6 @@ test('doubleClickMs is checked', () => {
     assert.throws(() => bookingWith({ doubleClickMs }), /doubleClickMs.*expected/)
   const store = { type: 's', store: { context: {}, on: {} }, doubleClickMs: 0 }
   assert.throws(() => defineStore(store), /only defineMachine takes 'doubleClickMs'/)
-})
-
-test('the log names a listed event that a backlog brings before the end of an after', async t => {
-  const machine = createMachine({
-    id: 'order',
-    initial: 'withdrawable',
-    states: {
-      withdrawable: { on: { WITHDRAW: 'withdrawn' }, after: { 60000: 'firm' } },
-      firm: { on: { SHIPPED: 'closed', NOTE: 'closed' } },
-      withdrawn: { on: { RETURNED: 'closed' } },
-      closed: {},
-    },
-  })
-  const order = defineMachine({ machine, version: '1', defer: ['SHIPPED', 'RETURNED'] })
-  const { rt, logged } = withWallets(t, [order])
-  await rt.actor(order, 'live').send({ type: 'SHIPPED' }, { start: {} })
-  await rt.actor(order, 'o').start()
-  for (const type of ['NOTE', 'RETURNED', 'SHIPPED']) {
-    const command = { kind: 'message', commandId: type, target: 'order/o', event: { type } } as const
-    const stored = { command, bytes: 1, wantsNoReply: true, storedAt: rt.clock.now() - 1 } as const
-    await new Promise(respond => rt.engine.shard.inbox.offer({ ...stored, respond }))
-  }
-  await rt.advance(0)
-  assert.equal(logged.length, 1)
-  assert.match(logged[0]!, /order\/o has ignored 'SHIPPED'.*the tag 'defer'/)
 })
 
 test('the log warns of a child that is stopped during a call, if it has a cancelEvent', async t => {

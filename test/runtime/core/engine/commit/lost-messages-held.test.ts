@@ -4,27 +4,24 @@ import { deadLetters } from '#test/support/engine-fixture.js'
 import { fragileBooking } from '#test/support/fragile-booking.js'
 import { withWallets } from '#test/support/wallets.js'
 
-for (const [options, warned, letters] of [
-  [{}, ['CANCEL', '$cancel', '$cancel'], []],
-  [{ unhandled: 'refuse' }, ['$cancel', '$cancel'], ['late']],
+for (const [options, letters] of [
+  [{}, ['late', 'paid']],
+  [{ unhandled: 'refuse' }, ['late']],
+  [{ unhandled: 'ignore' }, []],
 ] as const)
-  test(`a held command that is then ignored is reported: ${JSON.stringify(options)}`, async t => {
+  test(`a held command that is then ignored becomes a dead letter: ${JSON.stringify(options)}`, async t => {
     const { booking, fix } = fragileBooking(options)
-    const { rt, logged } = withWallets(t, [booking])
+    const { rt } = withWallets(t, [booking])
     const handle = rt.actor(booking, 'b')
     await handle.send({ type: 'PAY' })
     await rt.advance('1s')
     await handle.send({ type: 'CANCEL' }, { id: 'late' })
-    await handle.cancel('while it is paid')
+    await handle.cancel('while it is paid', { id: 'paid' })
     await handle.send({ type: 'LEAVE' })
     await handle.cancel('after its end')
     fix()
     await handle.retry()
     assert.equal((await handle.getSnapshot())?.value, 'closed')
-    assert.deepEqual(
-      logged.flatMap(line => /^booking\/b has held '(.*)', and did not handle it/.exec(line)?.[1] ?? []),
-      warned,
-    )
     assert.deepEqual(
       deadLetters(rt).map(({ command }) => command.commandId),
       letters,

@@ -15,6 +15,7 @@ import {
   step,
   undo,
 } from '#runtime/index.js'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { assertReplays, deadLetters, listeningLogger, sendUnawaited } from '#test/support/engine-fixture.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { creditOf, wallet, withWallets } from '#test/support/wallets.js'
@@ -49,66 +50,96 @@ for (const [name, receiver, lost] of [
   ['a store without handlers', defineStore(store), TYPES],
   ["a store with 'ignore'", defineStore({ ...store, unhandled: 'ignore' }), []],
   ["a store with 'record'", defineStore({ ...store, unhandled: 'record' }), []],
-  ['a compiled machine', defineMachine({ type: 'to', create, machine }), ['payment']],
+  ['a compiled machine', defineMachine({ type: 'to', create, machine }), TYPES.slice(1)],
   [
     'an interpreted machine',
     defineMachine({ type: 'to', create, machine, executor: 'reference' }),
-    ['payment'],
+    TYPES.slice(1),
   ],
 ] as const)
-  test(`${name} gives warnings for sendTo and dead letters for sends: ${lost.join(', ') || 'none'}`, async t => {
-    const [plain, recorded] = [senderTo('to', false), senderTo('to')]
-    const { rt, logged } = withWallets(t, [receiver, plain, recorded])
-    for (const key of ['a', 'b']) await rt.actor(plain, key).start([...TYPES, ...TYPES])
-    await rt.advance('1m')
-    assert.deepEqual(
-      logged.map(line => /^'(.*)' for an actor of type 'to' had no effect/.exec(line)?.[1]),
-      lost,
-    )
-    assert.deepEqual(deadLetters(rt), [])
-    await rt.actor(recorded, 'a').start(TYPES)
-    await rt.advance('1m')
-    assert.deepEqual(
-      deadLetters(rt).map(({ command }) => Object(command).event.type),
-      lost,
-    )
-    assertReplays(rt)
+  for (const isStep of [false, true])
+    test(`${name} makes dead letters for ${isStep ? 'sends' : 'sendTo'}: ${lost.join(', ') || 'none'}`, async t => {
+      const sender = senderTo('to', isStep)
+      const { rt } = withWallets(t, [receiver, sender])
+      await rt.actor(sender, 'a').start(TYPES)
+      await rt.advance('1m')
+      const events = deadLetters(rt).map(({ command }) => Object(command).event.type)
+      assert.deepEqual(events.sort(), [...lost].sort())
+      assertReplays(rt)
+    })
+
+for (const [format, unhandled, answer] of [
+  [13, undefined, 'NotHandled'],
+  [13, 'record', 1],
+  [12, undefined, 1],
+] as const)
+  test(`at format ${format}, an ask to an ended machine with unhandled: ${unhandled} gives ${answer}`, async () => {
+    const ended = defineMachine({
+      type: 'ended',
+      create,
+      ...(unhandled && { unhandled }),
+      selectors: { one: () => 1 },
+      machine: createMachine({ initial: 'over', states: { over: { type: 'final' } } }),
+    })
+    const reader = defineWorkflow({
+      type: 'reader',
+      actors: { peek: asks('ended', 'one') },
+      *run({ peek }) {
+        try {
+          return yield* peek({ key: 'k', event: { type: 'PEEK' } })
+        } catch (error) {
+          return Object(error).code
+        }
+      },
+    })
+    await using rt = new VirtualTimeRuntime({ actors: [ended, reader], format: () => format })
+    await rt.actor(reader, 'k').start()
+    await rt.advance(0)
+    assert.deepEqual([await rt.actor(reader, 'k').output(), deadLetters(rt)], [answer, []])
   })
 
-test('asks, clients and children make no noise, and a stored event warns', async t => {
+for (const [isStep, names] of [
+  [false, ['UnexpectedEvent', 'UnexpectedEvent', 'TooManyUnexpectedEvents']],
+  [true, Array(5).fill('PerdureError')],
+] as const)
+  test(`the letters of ${isStep ? 'sends are all kept' : 'sendTo are limited'} if the receiver has ended`, async t => {
+    const sender = senderTo('to', isStep)
+    const { rt } = withWallets(t, [defineWorkflow(brief), sender], { unexpectedLettersMax: 4 })
+    await rt.actor(sender, 'a').start(Array(5).fill('BEAT'))
+    await rt.advance('1m')
+    const errors = deadLetters(rt).map(({ error }) => error)
+    assert.deepEqual(
+      errors.map(({ name }) => name),
+      names,
+    )
+    assert.match(errors[0]!.message, /to\/a has ended.*set unhandled: 'record'/)
+  })
+
+test('clients and children make no noise, and a stored event warns', async t => {
   const child = createMachine({ entry: ['HELLO', 'OVER', 'BYE'].map(type => sendParent({ type })) })
   const parent = defineMachine({
     type: 'parent',
-    selectors: { one: () => 1 },
     machine: setup({ actors: { child } }).createMachine({
       initial: 'a',
       states: { a: { invoke: { src: 'child' }, on: { OVER: 'b' } }, b: { type: 'final' } },
     }),
   })
-  const reader = defineWorkflow({
-    type: 'reader',
-    actors: { ended: asks('parent', 'one'), unknown: asks('wallet', 'cents') },
-    *run({ ended, unknown, all }) {
-      return yield* all([ended, unknown].map(ask => ask({ key: 'k', event: { type: 'PEEK' } })))
-    },
-  })
-  const { rt, logged, outputOf } = withWallets(t, [parent, reader])
+  const { rt, logged } = withWallets(t, [parent])
   await rt.actor(parent, 'k').start(undefined)
   await rt.advance(0)
-  await rt.actor(reader, 'k').start()
   await rt.actor(wallet, 'k').send({ type: 'TIP' } as never)
   await rt.advance('1m')
-  assert.deepEqual([await outputOf(reader, 'k'), logged], [[1, 0], []])
+  assert.deepEqual(logged, [])
   for (const key of ['a', 'b']) void sendUnawaited(rt.engine, `wallet/${key}`, { type: 'TIP' })
   await rt.advance('1m')
   assert.deepEqual([logged.length, deadLetters(rt)], [1, []])
 })
 
-test('the letter of an unknown type is applied after the deploy of its code, and a sendTo is counted', async t => {
+test('the letter of an unknown type is applied after the deploy of its code', async t => {
   const { path, remove } = temporaryDirectory()
   t.after(remove)
-  const senders = [senderTo('to', false), senderTo('to')]
-  const options = { path, logger: listeningLogger(), metrics: true }
+  const senders = [senderTo('to', false)]
+  const options = { path, logger: listeningLogger() }
   const old = defineStore({ ...store, version: '1', store: { context: { tips: 0 }, on: {} } })
   let id = ''
   {
@@ -116,7 +147,6 @@ test('the letter of an unknown type is applied after the deploy of its code, and
     for (const sender of senders) await runtime.actor(sender, 'k').start(['TIP'])
     for await (const letter of runtime.deadLetters.list()) id = letter.id
     await assert.rejects(runtime.deadLetters.retry(id), /to\/k has no code for 'TIP'/)
-    assert.match(await runtime.metrics(), /^perdure_ignored_messages_total\{type="to"\} 1$/m)
   }
   const fixed = defineStore({
     ...store,

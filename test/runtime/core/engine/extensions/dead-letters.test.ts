@@ -17,7 +17,7 @@ import {
 /** Simulates a bug: `work` throws until this is set, as if a fix had been deployed. */
 let fixed = false
 const work = () => {
-  if (!fixed) throw new RangeError('boom')
+  if (!fixed) throw new Error('boom')
 }
 
 const machine = setup({

@@ -44,7 +44,6 @@ const guarded = (executor?: 'reference') => (isEmpty: () => boolean) =>
   defineMachine({
     ...common,
     executor,
-    onBug: 'wait',
     machine: setup({ types: { context: { taken: 0 } }, guards: { isEmpty } }).createMachine({
       context: { taken: 0 },
       on: { '*': { guard: not('isEmpty'), actions: assign({ taken: ({ context }) => context.taken + 1 }) } },
@@ -55,7 +54,6 @@ const STOCKS: Record<string, (isEmpty: () => boolean) => AnyDefinition> = {
   'a store': isEmpty =>
     defineStore({
       ...common,
-      onBug: 'wait',
       store: {
         context: { taken: 0 },
         on: { TAKE: ({ taken }) => ({ taken: isEmpty() ? taken : taken + 1 }) },
@@ -64,7 +62,6 @@ const STOCKS: Record<string, (isEmpty: () => boolean) => AnyDefinition> = {
   'a selector': isEmpty =>
     defineStore({
       ...common,
-      onBug: 'wait',
       selectors: { taken: ({ context }) => (isEmpty() ? 0 : context.taken) },
       store: { context: { taken: 0 }, on: { TAKE: ({ taken }) => ({ taken: taken + 1 }) } },
     }),
@@ -77,9 +74,9 @@ for (const [name, stockOf] of Object.entries(STOCKS))
     ['is fixed', TypeError, { hasty: 'StepFailed at 0', patient: 1, 'hasty 2': 'Unavailable at 0', week: 2 }],
     ['meets a message first', ReferenceError, { sendTo: undefined, patient: 2 }],
     ['is terminated', TypeError, { week: 'NotHandled at 86400000' }],
-    ['is no bug', RangeError, { patient: 'StepFailed at 0' }],
+    ['is no bug', Error, { patient: 'StepFailed at 0' }],
   ] as const)
-    test(`asks of ${name} with onBug: 'wait', whose ${Thrown.name} ${what}`, async t => {
+    test(`asks of ${name}, whose ${Thrown.name} ${what}`, async t => {
       let isBroken = true
       const stock = stockOf(() => {
         if (isBroken) throw new Thrown('no shelf')
@@ -97,13 +94,14 @@ for (const [name, stockOf] of Object.entries(STOCKS))
       if (what === 'meets a message first') assertReplays(rt)
     })
 
-test('an actor that is suspended without that option times out after 30 s, unless the deploy of its fix takes that time', async t => {
+test('an ask waits for an actor that a timer has suspended', async t => {
   let shelf: { isOpen: boolean } | undefined
   const stock = defineMachine({
     ...common,
     machine: setup({ types: { context: { taken: 0 } } }).createMachine({
       context: { taken: 0 },
       after: { 1: { guard: () => shelf!.isOpen } },
+      on: { TAKE: {} },
     }),
   })
   const { rt, outputOf } = withWallets(t, [stock, booking])
@@ -115,7 +113,7 @@ test('an actor that is suspended without that option times out after 30 s, unles
   shelf = { isOpen: true }
   await crashFor(rt, 60_000)
   await rt.advance('1m')
-  assert.deepEqual([await outputOf(booking, 'a'), await outputOf(booking, 'b')], ['Timeout at 30000', 0])
+  assert.deepEqual([await outputOf(booking, 'a'), await outputOf(booking, 'b')], [0, 0])
   assertReplays(rt)
 })
 

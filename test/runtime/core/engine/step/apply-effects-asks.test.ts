@@ -20,7 +20,7 @@ const counter = defineMachine({
     n: s => s.context.n,
     size: s => 'x'.repeat(s.context.n),
     bad: (): number => {
-      throw new TypeError('no selection')
+      throw new Error('no selection')
     },
     fn: s => () => s.context.n,
   },
@@ -72,7 +72,8 @@ function askerOf(type: string, selector: string, options?: { timeoutMs?: number 
 }
 
 async function asked(type: string, selector: string, event: unknown, key: unknown = 'k') {
-  const asker = askerOf(type, selector)
+  // With so little time, an ask does not wait for the fix of a bug.
+  const asker = askerOf(type, selector, { timeoutMs: 60_000 })
   await using rt = await engineFixture([asker, counter, closed, strict])
   const a = rt.actor(asker, 'a')
   await a.start({ key, event })
@@ -88,9 +89,12 @@ suite('a machine asks', () => {
     assert.deepEqual([value, answer], ['answered', 105])
   })
 
-  test('an actor that does not handle the event, and is answered', async () => {
-    const { answer } = await asked('counter', 'n', { type: 'WHAT' })
-    assert.equal(answer, 100)
+  test('an actor that knows no such event: an error and no dead letter', async () => {
+    const { error, letters } = await asked('counter', 'n', { type: 'WHAT' })
+    assert.deepEqual(
+      [error?.code, error?.message, letters],
+      ['NotHandled', "counter/k has no code for 'WHAT'", []],
+    )
   })
 
   const failing: [string, Parameters<typeof asked>, string, RegExp, letters: number][] = [
@@ -124,7 +128,7 @@ suite('a machine asks', () => {
       /at most 524288/,
       1,
     ],
-    ['and the step throws', ['counter', 'n', { type: 'BREAK', why: 'broken' }], 'StepFailed', /broken/, 1],
+    ['and the step has a bug', ['counter', 'n', { type: 'BREAK', why: 'broken' }], 'StepFailed', /broken/, 1],
     [
       'an actor that refuses the event',
       ['strict', 'n', { type: 'WHAT' }],

@@ -17,10 +17,13 @@ async function startHolding(t: TestContext, defineNext: (first: AnyDefinition) =
   await startOld(rt, handle.id)
   await handle.send({ type: 'CONFIRM' })
   for (const cents of [1, 2]) await handle.send({ type: 'REFUND', cents }, { id: `r-${cents}` })
-  const refunds = async () => {
+  const refunds = async (lost: string[] = []) => {
     await rt.advance('1m')
     assertReplays(rt)
-    assert.deepEqual(deadLetters(rt), [])
+    assert.deepEqual(
+      deadLetters(rt).map(({ command }) => Object(command).event.type),
+      lost,
+    )
     return (await handle.getSnapshot())?.context.refunds
   }
   return { world, rt, handle, refunds }
@@ -79,5 +82,5 @@ test('a new version that is no machine gets them at once', async t => {
   )
   await handle.send({ type: 'WAIT' })
   await handle.upgrade()
-  assert.deepEqual(await refunds(), [1, 2])
+  assert.deepEqual(await refunds(['CONFIRM']), [1, 2])
 })

@@ -78,7 +78,7 @@ for (const executor of ['compiled', 'reference'] as const)
       const cancelEvent = (reason: string) => ({ type: 'CANCEL', reason })
       const { rt, handle, refund, why, outcome } = await duringOutage(t, { executor, cancelEvent })
       assert.equal((await handle.send(CONFIRM)).held, true)
-      assert.equal((await handle.send({ type: 'GO' })).handled, false)
+      assert.equal((await handle.send({ type: 'UNKNOWN' } as never)).handled, false)
       await handle.send({ type: 'REFUND', cents: 2 }, { delayMs: '3s' })
       await refund(1)
       await rt.advance('4s')
@@ -114,8 +114,8 @@ for (const executor of ['compiled', 'reference'] as const)
       assert.equal(await outcome(), 'confirmed 1 1 2 1 3')
     })
 
-    test('rule 4: an idle or ended machine gets the oldest event, even if it ignores it', async t => {
-      const { rt, logged, handle, refund, outcome } = await duringOutage(t, { executor })
+    test('rule 4: an idle or ended machine gets the oldest event, and makes a dead letter of one that it ignores', async t => {
+      const { rt, handle, refund, outcome } = await duringOutage(t, { executor })
       await refund(1)
       await handle.send(CONFIRM)
       await refund(2, 5_000, 3)
@@ -123,10 +123,9 @@ for (const executor of ['compiled', 'reference'] as const)
       await handle.send(CONFIRM, { id: 'left' })
       assert.equal(await outcome(), 'canceled 2 3')
       assert.deepEqual(
-        deadLetters(rt).map(({ command }) => command.commandId),
-        ['left'],
+        deadLetters(rt).map(({ command }) => Object(command).event.cents ?? command.commandId),
+        [1, 5_000, 'left'],
       )
-      assert.match(logged.join(), /booking\/b has held 'REFUND', and did not handle it/)
     })
 
     test('rule 4: a busy machine gets the oldest event that it would take, before any timer', async t => {
@@ -206,7 +205,7 @@ test('a child defers by its own definition, with the times of forwarded events, 
     },
   })
   const trip = defineMachine({ machine, version: '1', defer: ['CONFIRM', 'REFUND'] })
-  const { rt, logged } = withWallets(t, [trip])
+  const { rt } = withWallets(t, [trip])
   const handle = rt.actor(trip, 't')
   await handle.start()
   for (const event of [CONFIRM, { type: 'REFUND', cents: 7 }, { type: 'REFUND', cents: 7 }, { type: 'GO' }]) {
@@ -217,12 +216,11 @@ test('a child defers by its own definition, with the times of forwarded events, 
   world.error = undefined
   await rt.advance('1m')
   assert.deepEqual((await handle.child(booking, 'b').getSnapshot())?.context.refunds, [7, 7, ...upTo(252)])
-  assert.match(logged.join(), /trip\/t\/b has held 'REFUND', and did not handle it/)
   assert.match(
     deadLetters(rt)
       .map(({ error }) => error.message)
       .join(),
-    /^[^,]*busy, and has no room[^,]*$/,
+    /^[^,]*busy, and has no room[^,]*,trip\/t\/b had deferred 'REFUND', [^,]*$/,
   )
   assertReplays(rt)
 })
@@ -353,26 +351,6 @@ test('a replay does not read the option', async t => {
     )
     assert.deepEqual([differences, entries > 5], [[], true])
   }
-})
-
-test('without the option, the log and doctor name an early event, but no double click or late event', async t => {
-  const { world, rt, logged, store, refund, outcome } = await duringOutage(t, { defer: undefined })
-  await store(CONFIRM)
-  assert.equal(await outcome(), 'unconfirmed')
-  assert.match(logged.join(), /booking\/b has ignored 'CONFIRM' while it was busy.*List it under 'defer'/)
-  world.error = new Error('down')
-  await store(CONFIRM)
-  await refund(1, 1)
-  await store(CONFIRM)
-  const finding = (await rt.engine.service.api.doctor()).find(({ about }) => about === 'early events')
-  assert.equal(finding?.verdict, 'note')
-  assert.match(finding.found, /ignored 1 .*'CONFIRM' for booking\/b/)
-})
-
-test("unhandled: 'ignore' ends that warning", async t => {
-  const { logged, handle } = await duringOutage(t, { defer: undefined, unhandled: 'ignore' })
-  assert.equal((await handle.send(CONFIRM)).handled, false)
-  assert.doesNotMatch(logged.join(), /has ignored/)
 })
 
 test('the list is checked', () => {

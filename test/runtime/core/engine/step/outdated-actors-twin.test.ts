@@ -116,9 +116,12 @@ async function start(
 }
 
 async function play(site: Deploys, ...moves: readonly (string | number)[]): Promise<void> {
+  // An early event that is refused counts as one that the twin ignores.
+  const unlessEarly = (error: Error) => assert.equal(error.name, 'UnexpectedEvent', error)
   await site.runtime.advance(0)
   for (const move of moves) {
-    if (typeof move === 'string') await site.actor('k').send({ type: move }, { id: site.id })
+    if (typeof move === 'string')
+      await site.actor('k').send({ type: move }, { id: site.id }).catch(unlessEarly)
     await site.runtime.advance(Number(move) || 0)
   }
 }

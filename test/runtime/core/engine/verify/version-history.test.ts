@@ -206,6 +206,7 @@ test('an actor that has ended before an edit answers an ask with the selector of
       }),
       version,
       previous,
+      unhandled: 'record',
       selectors: { summary: ({ value, context }) => `${value} with ${context.paid}, says ${version}` },
     })
   const asker = defineWorkflow({

@@ -302,7 +302,7 @@ test('a queue waits during a pause', async t => {
 
 test("with onBug: 'wait', only a bug on an event without a waiting sender suspends a store", async t => {
   const errors = new Map<number, Error>([
-    [0, new RangeError('invalid')],
+    [0, new Error('invalid')],
     [2, new TypeError('a bug')],
   ])
   const SALE = ({ all }: { all: number[] }, { n }: { n: number }) => {

@@ -23,7 +23,8 @@ function noting(charge: AnyActorLogic, ends: string[], { notes = 4, waits = fals
       closed: {},
     },
   })
-  const order = defineMachine({ machine, version: '1' })
+  // The notes that this machine ignores show how long an outage has lasted.
+  const order = defineMachine({ machine, version: '1', unhandled: 'ignore' })
   return {
     actors: [order],
     logger,

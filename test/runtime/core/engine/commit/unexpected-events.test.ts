@@ -1,0 +1,258 @@
+/** Events that a machine without options does not take in its present state. */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { assign, forwardTo, sendParent, setup } from 'xstate'
+import type { Limits } from '#actors/limits/limits.js'
+import { activity, defineMachine } from '#runtime/index.js'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import {
+  assertReplays,
+  deadLetters,
+  engineFixture,
+  listeningLogger,
+  sendUnawaited,
+} from '#test/support/engine-fixture.js'
+
+/** A booking whose deposit is being retried, or with `isDown: false` takes its first attempt until `world.answer`. */
+async function charging(
+  t: TestContext,
+  { isDown = true, options = {}, limits = {} as Partial<Limits>, format = 13 } = {},
+) {
+  const world = { isDown, answer() {} }
+  const answered = new Promise<void>(resolve => (world.answer = resolve))
+  const pay = activity(async () => {
+    if (world.isDown) throw new Error('down')
+    if (!isDown) await answered
+  })
+  const machine = setup({ actors: { pay } }).createMachine({
+    id: 'booking',
+    context: { notes: [] as number[] },
+    initial: 'charging',
+    states: {
+      charging: { invoke: { src: 'pay', onDone: 'open' }, on: { PING: {} } },
+      open: {
+        on: {
+          NOTE: {
+            guard: ({ event }) => event.n !== -1,
+            actions: assign({ notes: ({ context, event }) => [...context.notes, event.n] }),
+          },
+          PING: { actions: () => {} },
+          EXTRA: 'chargingExtra',
+          CANCEL: 'closed',
+          FREEZE: 'frozen',
+        },
+      },
+      chargingExtra: { invoke: { src: 'pay', onDone: 'open' } },
+      frozen: { on: { THAW: 'open', PING: {}, EXTRA: { guard: () => false } } },
+      closed: { type: 'final' },
+    },
+  })
+  const booking = defineMachine({ machine, version: '1', cancelEvent: { type: 'CANCEL' }, ...options })
+  const rt = new VirtualTimeRuntime({
+    actors: [booking],
+    limits,
+    logger: listeningLogger(),
+    format: () => format,
+  })
+  t.after(() => rt[Symbol.asyncDispose]())
+  const handle = rt.actor(booking, 'b')
+  await handle.start()
+  if (isDown) await rt.advance('1m')
+  return {
+    rt,
+    world,
+    handle,
+    async recover() {
+      world.isDown = false
+      world.answer()
+      await rt.advance('2h')
+      assertReplays(rt)
+      return (await handle.getSnapshot())!
+    },
+    publish: (type: string, n?: number) => sendUnawaited(rt.engine, 'booking/b', { type, n }),
+    letters: () =>
+      deadLetters(rt).map(({ command, error }) => `${Object(command).event?.type} ${error.name}`),
+  }
+}
+
+test('a late machine defers early events in their order, through a crash', async t => {
+  const { rt, handle, publish, recover, letters } = await charging(t)
+  assert.equal((await handle.send({ type: 'NOTE', n: 1 })).held, true)
+  await publish('NOTE', 2)
+  await handle.send({ type: 'NOTE', n: 3 }, { delayMs: '1s' })
+  await rt.advance('1m')
+  await rt.crash()
+  assert.equal((await handle.cancel('at last')).held, true)
+  const { value, context } = await recover()
+  assert.deepEqual([value, context.notes, letters()], ['closed', [1, 2, 3], []])
+})
+
+test('a machine that is on time refuses them, and the letter waits until it can be applied', async t => {
+  const { rt, handle, publish, recover, letters } = await charging(t, { isDown: false })
+  await assert.rejects(handle.send({ type: 'NOTE', n: 1 }, { id: 'first' }), {
+    code: 'NotHandled',
+    message: /is busy in state "charging".*the empty transition 'NOTE': \{\}/,
+  })
+  await publish('NOTE', 2)
+  const [{ id }] = deadLetters(rt) as [ReturnType<typeof deadLetters>[0]]
+  await assert.rejects(rt.deadLetters.retry(id), { code: 'NotHandled' })
+  assert.deepEqual(letters(), ['NOTE UnexpectedEvent'])
+  await recover()
+  await handle.send({ type: 'NOTE', n: 1 }, { id: 'first' })
+  await rt.deadLetters.retry(id)
+  assert.deepEqual([(await recover()).context.notes, letters()], [[1, 2], []])
+})
+
+test('an event from a backlog is deferred although no call is retried, and so is the one behind it', async t => {
+  const { rt, handle, recover } = await charging(t, { isDown: false })
+  const command = {
+    kind: 'message',
+    commandId: 'old',
+    target: 'booking/b',
+    event: { type: 'NOTE', n: 1 },
+  } as const
+  const stored = { command, bytes: 1, wantsNoReply: true, storedAt: rt.clock.now() - 1 }
+  await new Promise(respond => rt.engine.shard.inbox.offer({ ...stored, respond }))
+  await handle.send({ type: 'NOTE', n: 2 })
+  assert.deepEqual((await recover()).context.notes, [1, 2])
+})
+
+test('an event that the state before the work takes is refused, even by a late machine', async t => {
+  const { rt, world, handle, recover } = await charging(t)
+  await recover()
+  world.isDown = true
+  await handle.send({ type: 'EXTRA' })
+  await rt.advance('1m')
+  await assert.rejects(handle.send({ type: 'EXTRA' }), { code: 'NotHandled' })
+})
+
+test('a deferred event without an effect becomes a dead letter, unless an empty transition takes it', async t => {
+  const { rt, handle, recover, letters } = await charging(t, { options: { defer: ['CANCEL'] } })
+  await handle.send({ type: 'NOTE', n: -1 })
+  await handle.send({ type: 'FREEZE' })
+  await handle.send({ type: 'CANCEL' })
+  await handle.cancel('too late')
+  assert.equal((await recover()).value, 'frozen')
+  assert.deepEqual(letters(), ['NOTE PerdureError', 'CANCEL PerdureError', 'undefined PerdureError'])
+  await assert.rejects(rt.deadLetters.retry(deadLetters(rt)[1]!.id), /had deferred 'CANCEL'/)
+})
+
+test('an event for another state becomes a dead letter, unless the machine or a client knows of it', async t => {
+  const { rt, handle, publish, recover, letters } = await charging(t)
+  await recover()
+  await handle.send({ type: 'FREEZE' })
+  assert.equal((await handle.send({ type: 'NOTE', n: 1 })).handled, false)
+  await handle.send({ type: 'NOTE', n: 2 }, { delayMs: '1s' })
+  for (const type of ['PING', 'EXTRA', 'UNKNOWN', 'NOTE']) await publish(type, 3)
+  await rt.advance('1m')
+  assert.deepEqual(letters(), ['NOTE UnexpectedEvent'])
+})
+
+test("with unhandled: 'ignore', an early event is ignored", async t => {
+  const { handle, publish, recover, letters } = await charging(t, { options: { unhandled: 'ignore' } })
+  assert.equal((await handle.send({ type: 'NOTE', n: 1 })).handled, false)
+  await publish('NOTE', 2)
+  assert.deepEqual([(await recover()).context.notes, letters()], [[], []])
+})
+
+test('at format 12 nothing is deferred or refused, and an event for which nobody waits is a dead letter', async t => {
+  const { handle, publish, recover, letters } = await charging(t, { format: 12 })
+  assert.equal((await handle.send({ type: 'NOTE', n: 1 })).handled, false)
+  await publish('NOTE', 2)
+  assert.deepEqual([(await recover()).context.notes, letters()], [[], ['NOTE UnexpectedEvent']])
+})
+
+test("beyond the machine's room, a stream's early events are queued, and a client is refused", async t => {
+  const { handle, publish, recover, letters } = await charging(t, { limits: { heldCommandsMax: 2 } })
+  for (const n of [1, 2]) await publish('NOTE', n)
+  await assert.rejects(handle.send({ type: 'NOTE', n: 0 }), { code: 'Overloaded' })
+  for (const n of [3, 4, 5]) await publish('NOTE', n)
+  assert.deepEqual([(await recover()).context.notes, letters()], [[1, 2, 3, 4, 5], []])
+})
+
+test('heartbeats get only their share of the letters, and the rest is counted in one problem', async t => {
+  const { rt, handle, publish, recover, letters } = await charging(t, { limits: { unexpectedLettersMax: 8 } })
+  await recover()
+  await handle.send({ type: 'FREEZE' })
+  const beat = async (count: number) => {
+    for (let n = 0; n < count; n++) await publish('NOTE', n)
+    await rt.advance('1m')
+  }
+  await beat(10)
+  await rt.crash()
+  await beat(5)
+  await publish('CANCEL')
+  const notes = (count: number) => Array(count).fill('NOTE UnexpectedEvent')
+  assert.deepEqual(letters(), [...notes(4), 'NOTE TooManyUnexpectedEvents', 'CANCEL UnexpectedEvent'])
+  const { problems } = await rt.engine.api.problems({})
+  const counting = problems.filter(({ name }) => name === 'TooManyUnexpectedEvents')
+  assert.deepEqual(
+    counting.map(({ example }) => example.error?.message.split(' ')[0]),
+    ['11'],
+  )
+
+  for (const { id } of deadLetters(rt)) await rt.deadLetters.drop(id)
+  await beat(4)
+  assert.deepEqual(letters(), notes(4))
+})
+
+test('an erasure also removes an event that is only counted so far', async t => {
+  const { rt, handle, publish, recover, letters } = await charging(t, { limits: { unexpectedLettersMax: 1 } })
+  await recover()
+  await handle.send({ type: 'FREEZE' })
+  for (const n of [1, 2, 3]) await publish('NOTE', n)
+  await handle.erase()
+  await rt.advance('1m')
+  assert.deepEqual(letters(), [])
+})
+
+test('a retried letter takes effect at the time of the retry', async t => {
+  const { rt, handle, recover } = await charging(t)
+  await recover()
+  await handle.send({ type: 'FREEZE' })
+  const sent = { kind: 'message', commandId: 'sent', sender: 'other/o', target: 'booking/b' } as const
+  rt.engine.shard.host.submit({ ...sent, at: rt.clock.now(), event: { type: 'NOTE', n: 1 } })
+  await rt.advance('1h')
+  await handle.send({ type: 'THAW' })
+  await rt.advance('1d')
+  await rt.deadLetters.retry(deadLetters(rt)[0]!.id)
+  assert.equal(rt.engine.shard.journal.read('booking/b')?.record.at, rt.clock.now())
+})
+
+test("a parent is late if its child is, and a child's own events make no letters", async () => {
+  let isDown = true
+  const pay = activity(async () => {
+    if (isDown) throw new Error('down')
+  })
+  const payment = setup({ actors: { pay } }).createMachine({
+    initial: 'authorizing',
+    entry: sendParent({ type: 'RETURNED' }),
+    states: {
+      authorizing: { invoke: { src: 'pay', onDone: 'challenge' } },
+      challenge: { on: { VERIFIED: 'paid' } },
+      paid: { type: 'final' },
+    },
+  })
+  const machine = setup({ actors: { payment } }).createMachine({
+    id: 'checkout',
+    initial: 'paying',
+    states: {
+      paying: {
+        invoke: { id: 'payment', src: 'payment', onDone: 'paid' },
+        on: { VERIFIED: { actions: forwardTo('payment') } },
+      },
+      paid: { on: { SHIPPED: 'shipped' } },
+      shipped: { on: { RETURNED: 'paid' } },
+    },
+  })
+  const checkout = defineMachine({ machine, version: '1' })
+  await using rt = await engineFixture([checkout])
+  const handle = rt.actor(checkout, 'c')
+  await handle.start()
+  await rt.advance('1m')
+  for (const type of ['VERIFIED', 'SHIPPED']) await handle.send({ type })
+  isDown = false
+  await rt.advance('1h')
+  assert.deepEqual([(await handle.getSnapshot())?.value, deadLetters(rt)], ['shipped', []])
+  assertReplays(rt)
+})
