@@ -23,7 +23,6 @@ const campaign = defineWorkflow({
       type: 'copywriter',
       version: '1',
       model,
-      maxRetries: Infinity,
       instructions: 'You are the copywriter. Answer with the slogan alone.',
     }),
   },

@@ -18,7 +18,6 @@ const article = defineWorkflow({
       type: 'summarizer',
       version: '1',
       model,
-      maxRetries: Infinity,
       instructions: 'You are the summarizer. Write one sentence.',
     }),
   },
@@ -30,7 +29,6 @@ const reviewer = defineAgent({
   type: 'reviewer',
   version: '1',
   model,
-  maxRetries: Infinity,
   instructions: 'You are the reviewer. Correct this summary.',
 })
 const digest = defineStore({

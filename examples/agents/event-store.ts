@@ -16,7 +16,6 @@ const session = defineWorkflow({
       type: 'travel',
       version: '1',
       model,
-      maxRetries: Infinity,
       instructions: 'You are the travel agent. Plan a trip in one line.',
     }),
   },

@@ -13,7 +13,6 @@ const desk = (type: string) =>
     type,
     version: '1',
     model,
-    maxRetries: Infinity,
     instructions: `You are the ${type} desk. Help the customer.`,
   })
 
@@ -25,7 +24,6 @@ const ticket = defineWorkflow({
       type: 'router',
       version: '1',
       model,
-      maxRetries: Infinity,
       instructions: 'You are the router. Choose the desk for this request.',
       output: Output.object({ schema: z.object({ desk: z.enum(['billing', 'technical']) }) }),
     }),

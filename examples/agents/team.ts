@@ -11,7 +11,6 @@ const member = (type: string, task: string) =>
     type,
     version: '1',
     model,
-    maxRetries: Infinity,
     instructions: `You are the ${type}. ${task}`,
   })
 

@@ -24,7 +24,6 @@ const trade = defineWorkflow({
       type: 'risk',
       version: '1',
       model,
-      maxRetries: Infinity,
       instructions: 'You are the risk manager. Rate the risk of this purchase from 0 to 1.',
       output: Output.object({ schema: z.object({ risk: z.number().min(0).max(1) }) }),
     }),

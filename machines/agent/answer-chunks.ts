@@ -11,7 +11,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { getToolName, isDataUIPart, isToolUIPart, type UIMessage, type UIMessageChunk } from 'ai'
 import type { Block, LiveTextEvent, LiveToolEvent, SentBlock } from './live-text.js'
 import { asJson, type Part, piecesOf, recordOf, type StoredToolPart, type ToolPart } from './messages.js'
-import { mayBeMisnamed, type PrivacyOptions, publicBlock } from './private-view.js'
+import { mayBeMisnamed, type Privacy, publicBlock } from './private-view.js'
 import { isHiddenWhileLive, isSource } from './provider-content.js'
 import type { OpenCall } from './state.js'
 
@@ -30,7 +30,7 @@ export class AnswerChunks {
   /** Calls that the page was asked to run for the first time. */
   readonly delivered: string[] = []
   readonly #id: string
-  readonly #privacy: PrivacyOptions
+  readonly #privacy: Privacy
   /** What was sent of the next step; undefined before its `start-step`. */
   #sent: Block[] | undefined
   /** The blocks of the newest attempt, with the indexes of those that are known to begin with what was sent. */
@@ -50,7 +50,7 @@ export class AnswerChunks {
   /** The chunks that were received from each tool, by attempt and number. */
   readonly #received = new Map<string, Set<string>>()
 
-  constructor(id: string, privacy: PrivacyOptions = {}) {
+  constructor(id: string, privacy: Privacy) {
     this.#id = id
     this.#privacy = privacy
   }
@@ -159,7 +159,7 @@ export class AnswerChunks {
     const parts = stored.filter(part => part.type !== 'step-start' && !isDataUIPart(part))
     // A part with an index continues a block that was sent live. If the blocks do not match the parts, the step is
     // reset and sent whole.
-    const live = this.#privacy.privateTools?.length ? parts.filter(part => !isSource(part)) : parts
+    const live = this.#privacy.privateTools ? parts.filter(part => !isSource(part)) : parts
     const indexes = matchBlocks(this.#sent ?? [], live)
     const chunks = this.#open(indexes === undefined)
     for (const part of parts) {

@@ -45,6 +45,9 @@ interface Target<Event> {
   ): Promise<{ readonly handled: boolean; readonly snapshot: { readonly value: unknown } }>
 }
 
+/** The actor remembers the id of the event that it has not accepted, so a later call needs a new id. */
+export class EventNotAcceptedError extends Error {}
+
 /** The key of the method by which `offeredTools` asks an event tool whether its actor can take the event now. */
 const isOffered = Symbol('isOffered')
 const NO_FIELDS = jsonSchema<object>(
@@ -83,7 +86,9 @@ export function eventTools<Event extends { type: string }>(
             options,
           )
           if (!handled)
-            throw new Error(`${type} was not accepted in the state ${JSON.stringify(snapshot.value)}`)
+            throw new EventNotAcceptedError(
+              `${type} was not accepted in the state ${JSON.stringify(snapshot.value)}`,
+            )
           return { state: snapshot.value }
         },
         async [isOffered](key: string) {

@@ -29,6 +29,7 @@ import { ToolProgress } from './live-text.js'
 import { asJson, toolPart } from './messages.js'
 import { ModelCallError } from './model-error.js'
 import { modelMessages } from './model-messages.js'
+import { Retries } from './model-policy.js'
 import type { Settings } from './settings.js'
 import { addUsage, noUsage } from './state.js'
 import { recordStep } from './step-parts.js'
@@ -300,6 +301,7 @@ export interface ModelResponse {
 }
 
 export async function callModel(settings: Settings, call: ActivityCall): Promise<ModelResponse> {
+  const retries = new Retries(call)
   try {
     const { messages } = call.input as { messages: ModelMessage[] }
     const model = withOwnIds(settings.model, call.idempotencyKey, new Map())
@@ -327,7 +329,10 @@ export async function callModel(settings: Settings, call: ActivityCall): Promise
       ...(calls.length + results.length === 0 && { output }),
     }
   } catch (error) {
-    if (!NoObjectGeneratedError.isInstance(error)) throw new ModelCallError(error)
+    if (!NoObjectGeneratedError.isInstance(error)) {
+      const failure = new ModelCallError(error)
+      throw retries.allowAnother(settings, error) ? failure : failure.asFinal()
+    }
     const empty = { text: '', messages: [], calls: [], refused: [] }
     return {
       ...empty,

@@ -1,17 +1,27 @@
 /** How often and how long a model call is attempted, in an agent and in `modelActivity`. */
 import { getStepTimeoutMs } from 'ai'
-import type { ActivitySource } from '#actors/model/logic.js'
+import type { Address } from '#actors/model/address.js'
+import type { ActivityCall, ActivitySource } from '#actors/model/logic.js'
 import type { ActivityOptions } from '../invoke/activity-policy.js'
-import { DEFAULT_RETRIES, isOutage, REJECTED } from './model-error.js'
+import { isWorkflowState, readWorkflowState } from '../workflow/stored-workflow.js'
+import { callerOf } from './call-ids.js'
+import { isOutage, REJECTED } from './model-error.js'
 import type { Settings } from './settings.js'
 import { ATTEMPT_MS } from './tool-call.js'
 
 /** A call fails after this many answers that do not fit the setting `output`. */
 export const INVALID_OUTPUTS_MAX = 3
 
+/**
+ * Without `maxRetries`, this limits the retries of a call for which a person waits. A call that waits through an outage
+ * has this limit for all its other failures, since those may be billed.
+ */
+const DEFAULT_RETRIES = 9
+
+/** Fingerprints contain these options, so they must stay the same. `withModelRules` completes them. */
 export function modelOptions({
   model,
-  maxRetries,
+  maxRetries = DEFAULT_RETRIES,
   timeout,
   modelCallConcurrency: concurrency,
 }: Settings): ActivityOptions {
@@ -23,15 +33,51 @@ export function modelOptions({
   }
 }
 
-/** Adds the rules for timeouts that the options of an activity cannot express. */
-export function withTimeoutRules(source: ActivitySource, { maxRetries }: Settings): ActivitySource {
+/** Adds the rules that the options of an activity cannot express. `Retries` then decides which attempt is the last. */
+export function withModelRules(
+  source: ActivitySource,
+  { maxRetries = Number.POSITIVE_INFINITY }: Settings,
+): ActivitySource {
   const timeoutAdvice = "if the model needs more time, raise 'timeout.stepMs'"
-  // With `maxRetries: Infinity`, timeouts are still not retried without end, since they may be billed.
-  const limit = Number.isFinite(maxRetries) ? {} : { timeoutRetriesMax: DEFAULT_RETRIES }
-  return { ...source, policy: { ...source.policy, timeoutAdvice, ...limit } }
+  const isTimeoutFinal = (attempt: number, lastHeartbeat: unknown) =>
+    attempt - outagesIn(lastHeartbeat) > DEFAULT_RETRIES
+  const unlimited = Number.isFinite(maxRetries) ? {} : { attempts: Number.POSITIVE_INFINITY, isTimeoutFinal }
+  return { ...source, policy: { ...source.policy, timeoutAdvice, ...unlimited } }
 }
 
-/** Whether a failure is final despite `maxRetries: Infinity`, since further attempts may be billed. */
-export function isPastBilledRetries({ maxRetries }: Settings, attempt: number, thrown: unknown): boolean {
-  return !Number.isFinite(maxRetries) && attempt > DEFAULT_RETRIES && !isOutage(thrown)
+/** Decides whether the failure of one attempt is final. Create it before the activity's first `await`. */
+export class Retries {
+  /** How many attempts have met an outage that does not count toward a limit. Heartbeats pass this number on. */
+  outages: number
+  readonly #attempt: number
+  readonly #defaultMax: number
+
+  constructor(call: ActivityCall) {
+    this.outages = outagesIn(call.lastHeartbeat)
+    this.#attempt = call.attempt
+    this.#defaultMax = isForConversation(call, call.actor.id) ? DEFAULT_RETRIES : Number.POSITIVE_INFINITY
+  }
+
+  /** Counts a failure that may pass. Returns whether another attempt may follow. */
+  allowAnother({ maxRetries = this.#defaultMax }: Settings, thrown: unknown): boolean {
+    if (Number.isFinite(maxRetries)) return this.#attempt <= maxRetries
+    if (!isOutage(thrown)) return this.#attempt - this.outages <= DEFAULT_RETRIES
+    this.outages++
+    return true
+  }
+}
+
+function outagesIn(lastHeartbeat: unknown): number {
+  return Object(lastHeartbeat).outages ?? 0
+}
+
+/** Whether this actor is a conversation, or works on a tool call of one. */
+function isForConversation(call: ActivityCall, actor: Address): boolean {
+  const state = call.storedState?.(actor)
+  if (state !== undefined && isWorkflowState(state)) {
+    const { isConversation } = Object(readWorkflowState(state).data.context)
+    if (isConversation === true) return true
+  }
+  const caller = state && callerOf(actor)
+  return caller !== undefined && isForConversation(call, caller.agent)
 }

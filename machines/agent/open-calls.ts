@@ -20,6 +20,7 @@ import { FORMAT_OF, tryRecordFormat } from '#actors/model/formats.js'
 import type { Effect, StepContext } from '#actors/model/logic.js'
 import { defined } from '#actors/util/defined.js'
 import { required } from '#actors/util/invariant.js'
+import { noteFailedCall, takeKeyOfFailedCall } from './failed-calls.js'
 import { largestFileBytes } from './files.js'
 import { contentProblem, editsInput } from './inputs.js'
 import {
@@ -76,8 +77,10 @@ export class OpenCalls {
   readonly #rules: Rules
   readonly #data: AgentData
   readonly #effects: Effect[]
+  readonly #context: StepContext
 
-  constructor(rules: Rules, data: AgentData, effects: Effect[]) {
+  constructor(rules: Rules, data: AgentData, effects: Effect[], context: StepContext) {
+    this.#context = context
     this.#rules = rules
     this.#data = data
     this.#effects = effects
@@ -102,14 +105,16 @@ export class OpenCalls {
     )
   }
 
-  startReady(context: StepContext): void {
+  startReady(): void {
+    const context = this.#context
     const { toolCallConcurrency = Number.POSITIVE_INFINITY, subAgents } = {
       ...this.#rules,
       ...answerOf(this.#data).prepared,
     }
     const free = toolCallConcurrency - this.open.filter(call => call.state === 'running').length
     const ready = this.open.filter(call => call.state === 'ready' && call.runner !== 'event')
-    for (const { toolCallId, toolName, runner, unchecked, replay } of ready.slice(0, Math.max(0, free))) {
+    for (const call of ready.slice(0, Math.max(0, free))) {
+      const { toolCallId, toolName, runner, unchecked, replay, isRestored } = call
       // The tool's schema may have changed while the call waited for approval. The activity of an `execute` tool checks
       // that itself, but an actor needs the activity `check` first. `tryRecordFormat` records its use, so keep it last.
       if (
@@ -124,9 +129,15 @@ export class OpenCalls {
       const { input } = this.#partOf(toolCallId)
       const runsOnce = replay === 'never' && tryRecordFormat(context, FORMAT_OF.onceTools)
       const source = { id: toolCallId, src: TOOL_SOURCE + toolName + (runsOnce ? ONCE_SUFFIX : '') }
+      const mayRepeat = runner === 'execute' && !isRestored
+      const key = mayRepeat ? takeKeyOfFailedCall(this.#data, { toolName, input }) : undefined
       this.#effects.push(
         runner === 'execute'
-          ? { type: 'invoke', ...source, input: { toolCallId, toolName, input, ...this.mark } }
+          ? {
+              type: 'invoke',
+              ...source,
+              input: { toolCallId, toolName, input, ...this.mark, ...defined({ key }) },
+            }
           : {
               type: 'spawn',
               ...source,
@@ -138,6 +149,7 @@ export class OpenCalls {
         state: 'running',
         ...(runner === 'execute' && this.mark),
         ...(runsOnce && { runsOnce }),
+        ...defined({ key }),
       })
     }
   }
@@ -274,16 +286,26 @@ export class OpenCalls {
     const call = this.#find(toolCallId)
     if (call?.edit !== undefined) return this.#endEdit(call, { problem: message })
     // The data parts that a tool wrote before it failed come in the error's `details`.
-    const { parts } = Object(details)
+    const { parts, key } = Object(details)
     if (name === 'ToolFailed' && call?.runner === 'execute' && Array.isArray(parts)) this.#addData(parts)
     // `ToolFailed` is the tool's own error. Any other failure is an interruption or a timeout.
     const isOutcomeUnknown = call?.runsOnce === true && name !== 'ToolFailed'
-    this.fail(toolCallId, isOutcomeUnknown ? `${MAY_HAVE_RUN}. The cause: ${message}` : message)
+    this.fail(toolCallId, isOutcomeUnknown ? `${MAY_HAVE_RUN}. The cause: ${message}` : message, key)
   }
 
-  fail(toolCallId: string, message: string): void {
-    if (this.#find(toolCallId) !== undefined)
-      this.#close({ toolCallId, state: 'output-error', errorText: cut(message) })
+  /** @param key the key that the activity has reported, or null if the call has certainly had no effect */
+  fail(toolCallId: string, message: string, key?: string | null): void {
+    const call = this.#find(toolCallId)
+    if (call === undefined) return
+    if (call.runner === 'execute' && call.state === 'running' && key !== null) this.#passKeyOn(call, key)
+    this.#close({ toolCallId, state: 'output-error', errorText: cut(message) })
+  }
+
+  #passKeyOn({ toolCallId, toolName, key = toolCallId, isRestored }: OpenCall, reportedKey?: string): void {
+    // Only the activity knows the key of a call that a reset or a fork has reopened.
+    const usedKey = isRestored ? reportedKey : key
+    if (usedKey === undefined || !tryRecordFormat(this.#context, FORMAT_OF.repeatedToolCalls)) return
+    noteFailedCall(this.#data, { toolName, input: this.#partOf(toolCallId).input }, usedKey)
   }
 
   denyUnapproved(reason: string, calls = this.open): void {

@@ -2,7 +2,7 @@
  * The settings of one answer: those of the agent, as `prepareCall` changes them. Models and functions cannot be stored, so the
  * result is kept in memory, and `prepareCall` runs again in a process that does not have it.
  *
- * `prepareCall` can lower `maxRetries`, but cannot raise it.
+ * `prepareCall` cannot raise a `maxRetries` that the agent's settings have.
  */
 import { asSchema, InvalidArgumentError, type ModelMessage } from 'ai'
 import { encode } from '#actors/codec/codec.js'

@@ -4,13 +4,13 @@
  */
 import type { Block } from './live-text.js'
 import { isProviderSummary, type Part, recordOf } from './messages.js'
-import { isPrivateName, type PrivacyOptions, UNNAMED_SEARCH } from './private-view.js'
+import { isPrivateName, type Privacy, UNNAMED_SEARCH } from './private-view.js'
 
 type Source = Extract<Part, { type: `source-${string}` }>
 
 /** A summary can repeat both the reasoning and the private calls. */
-function hidesSummaries({ sendReasoning = true, privateTools = [] }: PrivacyOptions): boolean {
-  return !sendReasoning || privateTools.length > 0
+function hidesSummaries({ sendReasoning, privateTools }: Privacy): boolean {
+  return !sendReasoning || privateTools !== undefined
 }
 
 export function isSource<Item extends { type: string }>(item: Item): item is Item & Source {
@@ -18,13 +18,13 @@ export function isSource<Item extends { type: string }>(item: Item): item is Ite
 }
 
 /** Whether a live block is kept from the browser. Only the recorded step shows whether the model cites a source. */
-export function isHiddenWhileLive({ isSummary, chunk }: Block, options: PrivacyOptions): boolean {
-  if (chunk !== undefined && isSource(chunk)) return Boolean(options.privateTools?.length)
+export function isHiddenWhileLive({ isSummary, chunk }: Block, options: Privacy): boolean {
+  if (chunk !== undefined && isSource(chunk)) return options.privateTools !== undefined
   return hidesSummaries(options) && (isSummary === true || isProviderSummary(Object(chunk)))
 }
 
 /** Returns the parts of one stored step without those that the browser must not get. */
-export function withoutPrivateProviderContent(step: readonly Part[], options: PrivacyOptions): Part[] {
+export function withoutPrivateProviderContent(step: readonly Part[], options: Privacy): Part[] {
   // A person's message is shown whole, whatever metadata its parts have.
   if (!hidesSummaries(options) || step[0]?.type !== 'step-start') return [...step]
   const results = recordOf(step)?.results ?? []

@@ -16,18 +16,26 @@ export async function isStopped({ stopWhen = DEFAULT_STOP }: Settings, steps: Sd
   return (await Promise.all([stopWhen].flat().map(isMet => isMet({ steps })))).some(Boolean)
 }
 
-/** Warns if the default of `stopWhen` has ended an answer, which then usually has no text. */
+/** Whether the default of `stopWhen` has ended an answer, and no condition of the agent's author is met. */
+export async function isAtDefaultLimit(settings: Settings, steps: SdkStep[]): Promise<boolean> {
+  // `prepareCall` gets the default, and may return it in a list with other conditions.
+  const conditions = [settings.stopWhen ?? DEFAULT_STOP].flat()
+  if (steps.length !== DEFAULT_STEPS_MAX || !conditions.includes(DEFAULT_STOP)) return false
+  const stopWhen = conditions.filter(condition => condition !== DEFAULT_STOP)
+  return !(await isStopped({ ...settings, stopWhen }, steps))
+}
+
+export const AT_DEFAULT_LIMIT = `an answer has ended at the default limit of ${DEFAULT_STEPS_MAX} steps: set stopWhen to allow more, as in isStepCount(50)`
+
+/** Warns of an answer that has ended at the default limit, and so usually has no text. */
 export async function warnOfDefaultLimit(
-  { stopWhen = DEFAULT_STOP, onWarning }: Settings,
+  { onWarning }: Settings,
   steps: readonly SdkStep[],
   log: ActivityCall['log'],
 ): Promise<void> {
-  // `prepareCall` gets the default, and may return it in a list with other conditions.
-  if (steps.length !== DEFAULT_STEPS_MAX || ![stopWhen].flat().includes(DEFAULT_STOP)) return
-  const message = `an answer has ended at the default limit of ${DEFAULT_STEPS_MAX} steps: set stopWhen to allow more, as in isStepCount(50)`
-  log.warn({}, message)
+  log.warn({}, AT_DEFAULT_LIMIT)
   const model = steps.at(-1)?.model
-  const warnings = [{ type: 'other', message }]
+  const warnings = [{ type: 'other', message: AT_DEFAULT_LIMIT }]
   await notify(onWarning, { provider: model?.provider, model: model?.modelId, warnings }, log)
 }
 

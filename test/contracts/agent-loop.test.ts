@@ -30,7 +30,7 @@ import fc from 'fast-check'
 import { z } from 'zod'
 import { type Answer, callsTools, modelAt, says, startModelServer } from '#examples/agents/model-server.js'
 import { type AgentContext, chatMessages, chatResponse, defineAgent } from '#machines/agent/index.js'
-import { agentFixture } from '#test/support/agent-fixture.js'
+import { agentFixture, SHOW_ALL } from '#test/support/agent-fixture.js'
 import { ChatPage } from '#test/support/chat-page.js'
 import { isFull, isSoak } from '#test/support/effort.js'
 import { FORMATS, type Format, type Item } from '#test/support/provider-formats.js'
@@ -483,6 +483,7 @@ async function compare(conversation: Conversation, provider: keyof typeof FORMAT
   const streams: Promise<string>[] = []
   const page = new ChatPage(async request => {
     const response = await chatResponse(fixture.actor, request, {
+      ...SHOW_ALL,
       mayApprove: true,
       options,
       ...errorOptions(conversation),

@@ -309,7 +309,11 @@ for (const open of [embedded, cluster])
       const chat = runtime.actor(clerk, 'c')
       const toolCallId = (await chat.waitFor('#waiting')).context.waiting[0]?.toolCallId ?? assert.fail()
       const page = (init?: RequestInit) =>
-        chatResponse(chat, new Request('http://localhost/?messages', init), { mayApprove: true, by: 'kim' })
+        chatResponse(chat, new Request('http://localhost/?messages', init), {
+          privateTools: [],
+          mayApprove: true,
+          by: 'kim',
+        })
       const answer = Object(await (await page()).json()).at(-1)
       answer.parts.at(-1).approval = { approved: true, reason: 'saw the photo' }
       await (await page({ method: 'POST', body: JSON.stringify({ messages: [answer] }) })).text()

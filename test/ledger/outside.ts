@@ -48,6 +48,8 @@ export class Outside {
   /** Attempts that ran at once, although they share one slot. */
   readonly overlaps: string[] = []
   readonly calls: Call[] = []
+  /** The idempotency keys under which vouchers were paid, by the key of their actor. */
+  readonly voucherKeys = new Map<string, Set<string>>()
   /** Each run of a refund that has no idempotency key, with the key of its actor. */
   readonly unkeyedRefunds: { readonly key: string; respond(result: string): void }[] = []
   readonly bank = new Bank()

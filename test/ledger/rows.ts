@@ -36,6 +36,7 @@ import { prunedAcrossEditRow } from './pruned-histories.js'
 import { overflow, QUEUE_FATES } from './queued-events.js'
 import { chargeCard } from './redaction.js'
 import { repeatAfterErasureRow } from './removed-ids.js'
+import { repeatedToolCallRow } from './repeated-tool-calls.js'
 import { rescheduledTimerRow } from './rescheduled-timers.js'
 import { sagaRows } from './saga-trouble.js'
 import { type Actor, idOf, type Request, type Scene } from './scene.js'
@@ -707,6 +708,7 @@ const table = {
   prunedAcrossEdit: prunedAcrossEditRow(deploys.editedMachine.run, machine.crash.run),
   answers: answerRow(machine.crash.run),
   onceTool: onceToolRow(machine.crash.run),
+  repeatedToolCall: repeatedToolCallRow(machine.crash.run),
   staffedChat: staffedChatRow(machine.crash.run),
   payroll,
   debts,

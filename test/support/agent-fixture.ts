@@ -21,6 +21,9 @@ import { until } from './until.js'
 
 export type TestSettings = Omit<AgentSettings<ToolSet, OutputInterface>, 'type' | 'model'>
 
+/** The options of a page that may see and answer everything. */
+export const SHOW_ALL = { sendReasoning: true, privateTools: [] } as const
+
 /** On disposal, checks that a replay of every actor gives the stored state. */
 export async function agentFixture(
   script: Script,

@@ -18,7 +18,8 @@ export const staffReply = (id: string, text: string) =>
   ({ type: 'MESSAGE', mode: 'append', message: written(id, text, 'assistant') }) as const
 
 export function routeOf(chat: Parameters<typeof chatResponse>[0], options: ChatResponseOptions) {
-  const serve = (request: Request) => chatResponse(chat, request, options)
+  // As in a program in JavaScript, the options may lack a list of tools.
+  const serve = (request: Request) => chatResponse(chat, request, options as never)
   const stored = async () => (await (await serve(new Request(`${ROUTE}?messages`))).json()) as UIMessage[]
   return {
     serve,

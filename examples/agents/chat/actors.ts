@@ -8,8 +8,8 @@ import { z } from 'zod'
 export type Refund = (order: string, amount: number, key: string) => string
 
 export const ORDER_TOTAL = 80
-/** A customer may neither see nor answer these tools. */
-export const PRIVATE_TOOLS = ['checkRisk', 'refund', 'askSupervisor']
+/** A customer may neither see nor answer any other tool. */
+export const PUBLIC_TOOLS = ['findOrder']
 
 const order = z.object({ id: z.string() })
 

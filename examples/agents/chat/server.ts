@@ -14,7 +14,7 @@ import { streamSSE } from 'hono/streaming'
 import { createRuntime } from 'perdure'
 import { chatResponse } from 'perdure/agents'
 import { setup } from '../setup.js'
-import { defineSupport, handover, PRIVATE_TOOLS, type Stamp } from './actors.js'
+import { defineSupport, handover, PUBLIC_TOOLS, type Stamp } from './actors.js'
 import { staffRoutes } from './staff-routes.js'
 import { refundsIn, scripted } from './stand-ins.js'
 
@@ -40,8 +40,7 @@ app.all('/api/chat/:id/*', async ({ req }) => {
   const isWithStaff = (await runtime.actor(handover, id).getSnapshot())?.context.isWithStaff
   return chatResponse(runtime.actor(support, id), req.raw, {
     mode: isWithStaff ? 'append' : 'steer',
-    sendReasoning: false,
-    privateTools: PRIVATE_TOOLS,
+    publicTools: PUBLIC_TOOLS,
     endAtPrivateCalls: true,
     metadata: { at: Date.now(), isForStaff: isWithStaff === true } satisfies Stamp,
     onError: ({ code, name }) => `The assistant could not answer (${code ?? name}).`,

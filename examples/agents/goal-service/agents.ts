@@ -40,7 +40,6 @@ export function goalAgents(model: LanguageModel, searchManual: Search): GoalAgen
       type,
       version: '1',
       model,
-      maxRetries: Infinity,
       tools,
       instructions: `You are the ${type} agent. ${task}`,
       tokenBudget: 200_000,

@@ -33,7 +33,14 @@ const setupOf = (model: LanguageModel, shop: Shop) =>
   setup({
     types: { context: {} as Context, events: {} as Event, emitted: {} as Emitted },
     actors: {
-      think: modelActivity({ model, instructions: INSTRUCTIONS, tools }),
+      // A customer waits for the answer, and must be able to go on after a message that a filter has refused.
+      think: modelActivity({
+        model,
+        instructions: INSTRUCTIONS,
+        tools,
+        maxRetries: 9,
+        skipRefusedMessages: true,
+      }),
       findOrder: activity(({ actor, input }: ActivityArguments<string>) => shop.findOrder(actor.key, input), {
         retry: { attempts: 5 },
       }),

@@ -20,7 +20,7 @@ import {
   defineAgent,
 } from '#machines/agent/index.js'
 import { defineWorkflow } from '#runtime/index.js'
-import { agentFixture, StreamReader, type TestSettings } from '#test/support/agent-fixture.js'
+import { agentFixture, SHOW_ALL, StreamReader, type TestSettings } from '#test/support/agent-fixture.js'
 import { ChatPage } from '#test/support/chat-page.js'
 import { until } from '#test/support/until.js'
 
@@ -64,7 +64,7 @@ for (const where of ['an agent', 'a sub-agent'])
     )
     const { actor } = fixture
     const { toolCallId } = (await fixture.say('Go', '#waiting')).waiting[0]!
-    const reader = new StreamReader(chatStream(actor))
+    const reader = new StreamReader(chatStream(actor, SHOW_ALL))
     await until(() => reader.chunks.find(one => one.type === 'finish-step'))
     const approve = (amount: unknown) =>
       actor.send({ type: 'TOOL_APPROVAL', toolCallId, approved: true, input: { amount } })
@@ -92,7 +92,7 @@ test('a page edits an input only with mayEdit, and within what it may approve', 
   const { paid, settings } = refunds()
   await using fixture = await agentFixture([REFUND, says('Paid')], () => settings)
   let options: ChatResponseOptions = {}
-  const page = new ChatPage(request => chatResponse(fixture.actor, request, options))
+  const page = new ChatPage(request => chatResponse(fixture.actor, request, { ...SHOW_ALL, ...options }))
   await page.sendMessage({ text: 'Go' })
   await page.addToolApprovalResponse({ id: page.lastCall.approval!.id, approved: true })
   for (const [mayEdit, amount] of [
@@ -116,7 +116,7 @@ test('a page whose edit comes after another approval shows the input that was us
   const { paid, settings } = refunds()
   await using fixture = await agentFixture([REFUND, says('Paid')], () => settings)
   const page = new ChatPage(request =>
-    chatResponse(fixture.actor, request, { mayApprove: true, mayEdit: true }),
+    chatResponse(fixture.actor, request, { ...SHOW_ALL, mayApprove: true, mayEdit: true }),
   )
   await page.sendMessage({ text: 'Go' })
   const { toolCallId, approval } = page.lastCall
@@ -174,7 +174,7 @@ test('an approval that a page gave before a reset does not pay again', async () 
     () => settings,
   )
   const { actor } = fixture
-  const page = new ChatPage(request => chatResponse(actor, request, { mayApprove: true }))
+  const page = new ChatPage(request => chatResponse(actor, request, { ...SHOW_ALL, mayApprove: true }))
   await page.sendMessage({ text: 'Go' })
   const point = { toSeq: (await actor.getSnapshot())!.seq, reason: 'approved by mistake' }
   for (const payments of [[80], [80, 80]]) {
@@ -201,7 +201,7 @@ test('an output that a page gave before a reset does not answer the reopened cal
   )
   const { actor } = fixture
   const stored = async () => JSON.stringify(await chatMessages(actor))
-  const page = new ChatPage(request => chatResponse(actor, request))
+  const page = new ChatPage(request => chatResponse(actor, request, SHOW_ALL))
   await page.sendMessage({ text: 'Go' })
   const point = { toSeq: (await actor.getSnapshot())!.seq, reason: 'confirmed by mistake' }
   for (const output of ['Yes, once', 'Yes, twice']) {

@@ -14,7 +14,7 @@ import { z } from 'zod'
 import { type Answer, callsTools, hangs, type Script, says, status } from '#examples/agents/model-server.js'
 import { type ChatResponseOptions, chatMessages, chatResponse, toolScope } from '#machines/agent/index.js'
 import { asJson } from '#machines/agent/messages.js'
-import { agentFixture, haltAfter, type TestSettings } from '#test/support/agent-fixture.js'
+import { agentFixture, haltAfter, SHOW_ALL, type TestSettings } from '#test/support/agent-fixture.js'
 import { ChatPage, textOfMessages } from '#test/support/chat-page.js'
 import { until } from '#test/support/until.js'
 
@@ -27,7 +27,7 @@ const LOCATE = ['locate', { precise: true }] as const
 
 async function opened(script: Script, settings: TestSettings = {}, options: ChatResponseOptions = {}) {
   const fixture = await agentFixture(script, () => settings)
-  const serve = (request: Request) => chatResponse(fixture.actor, request, options)
+  const serve = (request: Request) => chatResponse(fixture.actor, request, { ...SHOW_ALL, ...options })
   const stored = async () => (await (await serve(new Request(`${URL}?messages`))).json()) as UIMessage[]
   return {
     ...fixture,
@@ -470,7 +470,10 @@ test("onError and messageMetadata decide what every route shows of a tool's erro
   }
   assert.equal(chat.sent().at(-1), 'Error: hunter2')
   for (const url of [URL, `${URL}?messages`])
-    assert.doesNotMatch(await (await chatResponse(chat.actor, new Request(url))).text(), /scripted|Tokens/)
+    assert.doesNotMatch(
+      await (await chatResponse(chat.actor, new Request(url), SHOW_ALL)).text(),
+      /scripted|Tokens/,
+    )
   const { model, provider } = Object(
     (await chatMessages(chat.actor, { messageMetadata: all => all }))[1]?.metadata,
   )

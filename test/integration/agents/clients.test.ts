@@ -5,7 +5,7 @@ import { modelAt, says, startModelServer } from '#examples/agents/model-server.j
 import { chatMessages, chatResponse, chatStream, defineAgent } from '#machines/agent/index.js'
 import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
 import { localFixture, remoteFixture } from '#test/contracts/client-fixtures.js'
-import { haltAfter, StreamReader } from '#test/support/agent-fixture.js'
+import { haltAfter, SHOW_ALL, StreamReader } from '#test/support/agent-fixture.js'
 import { ChatPage } from '#test/support/chat-page.js'
 import { clusterFixture } from '#test/support/cluster-fixture.js'
 import { until } from '#test/support/until.js'
@@ -36,9 +36,9 @@ for (const [where, open] of Object.entries(fixtures))
     const chat = fixture.client.actor(definition, 'c')
     await chat.ask({ type: 'MESSAGE', message: 'One' }, { until: 'idle' })
     await chat.send({ type: 'MESSAGE', message: 'Two' })
-    const early = new StreamReader(chatStream(chat))
+    const early = new StreamReader(chatStream(chat, SHOW_ALL))
     await early.shows('The first')
-    const late = new StreamReader(chatStream(chat))
+    const late = new StreamReader(chatStream(chat, SHOW_ALL))
     await late.shows('The first')
     await fixture.crash()
     await early.shows('A second')
@@ -59,7 +59,7 @@ for (const where of ['through the socket', 'in a cluster'] as const)
     const definition = defineAgent({ type: 'chat', version: '1', model: modelAt(server.url) })
     await using fixture = await fixtures[where]([definition])
     const chat = fixture.client.actor(definition, 'c')
-    const page = new ChatPage(request => chatResponse(chat, request))
+    const page = new ChatPage(request => chatResponse(chat, request, SHOW_ALL))
     const url = `data:image/png;base64,${Buffer.alloc(2 << 20, 'photo').toString('base64')}`
     await page.sendMessage({ text: 'What?', files: [{ type: 'file', mediaType: 'image/png', url }] })
     await page.regenerate()

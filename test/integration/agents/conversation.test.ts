@@ -6,7 +6,7 @@ import { z } from 'zod'
 import { type Answer, broken, callsTools, hangs, says, status } from '#examples/agents/model-server.js'
 import { chatMessages, chatStream } from '#machines/agent/index.js'
 import { textOf } from '#machines/agent/messages.js'
-import { agentFixture, haltAfter, StreamReader } from '#test/support/agent-fixture.js'
+import { agentFixture, haltAfter, SHOW_ALL, StreamReader } from '#test/support/agent-fixture.js'
 import { until } from '#test/support/until.js'
 
 const texts = (messages: readonly UIMessage[]) => messages.map(one => textOf(one.parts))
@@ -22,13 +22,13 @@ const withApproval =
 test('messages are answered in order and once, and a stream follows the newest', async () => {
   const halt = haltAfter(1)
   await using fixture = await agentFixture([says('First answer', halt), says('Second')])
-  assert.equal(await new StreamReader(chatStream(fixture.actor)).message, null)
+  assert.equal(await new StreamReader(chatStream(fixture.actor, SHOW_ALL)).message, null)
   await fixture.say(posted('1', 'One'), 'model')
-  const first = new StreamReader(chatStream(fixture.actor))
+  const first = new StreamReader(chatStream(fixture.actor, SHOW_ALL))
   await first.shows('First')
   for (const message of [posted('1', 'One'), posted('2', 'Two'), posted('2', 'Two')])
     await fixture.say(message, 'model')
-  const second = new StreamReader(chatStream(fixture.actor))
+  const second = new StreamReader(chatStream(fixture.actor, SHOW_ALL))
   halt.resume()
   const expected = [posted('1', 'One'), await first.message, posted('2', 'Two'), await second.message]
   assert.deepEqual(await chatMessages(fixture.actor), expected)
@@ -36,8 +36,11 @@ test('messages are answered in order and once, and a stream follows the newest',
     fixture.server.prompts[1]?.map(one => one.content),
     ['One', 'First answer', 'Two'],
   )
-  assert.equal(await new StreamReader(chatStream(fixture.actor)).message, null)
-  assert.deepEqual(await new StreamReader(chatStream(fixture.actor, { replay: true })).message, expected[3])
+  assert.equal(await new StreamReader(chatStream(fixture.actor, SHOW_ALL)).message, null)
+  assert.deepEqual(
+    await new StreamReader(chatStream(fixture.actor, { ...SHOW_ALL, replay: true })).message,
+    expected[3],
+  )
 })
 
 test('a posted message can neither approve a call nor give instructions', async () => {
@@ -85,7 +88,7 @@ test('STOP keeps the text so far, gives open calls a result, and the conversatio
     withApproval(),
   )
   await fixture.say('A story', 'model')
-  const reader = new StreamReader(chatStream(fixture.actor))
+  const reader = new StreamReader(chatStream(fixture.actor, SHOW_ALL))
   await reader.shows('Once upon')
   await fixture.actor.send({ type: 'STOP' })
   assert.deepEqual(await reader.message, (await chatMessages(fixture.actor))[1])
@@ -107,8 +110,8 @@ test('a reader that leaves does not stop the answer', async () => {
   await using fixture = await agentFixture([says('Still here', halt)])
   await fixture.say('Hi', 'model')
   const leaving = new AbortController()
-  const reader = new StreamReader(chatStream(fixture.actor, { signal: leaving.signal }))
-  for await (const chunk of chatStream(fixture.actor)) if (chunk.type === 'text-delta') break
+  const reader = new StreamReader(chatStream(fixture.actor, { ...SHOW_ALL, signal: leaving.signal }))
+  for await (const chunk of chatStream(fixture.actor, SHOW_ALL)) if (chunk.type === 'text-delta') break
   leaving.abort()
   await reader.message
   halt.resume()
@@ -122,7 +125,7 @@ test('broken streams are retried, and the tokens that they reported are counted'
     )
   await using fixture = await agentFixture([broken, failsLate, says('Whole')])
   await fixture.say('Hi', 'model')
-  const reader = new StreamReader(chatStream(fixture.actor))
+  const reader = new StreamReader(chatStream(fixture.actor, SHOW_ALL))
   await fixture.runtime.advance(60_000)
   assert.deepEqual(texts([(await reader.message)!]), ['Whole'])
   assert.equal((await fixture.actor.getSnapshot())?.context.usage.totalTokens, 115)
@@ -131,7 +134,7 @@ test('broken streams are retried, and the tokens that they reported are counted'
 test('resending a message retries its failed answer; a rejected file breaks no later answer', async () => {
   await using fixture = await agentFixture([status(401, {}, 'bad key sk-1'), says('Hello'), says('Sorry')])
   assert.match((await fixture.say(posted('1', 'Hi'))).error!.message, /bad key/)
-  const reader = new StreamReader(chatStream(fixture.actor, { replay: true }))
+  const reader = new StreamReader(chatStream(fixture.actor, { ...SHOW_ALL, replay: true }))
   await reader.message
   assert.deepEqual(reader.chunks.at(-1), { type: 'error', errorText: 'ModelCallRejected' })
   assert.equal((await fixture.say(posted('1', 'Hi'))).error, undefined)
@@ -181,10 +184,13 @@ test('one answer may be larger than a state, and its question is always sent', a
     }),
   )
   await fixture.say('Read all', 'model')
-  const streamed = await new StreamReader(chatStream(fixture.actor)).message
+  const streamed = await new StreamReader(chatStream(fixture.actor, SHOW_ALL)).message
   assert.equal(streamed?.parts.length, 12)
   assert.deepEqual(await chatMessages(fixture.actor, { last: 1 }), [streamed])
-  assert.deepEqual(await new StreamReader(chatStream(fixture.actor, { replay: true })).message, streamed)
+  assert.deepEqual(
+    await new StreamReader(chatStream(fixture.actor, { ...SHOW_ALL, replay: true })).message,
+    streamed,
+  )
   assert.deepEqual(
     fixture.server.prompts.at(-1)?.map(one => one.role),
     ['user', 'assistant', 'tool'],

@@ -10,7 +10,7 @@ import { chatMessages, chatResponse } from '#machines/agent/index.js'
 import { asJson } from '#machines/agent/messages.js'
 import { connect } from '#runtime/index.js'
 import { withCluster } from '#runtime/tools/cli/sources/source.js'
-import { haltAfter } from '#test/support/agent-fixture.js'
+import { haltAfter, SHOW_ALL } from '#test/support/agent-fixture.js'
 import { ChatPage } from '#test/support/chat-page.js'
 import { ChildMembers } from '#test/support/child-members.js'
 import { serverFor } from '#test/support/nats/nats-fixture.js'
@@ -51,7 +51,7 @@ test('a page gets one complete answer through its one request, and no recorded c
   const support = refunds(modelAt(model.url), {} as never)
   await using client = await connect({ actors: [support], servers, limits: testLimits })
   const chat = client.actor(support, 'c')
-  const serve = (request: Request) => chatResponse(chat, request)
+  const serve = (request: Request) => chatResponse(chat, request, SHOW_ALL)
   const refunded = () => readFileSync(join(directory, 'refunds'), 'utf8')
   const begun = () => `Refund o-1 | [output-available]${owner} has`
 

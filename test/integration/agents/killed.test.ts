@@ -12,7 +12,7 @@ import {
 } from '#examples/agents/model-server.js'
 import { chatMessages, chatStream } from '#machines/agent/index.js'
 import { connect } from '#runtime/index.js'
-import { haltAfter, StreamReader } from '#test/support/agent-fixture.js'
+import { haltAfter, SHOW_ALL, StreamReader } from '#test/support/agent-fixture.js'
 import { agentsAt } from '#test/support/agent-program.js'
 import { ChildProgram } from '#test/support/child-program.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
@@ -58,7 +58,7 @@ test('only the call that a kill interrupted is repeated, a tool call under the s
   const chat = client.actor(support, 'c')
   await chat.send({ type: 'MESSAGE', message: 'Refund o-1' })
   await client.actor(coder, 'x').start({ prompt: 'Fix the bug' })
-  const reader = new StreamReader(chatStream(chat))
+  const reader = new StreamReader(chatStream(chat, SHOW_ALL))
   await killAt({ support: 1, refund: 0, coder: 1, researcher: 1, run: 0 })
   const { toolCallId } = (await chat.waitFor('#waiting')).context.waiting[0]!
   await killAt({ support: 2, refund: 0, coder: 1, researcher: 2, run: 1 })

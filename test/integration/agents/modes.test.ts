@@ -69,7 +69,11 @@ test('queue: a message leaves the approval waiting, and then gets its own answer
 test('queue: the stream of a message ends if the page must first decide a call', async () => {
   const { refunded, settings } = shop()
   const script = [callsTools(refundOf('large')), says('Refunded.'), says('You are welcome.')]
-  await using chat = await routeFixture(script, settings, { mode: 'queue', mayApprove: true })
+  await using chat = await routeFixture(script, settings, {
+    mode: 'queue',
+    mayApprove: true,
+    privateTools: [],
+  })
   const page = await chat.page()
   await page.sendMessage({ text: 'Refund' })
   await page.sendMessage({ text: 'Thanks!' })
@@ -266,5 +270,8 @@ test('the route refuses a wrong mode', async () => {
   await using chat = await routeFixture([says('Hello.')], {}, {})
   await chat.say('Hi')
   const request = new Request('http://127.0.0.1/')
-  await assert.rejects(chatResponse(chat.actor, request, { mode: 'stear' as never }), /found 'stear'/)
+  await assert.rejects(
+    chatResponse(chat.actor, request, { publicTools: [], mode: 'stear' as never }),
+    /found 'stear'/,
+  )
 })

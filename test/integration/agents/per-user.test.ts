@@ -12,6 +12,7 @@ import {
   toolScope,
 } from '#machines/agent/index.js'
 import { createTestRuntime } from '#runtime/tools/testing/index.js'
+import { SHOW_ALL } from '#test/support/agent-fixture.js'
 import { ChatPage } from '#test/support/chat-page.js'
 import { ownServices } from '#test/support/own-services.js'
 import { until } from '#test/support/until.js'
@@ -46,7 +47,9 @@ test('prepareCall chooses model, instructions and tools once for each answer', a
   await using runtime = await createTestRuntime({ actors: [clerk], services: ownServices({ db: 'the db' }) })
   const chat = runtime.actor(clerk, 'ann')
   const metadata = { language: 'no' }
-  const page = new ChatPage(request => chatResponse(chat, request, { options: { plan: 'premium' } }))
+  const page = new ChatPage(request =>
+    chatResponse(chat, request, { ...SHOW_ALL, options: { plan: 'premium' } }),
+  )
   await page.sendMessage({ text: 'Who am I?', metadata })
   assert.deepEqual(log, [
     ['call', 'ann', metadata, { plan: 'premium', tone: 'kind' }],

@@ -1,4 +1,4 @@
-/** What a customer's page can see and do on a route with `sendReasoning`, `privateTools` or `mode`. */
+/** What a customer's page can see and do on a route, by default and with a list of tools. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { dynamicTool, isToolUIPart, simulateReadableStream, tool, type UIMessage } from 'ai'
@@ -111,7 +111,7 @@ test('a page gets the states of private calls, and none of their content or of t
     track: tool({ inputSchema, execute: () => 'in Hamburg' }),
   }
   const toolApproval = { refund: () => ({ type: 'user-approval', reason: 'SECRET-rule' }) as const }
-  const view = { sendReasoning: false, privateTools: ['risk', 'blocklist', 'refund', 'invalid', 'lookUp'] }
+  const view = { publicTools: ['track'] }
   await using chat = await routeFixture([], { tools, toolApproval, model: secretiveModel() } as never, view)
   const live = (await chat.post({ messages: [written('m', 'Refund me')] })).text()
   const [call] = await chat.waitingCalls()

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { assign } from '#cluster/members/assignment.js'
-import { defineSupport, PRIVATE_TOOLS } from '#examples/agents/chat/actors.js'
+import { defineSupport, PUBLIC_TOOLS } from '#examples/agents/chat/actors.js'
 import { callsTools, hangs, modelAt, reasons, says, startModelServer } from '#examples/agents/model-server.js'
 import { connect } from '#runtime/index.js'
 import { withCluster } from '#runtime/tools/cli/sources/source.js'
@@ -16,7 +16,7 @@ import { until } from '#test/support/until.js'
 
 const MEMBERS = ['a', 'b']
 const PROGRAM = new URL('../../support/staffed-chat-member.js', import.meta.url)
-const VIEW = { sendReasoning: false, privateTools: PRIVATE_TOOLS }
+const VIEW = { publicTools: PUBLIC_TOOLS }
 
 async function startSettledCluster(t: TestContext, modelUrl: string) {
   const members = new ChildMembers(t, PROGRAM)

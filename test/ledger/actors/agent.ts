@@ -75,6 +75,29 @@ export function refundingAgent({ unkeyedRefunds }: Outside): AnyDefinition {
   return defineAgent({ type: 'refunder', version: '1', model, tools: { refund } })
 }
 
+/** Pays two equal vouchers, and asks again for each whose reply is lost. The first reply under each key is lost. */
+export function voucherAgent({ voucherKeys }: Outside): AnyDefinition {
+  const voucher = tool({
+    inputSchema: z.object({}),
+    execute(_, options) {
+      const { key } = toolScope(options).actor
+      const keys = voucherKeys.get(key) ?? new Set()
+      if (keys.has(options.toolCallId)) return 'paid'
+      voucherKeys.set(key, keys.add(options.toolCallId))
+      throw new Error('socket hang up')
+    },
+  })
+  const model = new MockLanguageModelV4({
+    async doGenerate({ prompt }) {
+      const paid = JSON.stringify(prompt).match(/"paid"/g)?.length ?? 0
+      if (paid >= 2) return generated({ type: 'text', text: 'done' })
+      return generated({ type: 'tool-call', toolCallId: 'voucher', toolName: 'voucher', input: '{}' })
+    },
+  })
+  const toolApproval = { voucher: 'user-approval' } as const
+  return defineAgent({ type: 'rewarder', version: '1', model, tools: { voucher }, toolApproval })
+}
+
 /**
  * A conversation that asks for a refund after its first message. The refund needs an approval. A filter refuses the
  * word POISON, and any other answer names the staff's replies that the model has got.

@@ -2,7 +2,7 @@
 
 import { type AnyDefinition, activity, defineMachine, defineWorkflow, each, starts } from 'perdure'
 import type { Outside } from '../outside.js'
-import { echoAgent, echoMachine, helpdeskAgent, payingAgent, refundingAgent } from './agent.js'
+import { echoAgent, echoMachine, helpdeskAgent, payingAgent, refundingAgent, voucherAgent } from './agent.js'
 import { auctionWorkflow } from './auction.js'
 import { errandWorkflow } from './errand.js'
 import { billMachine, invoiceParts } from './invoice.js'
@@ -38,6 +38,7 @@ export type Definitions = Record<
   | 'echo'
   | 'thinker'
   | 'refunder'
+  | 'rewarder'
   | 'helpdesk'
   | 'teller'
   | 'charge'
@@ -106,6 +107,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
       thinker: old?.thinker ?? echoMachine(),
       helpdesk: old?.helpdesk ?? helpdeskAgent(outside),
       refunder: old?.refunder ?? refundingAgent(outside),
+      rewarder: old?.rewarder ?? voucherAgent(outside),
       auction: old?.auction ?? auctionWorkflow(),
       errand: old?.errand ?? errandWorkflow(outside),
       teller: defineWorkflow({

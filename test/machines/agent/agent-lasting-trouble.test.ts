@@ -37,9 +37,10 @@ function refuse(statusCode: number): never {
 }
 
 for (const [trouble, maxRetries, statusCode, expected] of [
-  ['an outage', undefined, 529, ['error', 10]],
+  ['an outage', undefined, 529, ['done', 15]],
+  ['an outage', 9, 529, ['error', 10]],
   ['an outage', Infinity, 529, ['done', 15]],
-  ['a broken answer', Infinity, 200, ['error', 10]],
+  ['a broken answer', undefined, 200, ['error', 10]],
   ['a broken answer', 20, 200, ['done', 15]],
   ['a wrong key', Infinity, 401, ['error', 1]],
 ] as const)
@@ -59,12 +60,64 @@ test('an answer that takes too long is not retried without end', async () => {
     type: 'review',
     version: '1',
     model: modelOf(() => new Promise(() => {})),
-    maxRetries: Infinity,
   })
   await using rt = await createTestRuntime({ actors: [review], activityWaitMs: 1, logger: listeningLogger() })
   await rt.actor(review, 'r').start({ prompt: 'Is this fraud?' })
   await rt.advance('4h')
   assert.equal(Object((await rt.actor(review, 'r').getSnapshot())?.error).code, 'Timeout')
+})
+
+for (const trouble of ['a broken answer', 'a timeout'])
+  test(`${trouble} at the end of a long outage is retried`, async () => {
+    let calls = 0
+    const model = modelOf(() => {
+      if (++calls < 15) return refuse(529)
+      if (calls > 15) return OK
+      return trouble === 'a timeout' ? new Promise(() => {}) : refuse(200)
+    })
+    const review = defineAgent({ type: 'review', version: '1', model })
+    await using rt = await createTestRuntime({
+      actors: [review],
+      activityWaitMs: 1,
+      logger: listeningLogger(),
+    })
+    await rt.actor(review, 'r').start({ prompt: 'Is this fraud?' })
+    await until(async () => {
+      await rt.advance('1m')
+      return (await rt.actor(review, 'r').getSnapshot())?.status !== 'active' || undefined
+    })
+    assert.equal((await rt.actor(review, 'r').output()).text, 'ok')
+  })
+
+test('a conversation, and an agent in a workflow below it, give up during an outage', async () => {
+  let calls = 0
+  const model = modelOf(() => (++calls === 1 ? REFUND : refuse(529)))
+  const review = defineAgent({ type: 'review', version: '1', model })
+  const refund = defineWorkflow({
+    type: 'refund',
+    version: '1',
+    actors: { review },
+    *run({ review }) {
+      return yield* review({ prompt: 'Is this fraud?' })
+    },
+  })
+  const tools = { refund: tool({ inputSchema: z.object({}) }) }
+  const support = defineAgent({
+    type: 'support',
+    version: '1',
+    model,
+    stream: false,
+    tools,
+    actors: { refund },
+  })
+  await using rt = await engineFixture([support])
+  await rt.actor(support, 'c').send({ type: 'MESSAGE', message: 'Refund it' })
+  await rt.advance('1h')
+  assert.deepEqual(
+    [(await rt.actor(support, 'c').getSnapshot())?.context.error?.code, calls],
+    ['ModelCallFailed', 21],
+  )
+  assertReplays(rt)
 })
 
 test('a conversation leaves out old files only if that helps, and links first', async () => {
@@ -108,8 +161,9 @@ test('a conversation leaves out old files only if that helps, and links first', 
   isOffline = false
   assert.deepEqual(await whileRefusing(/./), ['png,gif', 'gif', '', 'ModelCallRejected'])
   assert.deepEqual(await whileRefusing(/png/), ['png,gif', 'gif', undefined])
-  assert.deepEqual(await whileRefusing(/png/), ['gif', undefined])
-  assert.deepEqual(await whileRefusing(/png|gif/), ['gif', '', undefined])
+  assert.deepEqual(await whileRefusing(/png|gif/), ['png,gif', 'gif', '', undefined])
+  assert.deepEqual(await whileRefusing(/png|gif/), ['png,gif', '', undefined])
+  assert.deepEqual(await whileRefusing(/nothing/), ['png,gif', undefined])
   assertReplays(rt)
 })
 

@@ -20,7 +20,7 @@ const deltas = fc.array(
 test('the message is that of the last attempt, whichever live events are lost or read late', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(deltas, { minLength: 1, maxLength: 3 }), async attempts => {
-      const answer = new AnswerChunks('a')
+      const answer = new AnswerChunks('a', { sendReasoning: true, privateTools: undefined })
       const chunks: UIMessageChunk[] = []
       let blocks: Block[] = []
       for (const [attempt, events] of attempts.entries()) {
@@ -50,7 +50,7 @@ test('the message is that of the last attempt, whichever live events are lost or
 // Until 2.1: a member of 1.7 wraps such a block.
 test('a tool call that arrives as empty text with the block in `other` is shown as that call', () => {
   const chunk = { type: 'tool-input-start', toolCallId: 'c', toolName: 'refund' } as const
-  const answer = new AnswerChunks('a')
+  const answer = new AnswerChunks('a', { sendReasoning: true, privateTools: undefined })
   const delta = { type: 'text', text: '', other: { type: 'tool', text: '', chunk } } as const
   answer.receive({ type: LIVE_TEXT, step: 'a/0', attempt: '1', count: 1, index: 0, delta })
   assert.deepEqual(

@@ -26,7 +26,10 @@ test('a page cannot regenerate the call of a sub-agent that has a private tool',
   const messages = [written('m1', 'Refund')]
   await (await routeOf(chat.actor, CUSTOMER).post({ messages })).text()
   assert.equal((await routeOf(chat.actor, CUSTOMER).post({ messages, ...REGENERATE })).status, 409)
-  const allowed = await routeOf(chat.actor, { mode: 'steer' }).post({ messages, ...REGENERATE })
+  const allowed = await routeOf(chat.actor, { mode: 'steer', publicTools: ['billing', 'refund'] }).post({
+    messages,
+    ...REGENERATE,
+  })
   assert.match(await allowed.text(), /Again/)
 })
 

@@ -22,7 +22,7 @@ test("a message that Claude has refused is left out, and the next answer's text 
   assert.match(chat.logged.join(), /a content filter has refused the request/)
   chat.next.push(claudeSends({ type: 'text', id: 'text', text: 'Gladly.' }))
   await chat.actor.send({ type: 'MESSAGE', message: 'Hello?' })
-  const { chunks, message } = new StreamReader(chatStream(chat.actor, { replay: true }))
+  const { chunks, message } = new StreamReader(chatStream(chat.actor, { publicTools: [], replay: true }))
   await message
   assert.equal(chunks.map(chunk => (chunk.type === 'text-delta' ? chunk.delta : '')).join(''), 'Gladly.')
   assert.equal((await chat.say('Thanks')).length, 1)
@@ -77,7 +77,7 @@ test('calls become plain text only after prepareStep, which can still redact the
     /\[call of refund].*o-1.*\[result of refund].*redacted.*Thanks/,
   )
   assert.doesNotMatch(chat.requests.join(), /paid/)
-  assert.equal((await chat.say('Bye')).length, 1)
+  assert.equal((await chat.say('Bye')).length, 2)
 })
 
 test("after two failed messages, the list of calls replaces a history with the model's refused words", async () => {

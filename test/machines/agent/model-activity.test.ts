@@ -93,6 +93,17 @@ test('the calls of a response that was cut off are closed, not returned', async 
   )
 })
 
+test('a refused document is not left out of the question about it', async t => {
+  const script = [status(400, {}, 'The prompt has triggered the content policy'), says('It is harmless')]
+  const { error, requests } = await run(
+    t,
+    script,
+    {},
+    { messages: [{ role: 'user', content: 'A threat' }, ...messages] },
+  )
+  assert.deepEqual([error?.code, requests.length], ['ModelCallRejected', 1])
+})
+
 test('it waits for Retry-After', async t => {
   const advance = await start(t, [status(429, { 'retry-after': '120' }), says('Hello')])
   assert.equal((await advance(119_000)).attempts, 1)
@@ -105,10 +116,10 @@ const onlyReasons: Answer = response =>
 
 for (const [trouble, answer, settings, expected] of [
   ['a bad request', status(400), {}, [1, 'ModelCallRejected']],
-  ['an outage', status(503), {}, [10, 'ModelCallFailed']],
-  ['an outage without a limit', status(503), { maxRetries: Infinity }, [13, undefined]],
-  ['a broken answer without a limit', broken, { maxRetries: Infinity }, [10, 'ModelCallRejected']],
-  ['a timeout without a limit', hangs, { maxRetries: Infinity }, [10, 'Timeout']],
+  ['an outage', status(503), {}, [13, undefined]],
+  ['an outage with a limit', status(503), { maxRetries: 9 }, [10, 'ModelCallFailed']],
+  ['a broken answer', broken, {}, [10, 'ModelCallFailed']],
+  ['a timeout', hangs, {}, [10, 'Timeout']],
   ['the end of its total time', hangs, { timeout: 5_000 }, [1, 'Timeout']],
   ['an answer in the wrong form', says('{}'), { output }, [3, 'ModelCallRejected']],
   ['a response without the answer', onlyReasons, { output }, [3, 'ModelCallRejected']],
@@ -127,7 +138,7 @@ test('a response that fetch stops waiting for is no outage, so its attempts end'
   const impatient = (url: unknown, init?: object) =>
     (timedOut ??= fetch(String(url), { ...init, dispatcher }))
   const model = createOpenAI({ apiKey: 'none', baseURL: server.url, fetch: impatient as never }).chat('slow')
-  const { attempts, error } = await run(t, [], { model, maxRetries: Infinity })
+  const { attempts, error } = await run(t, [], { model })
   assert.equal(attempts, 10)
   assert.match(error!.message, /longer headersTimeout/)
 })

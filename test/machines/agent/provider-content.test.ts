@@ -150,19 +150,27 @@ const CASES = {
 } as const
 
 for (const [name, { format, tool, events, shown }] of Object.entries(CASES))
-  test(`a page gets ${name} only without privateTools`, async () => {
-    for (const text of await received(format, { internal: tool }, [...events], {}))
-      assert.match(text, /SECRET/)
-    for (const text of await received(format, { internal: tool }, [...events], {
-      privateTools: ['internal'],
-    })) {
-      assert.doesNotMatch(text, /SECRET/)
-      assert.match(text, shown)
+  test(`a page gets ${name} only if the tool is public`, async () => {
+    const shownTo = {
+      sendReasoning: true,
+      ...(name.includes('summary') ? { privateTools: [] } : { publicTools: ['internal'] }),
     }
+    for (const text of await received(format, { internal: tool }, [...events], shownTo))
+      assert.match(text, /SECRET/)
+    for (const view of [{}, { privateTools: ['internal'], sendReasoning: true }])
+      for (const text of await received(format, { internal: tool }, [...events], view)) {
+        assert.doesNotMatch(text, /SECRET/)
+        assert.match(text, shown)
+      }
   })
 
+test('a page gets the sources of a model that searches without a tool', async () => {
+  const { events } = CASES["the results of Google's search, which has no call"]
+  for (const text of await received('google', {}, [...events], {})) assert.match(text, /SECRET/)
+})
+
 test("a page that gets no reasoning gets no provider's summary either", async () => {
-  for (const text of await received('anthropic', {}, compactingEvents(), { sendReasoning: false }))
+  for (const text of await received('anthropic', {}, compactingEvents(), { privateTools: [] }))
     assert.doesNotMatch(text, /SECRET/)
 })
 

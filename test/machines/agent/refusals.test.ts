@@ -68,7 +68,7 @@ async function startChat(t: TestContext, kind: string, name: keyof typeof FORMAT
   const turn = defineWorkflow({
     type: 'turn',
     version: '1',
-    actors: { think: modelActivity({ model, tools }) },
+    actors: { think: modelActivity({ model, tools, skipRefusedMessages: true }) },
     *run({ think }, messages: ModelMessage[]) {
       return yield* think({ messages })
     },
@@ -105,11 +105,13 @@ for (const kind of ['defineAgent', 'modelActivity']) {
     await say('B')
     assert.deepEqual(sent(), ['item_r1,item_s1,item_t1', 'Hello'])
     await say('C')
-    assert.deepEqual(sent(), ['Hello,item_r2,item_t2'])
+    // A conversation first tries its full window for each message.
+    const first = kind === 'defineAgent' ? 1 : 0
+    assert.deepEqual(sent().slice(first), ['Hello,item_r2,item_t2'])
     stored.clear()
-    assert.deepEqual(await say('POISON'), ['A B C POISON', 'A B C POISON'])
-    assert.deepEqual(await say('D'), ['A B C POISON D', 'A B C POISON D', 'A B C D'])
-    assert.equal(sent()[2], 'Hello,Hello,Hello')
+    assert.deepEqual((await say('POISON')).slice(first), ['A B C POISON', 'A B C POISON'])
+    assert.deepEqual((await say('D')).slice(first), ['A B C POISON D', 'A B C POISON D', 'A B C D'])
+    assert.equal(sent().at(-1), 'Hello,Hello,Hello')
   })
 
   for (const name of ['openai', 'anthropic', 'google'] as const)
@@ -138,8 +140,8 @@ for (const kind of ['defineAgent', 'modelActivity']) {
     const { say, requests } = await startChat(t, kind)
     await say('SHORT A')
     assert.deepEqual(await say('B'), ['A B', 'A B'])
-    assert.deepEqual(await say('C'), ['A B C'])
-    assert.doesNotMatch(requests[0]!, /item_lone/)
+    assert.deepEqual(await say('C'), kind === 'defineAgent' ? ['A B C', 'A B C'] : ['A B C'])
+    assert.doesNotMatch(requests.at(-1)!, /item_lone/)
   })
 
   test(`${kind} replaces a tool's result that the filter has refused`, async t => {

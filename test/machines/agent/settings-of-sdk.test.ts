@@ -181,7 +181,11 @@ test('a page gets the digits of a bigint in a result that toModelOutput converts
     execute: () => ({ orders: 12n }),
     toModelOutput: ({ output }) => ({ type: 'text', value: `${output.orders} orders` }),
   })
-  await using chat = await routeFixture([callsTools(['count', {}]), says('12.')], { tools: { count } }, {})
+  await using chat = await routeFixture(
+    [callsTools(['count', {}]), says('12.')],
+    { tools: { count } },
+    { publicTools: ['count'] },
+  )
   const page = await chat.page()
   await page.sendMessage({ text: 'How many?' })
   for (const messages of [page.messages, await chat.stored()])

@@ -48,6 +48,22 @@ for (const [replay, count, result] of [
     assert.match(w.server.prompts[1]!.at(-1)!.content!, result)
   })
 
+for (const [kind, fields, count] of [
+  ['a dynamic tool', { type: 'dynamic' }, 1],
+  ['an MCP tool with a schema', { metadata: { clientName: 'shop', toolName: 'refund' } }, 1],
+  ["a dynamic tool with replay: 'safe'", { type: 'dynamic', replay: 'safe' }, 2],
+] as const)
+  test(`an interrupted call of ${kind} has ${count} runs`, async () => {
+    const { runs, tools, hasBegun } = hangingRefund()
+    Object.assign(tools.refund!, fields)
+    await using w = await agentFixture(script(), () => ({ tools }))
+    await w.actor.send({ type: 'MESSAGE', message: 'Refund it' })
+    await hasBegun()
+    await w.runtime.crash()
+    await w.actor.waitFor('idle')
+    assert.equal(runs.length, count)
+  })
+
 for (const origin of ['the definition', 'prepareCall'])
   test(`a deploy does not repeat the call of a tool from ${origin}`, async t => {
     const { runs, tools, hasBegun } = hangingRefund('never')

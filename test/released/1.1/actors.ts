@@ -172,7 +172,11 @@ export const adviser = defineMachine({
   defer: ['SAY'],
   machine: setup({
     actors: {
-      think: modelActivity({ model, tools: { find: tool({ inputSchema: z.object({ id: z.string() }) }) } }),
+      think: modelActivity({
+        model,
+        tools: { find: tool({ inputSchema: z.object({ id: z.string() }) }) },
+        skipRefusedMessages: true,
+      }),
     },
     types: {
       events: {} as { type: 'SAY'; text: string },

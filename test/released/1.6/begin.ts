@@ -51,7 +51,7 @@ async function askAndRegenerate(runtime: Runtime): Promise<void> {
       headers: { 'content-type': 'application/json' },
       body: JSON.stringify({ id: 'idle', trigger, messages }),
     })
-    const response = await chatResponse(chat, request, { mode: 'queue' })
+    const response = await chatResponse(chat, request, { mode: 'queue', privateTools: [] })
     assert.equal(response.status, 200, await response.text())
   }
 }

@@ -5,7 +5,7 @@ import { argumentsOf, type Declarations, referenceOf, stringsIn, typeOf } from '
 /** How computed types are shown, each with the names that it replaces. `$1` is the first type argument. */
 const SHOWN_AS: Readonly<Record<string, string>> = {
   $1: 'NoInfer Readonly Sendable StartArgument Extract',
-  '': 'NotAsync Searchable ChangesOption AttributesOption',
+  '': 'NotAsync Searchable ChangesOption AttributesOption WithTools',
   Options: 'MachineDefinition StoreDefinition WorkflowOptions',
   Input: 'InputFrom SchemaType',
   Output: 'OutputFrom',
@@ -57,6 +57,8 @@ const BY_TEXT: readonly (readonly [RegExp, string])[] = [
   [/^\{ \[Name in keyof Steps\]: \{ first/, '{ first: string; value: Result }'],
   [/^\.\.\.value: ReplyArgument/, 'value: Reply'],
   [/^\.\.\.argument: ArgumentOf/, 'argument?: Argument'],
+  [/^\.\.\.options: OptionsFor<\w+, ChatResponseOptions>/, 'options?: ChatResponseOptions'],
+  [/^\.\.\.options: OptionsFor<\w+, ChatStreamOptions>/, 'options?: ChatStreamOptions'],
   [/^`#\$\{TagOf/, 'string'],
   [
     /^\{ \[Name in keyof Tools & string\]: \{ toolCallId/,

@@ -6,7 +6,7 @@ const SETTINGS = {
   /** Azure's filter refuses with a status, and Claude's with an empty response. Mistral has rules for roles. */
   provider: ['azure', 'claude', 'mistral'],
   /** With `mixed`, the mode changes from message to message. */
-  mode: ['steer', 'queue', 'none', 'mixed'],
+  mode: ['none', 'steer', 'queue', 'mixed'],
   /** With `narrow`, the provider's window is small. With `slides` and `summaries`, `historyTokens` is. */
   window: ['wide', 'summaries', 'slides', 'narrow', 'narrow+summaries'],
   approval: [false, true],
@@ -43,7 +43,8 @@ const ACTS = {
   'edit:hello': 2,
   'edit:refund': 1,
   'edit-first:hello': 1,
-  regenerate: 3,
+  regenerate: 5,
+  'lose-reply': 4,
   resend: 1,
   stop: 3,
   'staff-stop': 1,
@@ -56,6 +57,9 @@ const ACTS = {
   'provider:long-outage': 1,
   'provider:wrong-key': 1,
   'provider:no-credit': 1,
+  'provider:passing': 2,
+  'provider:long-passing': 2,
+  'provider:passing-limit': 1,
   'slip:text': 1,
   'slip:input': 2,
   'slip:summary': 1,

@@ -1,16 +1,15 @@
 /** Plays the life of a chat on the virtual clock, through the chat's route and the providers' real packages. */
 import { type LanguageModel, tool, type UIMessage } from 'ai'
 import { z } from 'zod'
-import { chatMessages, chatResponse, defineAgent, type MessageMode } from '#machines/agent/index.js'
+import { chatResponse, defineAgent, type MessageMode } from '#machines/agent/index.js'
 import type { AgentData } from '#machines/agent/state.js'
 import { agentFixture, type TestSettings } from '#test/support/agent-fixture.js'
 import { FORMATS } from '#test/support/provider-formats.js'
 import type { Act, Life, Setup } from './life.js'
 import { Knowledge, type Property } from './properties.js'
-import { Provider, TROUBLES } from './provider.js'
+import { LOST_REPLY, Provider, TROUBLES } from './provider.js'
 
 const ROUTE = 'http://127.0.0.1/chat'
-const VIEW = { privateTools: ['refund'] }
 const MIXED_MODES = ['steer', 'queue', undefined, 'steer', undefined] as const
 const MEDIA_TYPES: Record<string, string> = { photo: 'image/png', heic: 'image/heic' }
 /** A slow model or tool is held while this many acts happen. */
@@ -59,6 +58,7 @@ class Stage {
   #time = 0
   #lastOrder: string | undefined
   #slow: string | undefined
+  #losesReply = false
   #held: { release(): void; actsLeft: number } | undefined
   #onHeld = () => {}
   #advancing: Promise<unknown> = Promise.resolve()
@@ -71,7 +71,8 @@ class Stage {
       this.knowledge.check(prompt, (await this.#data())!)
       await this.#mayHold('model')
     }
-    this.provider = new Provider(setup, { trace, onAccepted })
+    const onTrouble = async () => this.knowledge.noteTrouble((await this.#data())!)
+    this.provider = new Provider(setup, { trace, onAccepted, onTrouble })
   }
 
   readonly #fail = (property: Property, how: string) => {
@@ -103,7 +104,9 @@ class Stage {
     this.#refunds.set(job, new Set(this.#refunds.get(job)).add(toolCallId))
     if (this.#refunds.get(job)!.size > 1) this.#fail('once', 'an order was refunded twice')
     await this.#mayHold('tool')
-    return 'paid SECRET'
+    if (!this.#losesReply) return 'paid SECRET'
+    this.#losesReply = false
+    throw new Error(`SECRET: ${LOST_REPLY} for ${job}`)
   }
 
   async #lookUp(job: string): Promise<string> {
@@ -185,6 +188,7 @@ class Stage {
 
   #prepareTrouble(verb: string, kind: string): void {
     if (verb === 'slow') this.#slow = kind
+    if (verb === 'lose-reply') this.#losesReply = true
     if (verb === 'provider') this.provider.troubles = [...TROUBLES[kind as keyof typeof TROUBLES]]
     if (verb === 'slip') this.provider.slips.add(kind)
     if (verb === 'refuse-summaries') this.provider.refusesSummaries = true
@@ -269,11 +273,7 @@ class Stage {
 
   async #request(init: RequestInit, mode = this.#mode): Promise<boolean> {
     const request = new Request(ROUTE, { ...init, signal: this.#closing.signal })
-    const response = await chatResponse(this.#fixture.actor, request, {
-      ...VIEW,
-      mode,
-      endAtPrivateCalls: true,
-    })
+    const response = await chatResponse(this.#fixture.actor, request, { publicTools: [], mode })
     if (!response.ok) this.#trace(`  status ${response.status}`)
     this.#streams.push(response.text().then(text => this.#checkPrivacy(text)))
     return response.ok
@@ -286,7 +286,9 @@ class Stage {
   }
 
   async #page(): Promise<UIMessage[]> {
-    const messages = await chatMessages(this.#fixture.actor, VIEW)
+    const request = new Request(`${ROUTE}?messages`)
+    const response = await chatResponse(this.#fixture.actor, request, { publicTools: [] })
+    const messages = (await response.json()) as UIMessage[]
     this.#checkPrivacy(JSON.stringify(messages))
     return messages
   }

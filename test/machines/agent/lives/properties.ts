@@ -3,7 +3,8 @@
  * - `answers`: afterwards, a harmless message gets a real answer within three tries.
  * - `runs`: nothing suspends or ends the actor.
  * - `knows`: a model call has the staff's earlier replies that fit its window and pass the filter.
- * - `keeps`: while the window has room, the model keeps what the provider has accepted.
+ * - `keeps`: while the window has room, the model keeps what the provider has accepted. Only the answer that
+ *   has met a passing error may lack something.
  * - `once`: an order is refunded at most once.
  * - `private`: the page gets nothing of a private call.
  */
@@ -28,6 +29,8 @@ export class Knowledge {
   readonly #harmlessReplies = new Set<string>()
   readonly #accepted = new Set<string>()
   #hasRefusedReply = false
+  /** The ids of the answers that have met an error which had nothing to do with their requests. */
+  readonly #troubledAnswers = new Set<string | undefined>()
 
   constructor(setup: Setup, fail: (property: Property, how: string) => void) {
     this.#setup = setup
@@ -44,10 +47,17 @@ export class Knowledge {
     else if (kind !== 'huge') this.#harmlessReplies.add(mark)
   }
 
+  noteTrouble({ answer }: AgentData): void {
+    this.#troubledAnswers.add(answer?.id)
+  }
+
   /** Checks a request that the provider has accepted, given the agent's state at that time. */
   check(prompt: string, data: AgentData): void {
+    if (this.#troubledAnswers.has(data.answer?.id)) return
     const sent = found(prompt, /\b[SU]\d+\b|job_refund_\d+/g)
-    for (const mark of this.#dueReplies(data).filter(mark => !sent.includes(mark))) {
+    for (const mark of this.#dueReplies(data).filter(
+      mark => !sent.includes(mark),
+    )) {
       if (!this.#mayBeMasked(prompt)) this.#fail('knows', 'a harmless reply is missing')
       this.#harmlessReplies.delete(mark)
     }
@@ -58,7 +68,9 @@ export class Knowledge {
   #dueReplies({ messages, queued, archive, window }: AgentData): string[] {
     const isSmall = this.#setup.window === 'slides' || this.#setup.window === 'summaries'
     const replies = (value: unknown) => marksIn(value, /\bS\d+\b/g)
-    const inWindow = piecesOf(messages).slice(Math.max(0, (window?.first ?? 0) - archive.pieces))
+    // A small window forgets by design, and its reduced form may have moved further than the full one.
+    const first = Math.max(window?.first ?? 0, window?.reduced?.window.first ?? 0)
+    const inWindow = piecesOf(messages).slice(Math.max(0, first - archive.pieces))
     const stored = this.remembers ? [...this.#harmlessReplies] : replies(inWindow)
     const inQueue = replies(queued)
     const fitting = isSmall ? inQueue.slice(-QUEUED_IN_SMALL_WINDOW) : inQueue

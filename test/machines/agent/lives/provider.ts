@@ -16,7 +16,14 @@ export const TROUBLES = {
   'long-outage': Array(12).fill(status(503, {}, 'Overloaded')),
   'wrong-key': [status(401, {}, 'Unauthorized'), status(400, {}, 'API key not valid.')],
   'no-credit': Array(3).fill(status(400, {}, 'Your credit balance is too low')),
+  // Nothing in these errors says that they will pass.
+  passing: [status(400, {}, 'No models provided')],
+  'long-passing': Array(7).fill(status(400, {}, 'No models provided')),
+  'passing-limit': Array(3).fill(status(400, {}, 'prompt is too long')),
 }
+
+/** The error of a refund that was paid. The model then makes the same call again. */
+export const LOST_REPLY = 'the reply was lost'
 
 export const found = (text: string, pattern: RegExp) => [...new Set(text.match(pattern) ?? [])]
 
@@ -24,6 +31,7 @@ interface Observer {
   trace(line: string): void
   /** Gets each request of the support agent that has passed the rules, before the model responds. */
   onAccepted(prompt: string): Promise<void>
+  onTrouble(): Promise<void>
 }
 
 export class Provider {
@@ -34,6 +42,8 @@ export class Provider {
   refusesSummaries = false
   requests = 0
   lastRefusal = 'nothing was refused'
+  /** A refund that the model repeats has the same input. */
+  readonly #notes = new Map<string, string>()
   readonly #setup: Setup
   readonly #observer: Observer
 
@@ -44,8 +54,10 @@ export class Provider {
 
   readonly script =
     (request: ChatRequest): Answer =>
-    async response =>
-      (this.#refusalOf(request) ?? (await this.#respond(request)))(response, request)
+    async response => {
+      if (this.troubles.length > 0) await this.#observer.onTrouble()
+      return (this.#refusalOf(request) ?? (await this.#respond(request)))(response, request)
+    }
 
   #refusalOf(request: ChatRequest): Answer | undefined {
     const { provider, window } = this.#setup
@@ -72,17 +84,18 @@ export class Provider {
       return this.#say(
         `So far: ${found(prompt, /job_refund_\d+|\bS\d+\b/g).join(', ')}.${this.#slip('summary')}`,
       )
-    if (!JSON.stringify(tools).includes('lookup')) return this.#respondAsSubAgent(prompt, messages.length)
+    const isLost = JSON.stringify(messages.at(-1)).includes(LOST_REPLY)
+    if (!JSON.stringify(tools).includes('lookup'))
+      return this.#respondAsSubAgent(prompt, messages.length === 1 || isLost)
     await this.#observer.onAccepted(prompt)
+    if (isLost) return this.#call('refund', JSON.stringify(messages.at(-1)).match(/job_\w+/)![0])
     const job = this.#nextJob(prompt)
     if (job !== undefined) return this.#call(this.#toolFor(job), job)
     return this.#say(`A${this.requests} for ${prompt.match(/\bU\d+\b/g)?.at(-1)}${this.#slip('text')}`)
   }
 
-  #respondAsSubAgent(prompt: string, messageCount: number): Answer {
-    return messageCount === 1
-      ? this.#call('refund', prompt.match(/job_\w+/)![0])
-      : this.#say('I have finished.')
+  #respondAsSubAgent(prompt: string, mustRefund: boolean): Answer {
+    return mustRefund ? this.#call('refund', prompt.match(/job_\w+/)![0]) : this.#say('I have finished.')
   }
 
   /** The model makes each call that the customer wants, unless it sees that it has made that call, or may have. */
@@ -111,7 +124,9 @@ export class Provider {
   }
 
   #call(name: string, job: string): Answer {
-    const input = { job, note: `${name === 'refund' ? 'SECRET' : ''}${this.#slip('input')}` }
+    const note = this.#notes.get(name + job) ?? `${name === 'refund' ? 'SECRET' : ''}${this.#slip('input')}`
+    if (name === 'refund') this.#notes.set(name + job, note)
+    const input = { job, note }
     if (this.#setup.provider !== 'claude') return callsTools([name, input])
     return claudeSends({ type: 'call', id: `toolu_${this.requests}`, name, input })
   }
