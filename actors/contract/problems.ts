@@ -53,10 +53,11 @@ export const ProblemView = object(
   {
     /**
      * The name of the activity, or the type of the dead letters' event. For failed actors, it is the id of the
-     * invocation that failed, if one did. Three values stand for actors that still run:
+     * invocation that failed, if one did. Four values stand for actors that still run:
      * - `(task)`: workflows in which a background task has failed
      * - `(undo)`: workflows in which a compensation has failed
      * - `(ticks)`: schedules that keep skipping their ticks
+     * - `(unbegun)`: actors with a timer or an `invoke` that an edit or an import has not begun
      */
     activity: string,
     /** The error's message with `*` for ids and numbers. Absent if the group has many different ones. */

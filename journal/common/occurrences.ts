@@ -14,12 +14,13 @@ import {
   familyOf,
   isInProblem,
   isOfCompensation,
-  isOfTasks,
   isOfTicks,
   SAGA_COMPENSATION,
   SCHEDULE_TICKS,
+  UNBEGUN_WORK,
 } from '#actors/model/problem.js'
 import type { ActorRecord, Invocation, Task } from '#actors/model/record.js'
+import { unbegunWorkError } from '#actors/model/work-mark.js'
 import type { StoredLetter } from '#actors/ports/journal.js'
 import { itemsOf } from '#actors/util/shared-list.js'
 
@@ -41,8 +42,9 @@ export interface RetriedTask {
   readonly task: Task & { readonly error: ErrorValue }
 }
 
-type Work = Pick<ActorRecord, 'address' | 'at' | 'invocations' | 'quarantine' | 'failedTask'>
+type Work = Pick<ActorRecord, 'address' | 'at' | 'invocations' | 'quarantine' | 'failedTask' | 'marks'>
 
+const OF_RUNNING_ACTORS: readonly (string | undefined)[] = [BACKGROUND_TASK, SAGA_COMPENSATION, UNBEGUN_WORK]
 const RETRIED: ReadonlySet<Task['state']> = new Set(['waiting', 'offered', 'ready', 'started', 'elsewhere'])
 
 /** Tasks whose last attempt has failed, and whose next one waits, is queued or runs; and paused tasks. */
@@ -59,11 +61,25 @@ export function retriedTasks({ address, invocations, quarantine }: Work): Retrie
   )
 }
 
-/** Returns the problems of an actor that has not failed: a suspension, retrying or paused calls, and a failed task. */
+/**
+ * Returns the problems of an actor that has not failed: a suspension, retrying or paused calls, work that has not
+ * begun, and a failed task.
+ */
 export function runningOccurrences(record: Work, past: Past): CausedOccurrence[] {
   const { address, failedTask } = record
-  const own = [...suspendedOccurrences(record), ...retryingOccurrences(record, past)]
+  const own = [
+    ...suspendedOccurrences(record),
+    ...retryingOccurrences(record, past),
+    ...unbegunOccurrences(record),
+  ]
   return failedTask === undefined ? own : [...own, taskOccurrence(address, failedTask, past)]
+}
+
+function unbegunOccurrences({ address, marks }: Work): CausedOccurrence[] {
+  const times = marks?.flatMap(({ listedAt }) => listedAt ?? []) ?? []
+  if (times.length === 0) return []
+  const cause = causeOf('failed', address, UNBEGUN_WORK, unbegunWorkError(marks))
+  return [{ cause, address, letter: '', firstAt: Math.min(...times), lastAt: Math.max(...times), seq: 0 }]
 }
 
 function suspendedOccurrences({ address, quarantine }: Work): CausedOccurrence[] {
@@ -168,15 +184,11 @@ export function failedOccurrences(address: Address, at: number, past: Past): Cau
 
 function failedOccurrence(address: Address, at: number, past: Past): CausedOccurrence {
   // If the actor ended before the recent entries, its known problem spares a search of the older ones. The known
-  // problem of a background task or of a saga's compensation is from the time when the actor still ran.
+  // problem of a background task, of a saga's compensation or of unbegun work is from the time when the actor ran.
   const recent = endingEntry(past.recent())
   const known = recent
     ? undefined
-    : past
-        .known()
-        .find(
-          ({ cause }) => cause.kind === 'failed' && !isOfTasks(cause) && cause.activity !== SAGA_COMPENSATION,
-        )
+    : past.known().find(({ cause }) => cause.kind === 'failed' && !OF_RUNNING_ACTORS.includes(cause.activity))
   if (known !== undefined) return known
   const { entry, step, error } = failureIn(recent ? [recent] : past.older())
   const cause = causeOf('failed', address, step, error)

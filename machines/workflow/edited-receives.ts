@@ -3,7 +3,7 @@
  * cancels none, and delivers no event. So the timers of a waiting run can differ from what its edited code asks for.
  */
 import { decideEdition, FORMAT_OF, tryRecordFormat } from '#actors/model/formats.js'
-import type { StepContext } from '#actors/model/logic.js'
+import type { MissingTimeout, StepContext } from '#actors/model/logic.js'
 import type { Body } from './body.js'
 
 /**
@@ -13,7 +13,7 @@ import type { Body } from './body.js'
 export function dropsTimer({ waits, recorder }: Body, id: string, context: StepContext): boolean {
   const wait = waits.pending.get(id)
   // Only a `receive` has `types`, and its `timer` is set if the present code gives it a timeout.
-  if (wait?.types === undefined || wait.timer !== undefined) return false
+  if (wait?.types === undefined || wait.timer !== undefined || waits.isPoll(wait)) return false
   // In edition 1 and before format 8, the old timer still ends the `receive`.
   if (decideEdition(context) === 1 || !tryRecordFormat(context, FORMAT_OF.removedTimeouts)) return false
   const message = `${removedTimeout(wait.types)}: that time has come, and it goes on waiting`
@@ -22,29 +22,37 @@ export function dropsTimer({ waits, recorder }: Body, id: string, context: StepC
 }
 
 /**
- * Returns a warning for each pending `receive` that has gained or lost a timeout.
+ * Returns a warning for each pending `receive` that has lost its timeout.
  * @param timerIds the ids of the timers that are set for the run
  */
-export function editedTimeouts({ waits }: Body, timerIds: ReadonlySet<string>): string[] {
-  const notes = waits.pending.all.flatMap(({ id, types, timer }) => {
-    if (types === undefined) return []
-    if (timerIds.has(id)) return timer === undefined ? [removedTimeout(types)] : []
-    // The run has no timer for this `receive`. That is right if the code gives no timeout, or if the timer has no
-    // effect yet because it is queued behind the actor's limit on timers.
-    return timer?.effect === undefined
-      ? []
-      : [`${receiveOf(types)} has no timer for its new timeout, so it waits until its event comes`]
+export function removedTimeouts({ waits }: Body, timerIds: ReadonlySet<string>): string[] {
+  const notes = waits.pending.all.flatMap(wait => {
+    const { id, types, timer } = wait
+    const hasTimeout = timer !== undefined || waits.isPoll(wait)
+    return types !== undefined && !hasTimeout && timerIds.has(id) ? removedTimeout(types) : []
   })
   return [...new Set(notes)]
+}
+
+/**
+ * Returns each pending `receive` that has gained a timeout.
+ * @param isResuming whether the run's last step has left work to the next one
+ */
+export function addedTimeouts({ waits }: Body, timerIds: ReadonlySet<string>, isResuming: boolean): MissingTimeout[] {
+  return waits.pending.all.flatMap(wait => {
+    const { id, types, timer, isDated } = wait
+    if (types === undefined || timerIds.has(id)) return []
+    // A step ends all its polls before it stops. So the edit has added a date that had passed when the `receive` began.
+    if (waits.isPoll(wait)) return isResuming ? [] : { id, types, delayMs: undefined, dueAt: 0 }
+    // A timer without an effect is not missing, but queued behind the actor's limit on timers.
+    if (timer?.effect === undefined || !Number.isFinite(timer.delayMs)) return []
+    return { id, types, delayMs: isDated ? undefined : timer.delayMs, dueAt: timer.dueAt }
+  })
 }
 
 export const UNDELIVERED_EVENT =
   "an edited 'receive' takes an event that is in the mailbox already, but gets it only at the run's next step"
 
 function removedTimeout(types: readonly string[]): string {
-  return `${receiveOf(types)} began with a timeout that the code no longer has`
-}
-
-function receiveOf(types: readonly string[]): string {
-  return `a 'receive' of ${types.join(', ')}`
+  return `a 'receive' of ${types.join(', ')} began with a timeout that the code no longer has`
 }

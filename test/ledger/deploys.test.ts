@@ -42,6 +42,13 @@ test('and for work that an edit or an import has not begun', async () => {
   )
 })
 
+test('and for a timer that an edit adds to a state in which an actor waits', async () => {
+  assert.match(
+    await played({ type: 'order', key: 'a', program: nodes('wait') }, ['start', 'gainsTimer']),
+    /has ended by the timer that an edit has added/,
+  )
+})
+
 test('and for the events in a mailbox at an upgrade with new schemas', async () => {
   for (const choice of [0, 1])
     assert.match(

@@ -43,7 +43,7 @@ import { type Actor, idOf, type Request, type Scene } from './scene.js'
 import { eraseBySearch } from './searched-erasure.js'
 import { playPayroll } from './settlements.js'
 import { staffedChatRow } from './staffed-chats.js'
-import { beginWork } from './unbegun-work.js'
+import { beginWork, gainTimer } from './unbegun-work.js'
 import { upload } from './uploads.js'
 
 /** What is drawn for a row, which uses the parts that it needs. */
@@ -643,6 +643,15 @@ const beginsWork: Row = {
   },
 }
 
+const gainsTimer: Row = {
+  weight: 1.5,
+  hosts: REAL,
+  async run(scene) {
+    if (scene.host.code.isEdited) return undefined
+    return gainTimer(scene, () => deploys.editedMachine.run(scene), () => machine.crash.run(scene))
+  },
+}
+
 /** It needs a source or an outbox, so it is never drawn: their tests add it to their plans. */
 const catchesUp: Row = {
   weight: 0,
@@ -703,6 +712,7 @@ const table = {
   sourceOutage,
   beginsWork,
   repeatAfterErasure: repeatAfterErasureRow(machine.crash.run),
+  gainsTimer,
   rescheduledTimer: rescheduledTimerRow('renewal', deploys.newVersion.run, machine.crash.run),
   correctedSleep: rescheduledTimerRow('lease', deploys.newVersion.run, machine.crash.run),
   prunedAcrossEdit: prunedAcrossEditRow(deploys.editedMachine.run, machine.crash.run),

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { type AnyStateMachine, createMachine } from 'xstate'
 import { limits } from '#actors/limits/limits.js'
+import { CURRENT_FORMAT } from '#actors/model/formats.js'
 import { openJournal } from '#journal/index.js'
 import { thisProcess } from '#runtime/compose.js'
 import { Bindings, checkDefinitions, verifyJournal, verifyWaiting } from '#runtime/core/engine/index.js'
@@ -78,6 +79,8 @@ export function orderWith({
 export class Deploys {
   readonly path = mkdtempSync(join(tmpdir(), 'perdure-edits-'))
   readonly logged: string[] = []
+  /** The stored format that the runtimes may write. */
+  format = CURRENT_FORMAT
   runtime!: VirtualTimeRuntime
   #definition!: AnyDefinition
   #ids = 0
@@ -95,7 +98,13 @@ export class Deploys {
     const note = (_: object, message: string) => void this.logged.push(message)
     this.#definition = definition
     this.runtime = new VirtualTimeRuntime(
-      { actors: [definition], now, logger: { warn: note, error: note }, limits: { digestEvery } },
+      {
+        actors: [definition],
+        now,
+        logger: { warn: note, error: note },
+        limits: { digestEvery },
+        format: () => this.format,
+      },
       {
         activity: source => source,
         journal: () => openJournal({ path: this.path, holder: { ...thisProcess(), since: 0 } }),
@@ -151,6 +160,21 @@ export class Deploys {
   waiting(definition = this.#definition) {
     const { differences, missed = [] } = this.#report(verifyWaiting, definition)
     return { differences, missed }
+  }
+
+  /** The added timers that `perdure verify --waiting` says a deploy would begin. */
+  reached(definition = this.#definition): string[] {
+    return (this.#report(verifyWaiting, definition).reached ?? []).map(
+      ({ actor, what }) => `${actor}: ${what}`,
+    )
+  }
+
+  /** The actors that are listed as a problem, each with its error's message. */
+  async problems(): Promise<string[]> {
+    const { api } = this.runtime.engine
+    const { problems } = await api.problems({})
+    const pages = await Promise.all(problems.map(({ id }) => api.problemMembers({ id })))
+    return pages.flat().map(({ address, error }) => `${address}: ${error?.message}`)
   }
 
   #report(verify: typeof verifyJournal, definition: AnyDefinition) {

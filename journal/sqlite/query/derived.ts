@@ -170,7 +170,7 @@ export type Head = Pick<MemTableActor, 'address' | 'status' | 'at'>
 
 /**
  * Returns an actor's problems. A failed actor has none if an operator has dismissed it by terminating it. Any other
- * actor has problems only if its record holds an error.
+ * actor has problems only if its record holds an error or a listed mark.
  * @param bytes its encoded record, or undefined if that is damaged
  */
 export function problemsOf(

@@ -1,7 +1,7 @@
 /** Names states and their invokes so that they can be recognized after an edit, and finds those that an import leaves waiting. */
 
 import type { Step } from '#actors/model/logic.js'
-import type { WorkMark } from '#actors/model/work-mark.js'
+import { stateName, type WorkMark } from '#actors/model/work-mark.js'
 import type { AnyStateNode, OpenSnapshot } from './types.js'
 
 export type StateWork = Pick<WorkMark, 'id' | 'state' | 'name'>
@@ -30,10 +30,6 @@ export function invokesOf(nodes: readonly AnyStateNode[]): Invoke[] {
 /** Identifies a state across edits. Its id does not, since that changes with the `id` of the state or the machine. */
 export function pathOf({ path }: AnyStateNode): string {
   return JSON.stringify(path)
-}
-
-export function stateName(path: string): string {
-  return path === '[]' ? 'the machine' : `the state '${JSON.parse(path).join('.')}'`
 }
 
 /** Makes the work mark in an actor's record that an `invoke` or `after` of an active state has never been started. */

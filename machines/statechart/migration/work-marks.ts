@@ -11,7 +11,7 @@ import type { ActorLogic, Effect, Step, StepContext } from '#actors/model/logic.
 import { childInstance, type PlainRecord } from '#actors/model/record.js'
 import type { WorkMark } from '#actors/model/work-mark.js'
 import { runDeterministically } from '../../common/deterministic-window.js'
-import { type StateWork, stateName, workMarkOf } from '../interpreter/state-work.js'
+import { type StateWork, workMarkOf } from '../interpreter/state-work.js'
 import { readStored, storedNodes } from '../interpreter/stored-state.js'
 import { machineOf } from '../machine-of.js'
 import { delaysOf, type Pairs } from './pairing.js'
@@ -20,7 +20,7 @@ import { delaysOf, type Pairs } from './pairing.js'
 export const INIT = { type: 'xstate.init' }
 
 /**
- * Returns the marks of one kind of work after an edit. A mark has one of three statuses:
+ * Returns the marks of one kind of work after an edit. The edit gives a mark one of three statuses:
  * - `unbegun`: an edit has added the work, which has never started and so may be begun on request.
  * - `removed`: the work had ended when an edit removed it. The mark stays, since a later edit may bring the work back.
  * - `unclear`: an edit has added the work, but it may be work that has run before, so it is not begun on request.
@@ -66,16 +66,21 @@ function areNested(one: string, other: string): boolean {
   return one.startsWith(other.slice(0, -1)) || other.startsWith(one.slice(0, -1))
 }
 
-/** The marks that still hold after a step: their state is active, and has not been entered again. */
+/** The marks that still hold after a step: their state or `receive` is active, and has not been entered again. */
 export function marksAfter(
   marks: readonly WorkMark[],
-  value: unknown,
+  logic: ActorLogic,
+  next: unknown,
   effects: readonly Effect[],
 ): readonly WorkMark[] {
   const begun = new Set(
     effects.map(effect => ['invoke', 'spawn', 'timer'].includes(effect.type) && Object(effect).id),
   )
-  return marks.filter(({ id, state }) => !begun.has(id) && isIn(value, JSON.parse(state)))
+  const { value } = logic.snapshot(next)
+  return marks.filter(({ kind, id, state }) => {
+    if (begun.has(id)) return false
+    return kind === 'timeout' ? logic.isPending?.(next, id) === true : isIn(value, JSON.parse(state))
+  })
 }
 
 /** Whether a state value, such as `{ a: 'b' }`, includes the state with this path, such as `['a', 'b']`. */
@@ -83,18 +88,6 @@ function isIn(value: unknown, [key, ...deeper]: readonly string[]): boolean {
   if (key === undefined) return true
   if (typeof value === 'string') return value === key && deeper.length === 0
   return Object.hasOwn(Object(value), key) && isIn(Object(value)[key], deeper)
-}
-
-/** Returns a sentence for each piece of marked work, which says why it has not begun and how to begin it. */
-export function markNotes(marks: readonly WorkMark[] = []): string[] {
-  const notes = marks.flatMap(({ kind, state, status }) => {
-    const work = `an '${kind}' of ${stateName(state)}`
-    if (status === 'removed') return []
-    return status === 'unbegun'
-      ? `${work} has not begun: 'upgrade' with 'begin' begins it`
-      : `${work} cannot be told from one that has run, so it begins only when the state is entered again`
-  })
-  return [...new Set(notes)]
 }
 
 /** The step that begins the marked work, or undefined if there is none. An `after` gets its whole delay. */

@@ -2,12 +2,20 @@
 
 import type { Input } from '#actors/contract/contract.js'
 import type { ProblemMember, ProblemsReply, StateCount, Suggestions } from '#actors/contract/problems.js'
-import { SetupError, type TracedErrorValue } from '#actors/errors/errors.js'
+import { type ErrorValue, SetupError, type TracedErrorValue } from '#actors/errors/errors.js'
 import { typeOf } from '#actors/model/address.js'
-import { isInProblem, kindOfProblem, type Occurrence, readMemberPosition } from '#actors/model/problem.js'
-import { callNameOf } from '#actors/model/record.js'
+import {
+  causeOf,
+  isInProblem,
+  kindOfProblem,
+  type Occurrence,
+  readMemberPosition,
+  UNBEGUN_WORK,
+} from '#actors/model/problem.js'
+import { type ActorRecord, callNameOf } from '#actors/model/record.js'
 import type { CallName } from '#actors/model/settlement.js'
 import { SUGGESTIONS_DEFAULT } from '#actors/model/summaries.js'
+import { unbegunWorkError } from '#actors/model/work-mark.js'
 import type { Journal, TimeSliced } from '#actors/ports/journal.js'
 import { defined } from '#actors/util/defined.js'
 import { errorOfEntry, retriedTasks } from '#journal/index.js'
@@ -144,7 +152,7 @@ function detailsOf(
     const [entry] = seq > 0 ? journal.entries(address, seq - 1, 1) : []
     return entry?.seq === seq ? errorOfEntry(entry) : undefined
   }
-  if (kind === 'failed') return { error: recorded() ?? journal.read(address)?.record.failedTask }
+  if (kind === 'failed') return { error: recorded() ?? errorOfRunning(id, journal.read(address)?.record) }
   const record = journal.read(address)?.record
   if (kind === 'suspended')
     return { error: (withStack && recorded()) || record?.quarantine?.suspension?.error }
@@ -171,4 +179,13 @@ function errorOfLetter(id: string, journal: Journal, withStack: boolean): Traced
   }
   const [entry] = journal.entries(target, low, 1)
   return (entry?.command.commandId === commandId && entry.outcome === 'failed' && entry.error) || letter.error
+}
+
+/** Returns the error by which an actor that is still running belongs to a problem of the kind `failed`. */
+function errorOfRunning(problem: string, record: ActorRecord | undefined): ErrorValue | undefined {
+  if (record === undefined) return undefined
+  const unbegun = unbegunWorkError(record.marks)
+  return isInProblem(causeOf('failed', record.address, UNBEGUN_WORK, unbegun), problem)
+    ? unbegun
+    : record.failedTask
 }

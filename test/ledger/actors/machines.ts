@@ -158,7 +158,9 @@ export const editedAccountMachine = createMachine({
   on: { ...accountMachine.config.on, AUDIT: {} },
 } as never) as unknown as typeof accountMachine
 
-/** The edit gives it the field `step`, and lets it pay its postage while it is packed. */
+export const STORAGE_MS = 200
+
+/** The edit gives it the field `step`, lets it pay its postage while it is packed, and lets a stored parcel expire. */
 export function parcelMachine(outside: Outside, { isEdited }: Code): AnyStateMachine {
   const pay = activity((call: ActivityArguments<string>) =>
     outside.call(call.input, call.idempotencyKey, call),
@@ -169,8 +171,9 @@ export function parcelMachine(outside: Outside, { isEdited }: Code): AnyStateMac
     id: 'parcel',
     context: (start: { input: string }) => (isEdited ? { step: start.input } : {}),
     initial: 'packed',
-    states: { packed: isEdited ? paying : {}, sent: paying, delivered: { type: 'final' } },
-    on: { DELIVER: '.delivered' },
+    states: {
+ packed: isEdited ? paying : {}, sent: paying, stored: isEdited ? { after: { [STORAGE_MS]: 'delivered' } } : {}, delivered: { type: 'final' } },
+    on: { STORE: '.stored', DELIVER: '.delivered' },
   }
   return createMachine(config as never, { actors: { pay } })
 }

@@ -53,9 +53,9 @@ test('an entry of an earlier format still ends the wait at a removed timeout', (
   assert.equal(run.snapshot.status, 'done')
 })
 
-test('a run that misses a new timeout is named', async t => {
-  assert.deepEqual(notesOf(await edited(t, approval(), approval(DAY))), [
-    "order/old: a 'receive' of APPROVE has no timer for its new timeout, so it waits until its event comes",
+test('a run that misses a new date is named', async t => {
+  assert.deepEqual(notesOf(await edited(t, approval(), approval({ until: new Date('2100-01-01') }))), [
+    "order/old: the timeout of a 'receive' of APPROVE has not begun: use 'upgrade' with 'begin' or 'dismiss'",
   ])
 })
 

@@ -23,8 +23,6 @@ const KEEPS: readonly Keep[] = [
   { entries: 72, ms: 7 * DAY },
 ]
 export const SWEEP_MS = 2 * DAY
-/** The edit `timer` earns this warning, at any later step of an actor that was waiting in the edited state. */
-const TIMER_NOT_BEGUN = /an 'after' of the state 'offline' has not begun/
 const BEYOND_SLACK = /stays longer than its 'keep' allows/
 
 /** Where a marker was planted. It may stay for as long as the actor's history has the entry `seq`. */
@@ -176,7 +174,6 @@ export class Life implements AsyncDisposable {
 
   #noteLogged(fields: object, message: string): void {
     const { actor } = fields as { actor: string }
-    if (TIMER_NOT_BEGUN.test(message) && this.releases.some(({ timer }) => timer > 0)) return
     if (BEYOND_SLACK.test(message) && this.isBeyondSlack(actor)) this.warnedTypes.add(typeOf(actor))
     else if (!this.#earned?.test(message)) this.findings.push(`on day ${this.day}, the log says: ${message}`)
   }

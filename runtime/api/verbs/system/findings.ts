@@ -5,7 +5,13 @@ import type { Api, Input } from '#actors/contract/contract.js'
 import type { Finding } from '#actors/contract/system.js'
 import type { Pause, TypeView } from '#actors/contract/views.js'
 import type { UnservedQueue } from '#actors/contract/waits.js'
-import { isOfTasks, type ProblemGroup, SAGA_COMPENSATION, SCHEDULE_TICKS } from '#actors/model/problem.js'
+import {
+  isOfTasks,
+  type ProblemGroup,
+  SAGA_COMPENSATION,
+  SCHEDULE_TICKS,
+  UNBEGUN_WORK,
+} from '#actors/model/problem.js'
 import { STORED_NAME } from '#actors/model/stored-names.js'
 import type { ActorCount } from '#actors/ports/journal.js'
 import type { Bindings } from '#runtime/core/engine/index.js'
@@ -217,6 +223,11 @@ export function actorFindings(figures: ActorFigures): Finding[] {
       'blocked schedules',
       figures.problems.filter(({ activity }) => activity === SCHEDULE_TICKS),
       "each skips or queues its ticks until an earlier actor ends: 'perdure problems show' names it",
+    ),
+    ...problemFindings(
+      'unbegun work',
+      figures.problems.filter(({ activity }) => activity === UNBEGUN_WORK),
+      "these actors lack a timer or an invoke: 'perdure problems show' names it, and 'perdure upgrade' takes --begin or --dismiss",
     ),
     ...batchFindings(figures.batches),
     actors(

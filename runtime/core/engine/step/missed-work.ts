@@ -1,21 +1,31 @@
 /**
- * Keeps the marks of a record, and warns of what an actor misses by an edit or an import. A mark names work of an
- * active state that the machine has not begun (machines/statechart/migration/work-marks.ts).
+ * Keeps the marks of a record. A mark names work that a waiting actor has not begun because of an edit or an import
+ * (actors/model/work-mark.ts).
  */
 
 import { FORMAT_OF } from '#actors/model/formats.js'
-import { markNotes, marksAfter } from '#machines/index.js'
+import { isListed, isMissed, markNotes, type WorkMark } from '#actors/model/work-mark.js'
+import { marksAfter } from '#machines/index.js'
 import { type Draft, log } from './draft.js'
 
-/** Removes the marks that no longer apply. Every step with marks ends with this call, which records their format. */
+/**
+ * Removes the marks that no longer apply, and lists missed work as a problem. Every step with marks ends with this
+ * call, which records their format.
+ */
 export function updateMarks(draft: Draft): void {
   const { record, binding, effects } = draft
   const marks =
     record.marks !== undefined && record.status === 'active'
-      ? marksAfter(record.marks, binding.logic.snapshot(draft.state).value, effects)
+      ? marksAfter(record.marks, binding.logic, draft.state, effects)
       : []
-  if (marks.length > 0 && draft.tryRecordFormat(FORMAT_OF.workMarks)) record.marks = marks
+  if (marks.length > 0 && draft.tryRecordFormat(FORMAT_OF.workMarks))
+    record.marks = marks.map(mark => listed(mark, draft))
   else delete record.marks
+}
+
+function listed(mark: WorkMark, draft: Draft): WorkMark {
+  if (!isMissed(mark) || isListed(mark) || !draft.tryRecordFormat(FORMAT_OF.addedWork)) return mark
+  return { ...mark, listedAt: draft.record.at }
 }
 
 export function missedWarning(cause: string): string {
@@ -23,11 +33,13 @@ export function missedWarning(cause: string): string {
 }
 
 /**
- * Logs a warning for each thing that the actor misses.
- * @param unmarked further causes, which the record does not keep as marks
+ * Logs a warning for each thing that the actor misses, and that is not listed as a problem.
+ * @param unmarked the causes that the record does not keep as marks
  */
 export function warnOfMissed(draft: Draft, unmarked: readonly string[] = []): void {
-  const marked = markNotes(draft.record.marks).map(missedWarning)
+  // Until 2.1: under a hold at format 12, marked work cannot be listed.
+  const marked =
+    draft.deps.format < FORMAT_OF.addedWork ? markNotes(draft.record.marks).map(missedWarning) : []
   for (const message of [...unmarked, ...marked])
     log(draft, { level: 'warn', fields: {}, message, isOnce: 'type' })
 }

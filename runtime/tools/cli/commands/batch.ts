@@ -28,7 +28,7 @@ import { interruptible } from '../output/interruption.js'
 import { printError, printJson, printLine } from '../output/output.js'
 import { withApi, withSourceOptions } from '../sources/source.js'
 import { harmlessOption, printRetrySummary, type RetryFlags, retryOperation } from './retry.js'
-import { BEGIN } from './revisions.js'
+import { BEGIN, dismissOption } from './revisions.js'
 
 interface Flags extends RetryFlags, FilterFlags {
   readonly preview?: boolean
@@ -89,7 +89,11 @@ export function batchCommand(): Command {
         '--version 1',
       )
         .option(...BEGIN)
-        .action((type, { begin, ...flags }) => run(type, { upgrade: begin ? { begin } : true }, flags)),
+        .addOption(dismissOption())
+        .action((type, { begin, dismiss, ...flags }) => {
+          if (dismiss) return run(type, { upgrade: { dismiss } }, flags)
+          return run(type, { upgrade: begin ? { begin } : true }, flags)
+        }),
     )
   return withHelp(command, [
     `batch send order CANCEL --where 'customer=ann'`,

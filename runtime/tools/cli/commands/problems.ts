@@ -7,11 +7,12 @@ import { retrySummary } from '#actors/contract/retry-summary.js'
 import { InvalidEventError, PerdureError } from '#actors/errors/errors.js'
 import { addressOf, typeOf } from '#actors/model/address.js'
 import {
-  isOfTasks,
+  BACKGROUND_TASK,
   kindOfProblem,
   memberPositionOf,
   SAGA_COMPENSATION,
   SCHEDULE_TICKS,
+  UNBEGUN_WORK,
 } from '#actors/model/problem.js'
 import { STUCK_MS, shellWord } from '#actors/model/settlement.js'
 import { ownFramesFirst } from '#runtime/core/util/stack-frames.js'
@@ -200,26 +201,24 @@ async function showProblem(id: string, flags: Flags): Promise<void> {
   })
 }
 
+/** The kind `failed` also covers problems of actors that are still running. Their `activity` tells which. */
+const OF_RUNNING_ACTORS = new Map<string | undefined, string>([
+  [BACKGROUND_TASK, 'failed task of a running workflow'],
+  [SAGA_COMPENSATION, 'failed compensation of a running workflow'],
+  [SCHEDULE_TICKS, 'blocked schedule'],
+  [UNBEGUN_WORK, 'unbegun work of a waiting actor'],
+])
+
 function problemText(problem: ProblemView): string {
   const { kind, type, activity, count, firstAt, lastAt, example } = problem
   // A paused call always waits for an operator. Calls that have kept failing for `STUCK_MS` count as stuck.
   const needsOperator = kind === 'paused' || (kind === 'retrying' && lastAt - firstAt >= STUCK_MS)
   return formatFields([
-    [
-      'kind',
-      // The kind `failed` also covers three problems of actors that are still running. Their `activity` tells which.
-      isOfTasks(problem)
-        ? 'failed task of a running workflow'
-        : activity === SAGA_COMPENSATION
-          ? 'failed compensation of a running workflow'
-          : activity === SCHEDULE_TICKS
-            ? 'blocked schedule'
-            : KINDS[kind],
-    ],
+    ['kind', (kind === 'failed' && OF_RUNNING_ACTORS.get(activity)) || KINDS[kind]],
     ['type', type],
     [kind === 'deadLetter' ? 'event' : 'activity', activity],
     ['cause', causeText(problem)],
-    ['remedy', lacksResult(problem) ? example.error?.message : undefined],
+    ['remedy', lacksResult(problem) || activity === UNBEGUN_WORK ? example.error?.message : undefined],
     ['count', count],
     ['first', formatTime(firstAt)],
     ['last', formatTime(lastAt)],

@@ -55,7 +55,19 @@ export type Kind = keyof typeof KINDS
 export const hasFailedTasks = ({ kind, activity }: ProblemView) => kind === 'failed' && activity === '(task)'
 
 /** Whether the problem is about failed compensations. The name must equal `SAGA_COMPENSATION` in that module. */
-export const hasFailedUndos = ({ kind, activity }: ProblemView) => kind === 'failed' && activity === '(undo)'
+const hasFailedUndos = ({ kind, activity }: ProblemView) => kind === 'failed' && activity === '(undo)'
 
 /** Whether the problem is about blocked schedules. The name must equal `SCHEDULE_TICKS` in that module. */
 export const isOfSchedules = ({ kind, activity }: ProblemView) => kind === 'failed' && activity === '(ticks)'
+
+/** Whether the problem is about work that has not begun. The name must equal `UNBEGUN_WORK` in that module. */
+export const lacksWork = ({ kind, activity }: ProblemView) => kind === 'failed' && activity === '(unbegun)'
+
+/** Returns the badge of a problem. The kind `failed` also covers problems of actors that are still running. */
+export function badgeOf(problem: ProblemView): string {
+  if (hasFailedTasks(problem)) return 'Task failed, still running'
+  if (hasFailedUndos(problem)) return 'Compensation failed, still running'
+  if (isOfSchedules(problem)) return 'Falls behind its ticks'
+  if (lacksWork(problem)) return 'Work not begun, still running'
+  return KINDS[problem.kind].badge
+}

@@ -17,7 +17,7 @@ import { Card, View } from '../../ui/view.js'
 import { FailStuckEvents, SettleAll } from '../settle.js'
 import { UnservedQueues } from '../why.js'
 import { ProblemDetails } from './details.js'
-import { hasFailedTasks, hasFailedUndos, isOfSchedules, KINDS, type Kind } from './kinds.js'
+import { badgeOf, isOfSchedules, KINDS, type Kind, lacksWork } from './kinds.js'
 import { RetryAll } from './retry-all.js'
 
 export function ProblemsView() {
@@ -128,7 +128,7 @@ function Groups({ problems }: { problems: readonly ProblemView[] }) {
 
 function Group({ problem, isOpen }: { problem: ProblemView; isOpen: boolean }) {
   const { id, kind, type, activity, name, message, detail, count, firstAt, lastAt, example } = problem
-  const { badge, tone, unit } = KINDS[kind]
+  const { tone, unit } = KINDS[kind]
   return (
     <li class="problem" data-tone={tone}>
       <div class="problem-row">
@@ -148,15 +148,7 @@ function Group({ problem, isOpen }: { problem: ProblemView; isOpen: boolean }) {
             </Text>
           </span>
           <span class="row muted">
-            <Badge tone={tone}>
-              {hasFailedTasks(problem)
-                ? 'Task failed, still running'
-                : hasFailedUndos(problem)
-                  ? 'Compensation failed, still running'
-                  : isOfSchedules(problem)
-                    ? 'Falls behind its ticks'
-                    : badge}
-            </Badge>
+            <Badge tone={tone}>{badgeOf(problem)}</Badge>
             <span class="mono">
               <Text>{type}</Text>
               {activity !== undefined && ' › '}
@@ -192,7 +184,7 @@ function Group({ problem, isOpen }: { problem: ProblemView; isOpen: boolean }) {
         {kind === 'paused' ? (
           <SettleAll problem={problem} />
         ) : (
-          !isOfSchedules(problem) && <RetryAll problem={problem} />
+          !isOfSchedules(problem) && !lacksWork(problem) && <RetryAll problem={problem} />
         )}
       </div>
       {isOpen && <ProblemDetails problem={problem} />}

@@ -10,7 +10,7 @@ import { Button } from '../../ui/controls.js'
 import { confirm, toast } from '../../ui/dialog.js'
 import { messageOf } from '../../ui/states.js'
 import { formatCount, plural, Text } from '../../ui/text.js'
-import { hasFailedTasks, isOfSchedules, KINDS } from './kinds.js'
+import { hasFailedTasks, isOfSchedules, KINDS, lacksWork } from './kinds.js'
 import { type Harmless, RetryPreview, retryOperation } from './retry-preview.js'
 
 const TASK_EFFECT =
@@ -18,6 +18,9 @@ const TASK_EFFECT =
 
 const TICKS_EFFECT =
   'A schedule skips or queues its ticks while an actor of it is active. Find out why that actor waits, or cancel it.'
+
+const UNBEGUN_EFFECT =
+  'These actors were already waiting when this work was added. Run "perdure batch upgrade" with --begin to start it, or with --dismiss to go on without it.'
 
 export function RetryEffect({
   problem,
@@ -30,6 +33,7 @@ export function RetryEffect({
   const { id, type } = problem
   if (isOfDoubleClicks(problem)) return <p class="muted">{RETRY_ONE_BY_ONE}</p>
   if (isOfSchedules(problem)) return <p class="muted">{TICKS_EFFECT}</p>
+  if (lacksWork(problem)) return <p class="muted">{UNBEGUN_EFFECT}</p>
   return (
     <>
       <p class="muted">{hasFailedTasks(problem) ? TASK_EFFECT : KINDS[problem.kind].effect}</p>

@@ -38,12 +38,12 @@ async function waitingIn(t: TestContext, first: object = {}) {
   return { site, calls, build, edit, begin, missed }
 }
 
-test('an added invoke is warned of once, named for each actor, and begun once by a batch', async t => {
+test('an added invoke is listed, named for each actor, and begun once by a batch', async t => {
   const { site, calls, build, edit } = await waitingIn(t)
   for (const key of ['l', 'm']) await site.send(key)
   await edit(MAIL)
   await site.send('l', 'TOUCH')
-  assert.equal(site.logged.filter(line => /'invoke' of the state 'open' has not begun/.test(line)).length, 1)
+  assert.equal((await site.problems()).filter(line => /'invoke' of the state 'open' has not/.test(line)).length, 3)
   assert.deepEqual(
     site.waiting().missed.map(({ actor }) => actor),
     ['order/k', 'order/l', 'order/m'],
@@ -55,7 +55,7 @@ test('an added invoke is warned of once, named for each actor, and begun once by
     assert.equal((await batch.output()).applied, 3)
     assert.equal(calls.length, 3)
   }
-  assert.deepEqual(site.waiting().missed, [])
+  assert.deepEqual([site.waiting().missed, await site.problems()], [[], []])
 })
 
 test('a mark ends when its state is left or entered again, and comes back with a reset', async t => {

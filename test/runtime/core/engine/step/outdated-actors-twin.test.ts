@@ -208,10 +208,11 @@ async function judge(t: TestContext, edit: Edit, past: Past, digestEvery: number
     assert.ok(maySuspend(edit, past, reason), reason)
     return /holds a list/.test(reason) ? 'suspended for a shape' : 'suspended'
   }
+  const reported = [...site.logged, ...(await site.problems())]
   for (const { what } of missed)
     assert.ok(
-      site.logged.some(line => line.includes(what)),
-      `no warning: ${what}`,
+      reported.some(line => line.includes(what)),
+      `neither a warning nor a problem: ${what}`,
     )
   // An actor that is not named must need no help.
   for (const _ of missed.length > 0 ? [1, 2] : []) {
