@@ -30,7 +30,8 @@ export const invoiceParts = {
 /** An invoice as a machine. Its input is a deadline that has passed, and each payment sets its negative delay anew. */
 export const billMachine = setup({
   types: { context: {} as { payBy: number; payments: number }, input: 0 as number },
-  delays: { deadline: ({ context }) => context.payBy - Date.now() },
+  // Every other bill clamps its delay, which must make no difference.
+  delays: { deadline: ({ context: { payBy } }) => (payBy % 2 === 0 ? payBy - Date.now() : Math.max(0, payBy - Date.now())) },
 }).createMachine({
   id: 'bill',
   context: ({ input }) => ({ payBy: input, payments: 0 }),

@@ -173,12 +173,18 @@ test('a loop that races against a sleep until a date gets the events that were i
   assertReplays(rt)
 })
 
-for (const executor of ['compiled', 'reference'] as const)
-  test(`a machine's deadline that has passed when it is set waits for the events that were in time (${executor})`, async t => {
+const DEADLINES = [
+  { form: 'negative', delayOf: (leftMs: number) => leftMs },
+  { form: 'clamped', delayOf: (leftMs: number) => Math.max(0, leftMs) },
+  { form: 'clamped at both ends', delayOf: (leftMs: number) => Math.min(2 ** 31 - 1, Math.max(0, leftMs)) },
+].flatMap(deadline => (['compiled', 'reference'] as const).map(executor => ({ ...deadline, executor })))
+
+for (const { form, delayOf, executor } of DEADLINES)
+  test(`a machine's deadline that has passed when it is set waits for the events that were in time (${form}, ${executor})`, async t => {
     const machine = setup({
       types: { context: {} as { payBy: number } },
       actors: { remind: activity(async () => {}) },
-      delays: { deadline: ({ context }) => context.payBy - Date.now() },
+      delays: { deadline: ({ context }) => delayOf(context.payBy - Date.now()) },
     }).createMachine({
       id: 'bill',
       context: ({ input }) => ({ payBy: input as number }),
@@ -211,6 +217,30 @@ for (const executor of ['compiled', 'reference'] as const)
     assert.deepEqual(await states(), ['paid', 'expired', 'expired', 'expired'])
     assertReplays(rt)
   })
+
+test('a delay of 0 does not wait if it has no date, or if its state takes no event', async t => {
+  const machine = setup({
+    types: { context: {} as { until: number } },
+    delays: { none: () => 0, pause: ({ context }) => Math.max(0, context.until - Date.now()) },
+  }).createMachine({
+    id: 'mailing',
+    context: ({ input }) => ({ until: input as number }),
+    initial: 'draft',
+    states: {
+      draft: { on: { PAID: 'sent' }, after: { none: 'pausing' } },
+      pausing: { after: { pause: 'sent' } },
+      sent: {},
+    },
+  })
+  const mailing = defineMachine({ machine, version: '1' })
+  const { rt } = await fixture(t, [mailing])
+  const until = rt.clock.now() + HOUR_MS
+  await crashFor(rt, 2 * HOUR_MS)
+  await rt.actor(mailing, 'm').start(until)
+  await rt.advance('1s')
+  assert.equal((await rt.actor(mailing, 'm').getSnapshot())?.value, 'sent')
+  assertReplays(rt)
+})
 
 test('messages inherit the time of their cause, also in the journal', async t => {
   const { rt, report, stored, bidsOf } = await fixture(t, [], { commitCommandsMax: 4 })
