@@ -38,7 +38,11 @@ export function removedTimeouts({ waits }: Body, timerIds: ReadonlySet<string>):
  * Returns each pending `receive` that has gained a timeout.
  * @param isResuming whether the run's last step has left work to the next one
  */
-export function addedTimeouts({ waits }: Body, timerIds: ReadonlySet<string>, isResuming: boolean): MissingTimeout[] {
+export function addedTimeouts(
+  { waits }: Body,
+  timerIds: ReadonlySet<string>,
+  isResuming: boolean,
+): MissingTimeout[] {
   return waits.pending.all.flatMap(wait => {
     const { id, types, timer, isDated } = wait
     if (types === undefined || timerIds.has(id)) return []

@@ -1,7 +1,9 @@
 /**
  * With `unhandled: 'record'`, an event for an actor that is done is stored once, whatever happens before its
- * repetition. A late cancellation is not stored, and its receipt says that it had no effect.
+ * repetition. A late cancellation is not stored, and its receipt says that it had no effect. An earlier one
+ * is refused, since the machine has no `cancelEvent`.
  */
+import { outcomeOf } from './operator.js'
 import type { Scene } from './scene.js'
 
 export async function sendLate(scene: Scene, meanwhile: () => Promise<unknown>): Promise<string> {
@@ -10,6 +12,8 @@ export async function sendLate(scene: Scene, meanwhile: () => Promise<unknown>):
   const handle = () => host.client.actor(host.definitions.voucher, key)
   const block = () => host.awaited(handle().ask({ type: 'BLOCK' }, { id: 'late' }))
   await host.awaited(handle().start(undefined))
+  const early = await outcomeOf(scene, handle().cancel('without a cancelEvent'))
+  if (early !== 'NotHandled') findings.push(`promise 4: a cancellation of ${key} skips its cleanup: ${early}`)
   const ended = await host.awaited(handle().ask({ type: 'REDEEM' }))
   const { handled } = await block()
   await meanwhile()

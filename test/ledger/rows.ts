@@ -648,7 +648,11 @@ const gainsTimer: Row = {
   hosts: REAL,
   async run(scene) {
     if (scene.host.code.isEdited) return undefined
-    return gainTimer(scene, () => deploys.editedMachine.run(scene), () => machine.crash.run(scene))
+    return gainTimer(
+      scene,
+      () => deploys.editedMachine.run(scene),
+      () => machine.crash.run(scene),
+    )
   },
 }
 

@@ -29,7 +29,11 @@ interface Entered {
  * `after` whose date has passed, and if a stored event may still beat it. Otherwise it is 0.
  * @param args what the delay's function was called with
  */
-export function unclampedDelay({ machine, step, next }: Entered, eventType: string, args: ListedAction['info']): number {
+export function unclampedDelay(
+  { machine, step, next }: Entered,
+  eventType: string,
+  args: ListedAction['info'],
+): number {
   if (!eventType.startsWith('xstate.after.')) return 0
   const name = next._nodes.flatMap(node => node.after).find(after => after.eventType === eventType)?.delay
   const delay: unknown = typeof name === 'string' ? machine.implementations.delays[name] : undefined

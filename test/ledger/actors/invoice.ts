@@ -31,7 +31,10 @@ export const invoiceParts = {
 export const billMachine = setup({
   types: { context: {} as { payBy: number; payments: number }, input: 0 as number },
   // Every other bill clamps its delay, which must make no difference.
-  delays: { deadline: ({ context: { payBy } }) => (payBy % 2 === 0 ? payBy - Date.now() : Math.max(0, payBy - Date.now())) },
+  delays: {
+    deadline: ({ context: { payBy } }) =>
+      payBy % 2 === 0 ? payBy - Date.now() : Math.max(0, payBy - Date.now()),
+  },
 }).createMachine({
   id: 'bill',
   context: ({ input }) => ({ payBy: input, payments: 0 }),

@@ -172,7 +172,11 @@ export function parcelMachine(outside: Outside, { isEdited }: Code): AnyStateMac
     context: (start: { input: string }) => (isEdited ? { step: start.input } : {}),
     initial: 'packed',
     states: {
- packed: isEdited ? paying : {}, sent: paying, stored: isEdited ? { after: { [STORAGE_MS]: 'delivered' } } : {}, delivered: { type: 'final' } },
+      packed: isEdited ? paying : {},
+      sent: paying,
+      stored: isEdited ? { after: { [STORAGE_MS]: 'delivered' } } : {},
+      delivered: { type: 'final' },
+    },
     on: { STORE: '.stored', DELIVER: '.delivered' },
   }
   return createMachine(config as never, { actors: { pay } })

@@ -28,7 +28,8 @@ const on = {
   listed(): void {},
 }
 
-const cartOf = (store: object): AnyDefinition => defineStore({ type: 'cart', version: '1', store: store as never })
+const cartOf = (store: object): AnyDefinition =>
+  defineStore({ type: 'cart', version: '1', store: store as never })
 
 /** A large state is encoded with the help of its earlier bytes. */
 const FULL = Array.from({ length: 1_000 }, (_, index) => ({ sku: `item ${index}` }))

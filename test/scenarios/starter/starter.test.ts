@@ -222,12 +222,15 @@ test('the project of perdure init app', async t => {
     })
 
   await t.test(
-    'has a test that finds a missing cancelEvent, with the report that the tutorial shows',
+    'has a test that finds a missing action, with the report that the tutorial shows',
     async () => {
       const report = blocksOf(readPage('docs/start/tests.md')).find(
-        ({ title }) => title === 'without cancelEvent',
+        ({ title }) => title === 'without releaseItem',
       )
-      writeFileSync(join(project, 'src/order.ts'), read('src/order.ts').replace(/cancelEvent.*/, ''))
+      writeFileSync(
+        join(project, 'src/order.ts'),
+        read('src/order.ts').replace(/(declined: .*), entry: 'releaseItem'/, '$1'),
+      )
       const printed = await reader.shell(
         '! node --import tsx --test-name-pattern=whatever test/order.test.ts',
       )

@@ -35,6 +35,11 @@ function effectOf(
   if (actor?.quarantine?.error !== undefined)
     return [true, 'is suspended: it holds the cancellation, and cleans up nothing until it continues.']
   if (cleansUp === undefined) return [true, 'may end without a clean-up: this runtime cannot tell.']
+  if (!cleansUp && kind === 'machine')
+    return [
+      true,
+      'will not clean up, so it refuses the cancellation: its definition has no cancelEvent. Send it an event that refunds or releases, or terminate it.',
+    ]
   if (!cleansUp)
     return [
       true,

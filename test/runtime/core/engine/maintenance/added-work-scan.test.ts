@@ -11,7 +11,9 @@ import { Deploys, HOUR_MS } from '#test/support/edited-code.js'
 
 const EXPIRY = { after: { [HOUR_MS]: 'expired' } }
 const HOUR = { timeoutMs: HOUR_MS }
-const down = activity(() => Promise.reject(new Error('down')), { retry: { initialMs: '1000d', maxMs: '1000d' } })
+const down = activity(() => Promise.reject(new Error('down')), {
+  retry: { initialMs: '1000d', maxMs: '1000d' },
+})
 
 function offerMachine(open: object, more: object = {}): AnyStateMachine {
   const states = { open: { on: { ACCEPT: 'accepted' }, ...open }, accepted: {}, expired: {}, ...more }
@@ -301,7 +303,10 @@ test('a date that is begun keeps its time', async t => {
 test('a batch dismisses the work of many actors, and cannot also begin it', async t => {
   const after = offer(CALLING)
   const site = await edited(t, offer(), after)
-  await assert.rejects(site.actor('old').upgrade({ begin: true, dismiss: true }), /either 'begin' or 'dismiss'/)
+  await assert.rejects(
+    site.actor('old').upgrade({ begin: true, dismiss: true }),
+    /either 'begin' or 'dismiss'/,
+  )
   const batch = await site.runtime.batch('dismissal', after, {}, { upgrade: { dismiss: true } })
   await site.runtime.advance(0)
   assert.deepEqual([(await batch.output()).applied, await site.problems()], [1, []])

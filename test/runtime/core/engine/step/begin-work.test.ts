@@ -43,7 +43,10 @@ test('an added invoke is listed, named for each actor, and begun once by a batch
   for (const key of ['l', 'm']) await site.send(key)
   await edit(MAIL)
   await site.send('l', 'TOUCH')
-  assert.equal((await site.problems()).filter(line => /'invoke' of the state 'open' has not/.test(line)).length, 3)
+  assert.equal(
+    (await site.problems()).filter(line => /'invoke' of the state 'open' has not/.test(line)).length,
+    3,
+  )
   assert.deepEqual(
     site.waiting().missed.map(({ actor }) => actor),
     ['order/k', 'order/l', 'order/m'],

@@ -1,0 +1,67 @@
+/** A client cancels a machine that has no `cancelEvent`. */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { createMachine } from 'xstate'
+import { defineMachine, defineStore, defineWorkflow, starts } from '#runtime/index.js'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { assertReplays } from '#test/support/engine-fixture.js'
+
+const order = defineMachine({
+  version: '1',
+  machine: createMachine({
+    id: 'order',
+    initial: 'paid',
+    states: { paid: { on: { CANCEL: 'refunded' } }, refunded: { type: 'final' } },
+  }),
+})
+const cart = defineStore({ type: 'cart', version: '1', store: { context: {}, on: {} } })
+const checkout = defineWorkflow({
+  type: 'checkout',
+  version: '1',
+  actors: { place: starts(order) },
+  *run({ place, key }) {
+    yield* place({ key, input: undefined })
+  },
+})
+
+const REFUSED = { code: 'NotHandled', message: /no 'cancelEvent'.*use 'terminate'/ }
+
+function runtimeFor(t: TestContext, format?: () => number): VirtualTimeRuntime {
+  const runtime = new VirtualTimeRuntime({ actors: [order, cart, checkout], format })
+  t.after(() => runtime.stop())
+  return runtime
+}
+
+test('the cancellation is refused, also in a quarantine, and the machine can still clean up', async t => {
+  const handle = runtimeFor(t).actor(order, 'o-1')
+  await handle.start()
+  await assert.rejects(handle.cancel('the customer asked'), REFUSED)
+  await handle.quarantine('a check')
+  await assert.rejects(handle.cancel('the customer asked'), REFUSED)
+  await handle.release()
+  assert.equal((await handle.ask({ type: 'CANCEL' })).snapshot.value, 'refunded')
+  assert.equal((await handle.cancel('too late')).handled, false)
+})
+
+test('the actor that has started the machine still cancels it, and a store still ends', async t => {
+  const runtime = runtimeFor(t)
+  for (const handle of [runtime.actor(checkout, 'k'), runtime.actor(cart, 'k')]) {
+    await handle.start()
+    await runtime.advance(0)
+    await handle.cancel('the customer asked')
+  }
+  await runtime.advance(0)
+  assert.equal((await runtime.actor(order, 'k').getSnapshot())?.status, 'stopped')
+  assert.equal((await runtime.actor(cart, 'k').getSnapshot())?.status, 'stopped')
+})
+
+test('under a hold the machine ends as on a member of 1.7, and that entry replays afterwards', async t => {
+  let format = 12
+  const runtime = runtimeFor(t, () => format)
+  const handle = runtime.actor(order, 'o-1')
+  await handle.start()
+  await handle.cancel('the customer asked')
+  format = 13
+  assert.equal((await handle.getSnapshot())?.status, 'stopped')
+  assertReplays(runtime)
+})
