@@ -49,6 +49,13 @@ test('and for a timer that an edit adds to a state in which an actor waits', asy
   )
 })
 
+test('and for a store that changes its context in place', async () => {
+  assert.match(
+    await played({ type: 'order', key: 'a', program: nodes('wait') }, ['start', 'changeInPlace']),
+    /has 2 items/,
+  )
+})
+
 test('and for the events in a mailbox at an upgrade with new schemas', async () => {
   for (const choice of [0, 1])
     assert.match(

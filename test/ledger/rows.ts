@@ -43,6 +43,7 @@ import { type Actor, idOf, type Request, type Scene } from './scene.js'
 import { eraseBySearch } from './searched-erasure.js'
 import { playPayroll } from './settlements.js'
 import { staffedChatRow } from './staffed-chats.js'
+import { fillBasket } from './changes-in-place.js'
 import { beginWork, gainTimer } from './unbegun-work.js'
 import { upload } from './uploads.js'
 
@@ -643,6 +644,8 @@ const beginsWork: Row = {
   },
 }
 
+const changeInPlace: Row = { weight: 1, run: scene => fillBasket(scene, () => machine.crash.run(scene)) }
+
 const gainsTimer: Row = {
   weight: 1.5,
   hosts: REAL,
@@ -717,6 +720,7 @@ const table = {
   beginsWork,
   repeatAfterErasure: repeatAfterErasureRow(machine.crash.run),
   gainsTimer,
+  changeInPlace,
   rescheduledTimer: rescheduledTimerRow('renewal', deploys.newVersion.run, machine.crash.run),
   correctedSleep: rescheduledTimerRow('lease', deploys.newVersion.run, machine.crash.run),
   prunedAcrossEdit: prunedAcrossEditRow(deploys.editedMachine.run, machine.crash.run),

@@ -1,6 +1,14 @@
 /** The definitions of all actor types, in the version that a deploy brings. */
 
-import { type AnyDefinition, activity, defineMachine, defineWorkflow, each, starts } from 'perdure'
+import {
+  type AnyDefinition,
+  activity,
+  defineMachine,
+  defineStore,
+  defineWorkflow,
+  each,
+  starts,
+} from 'perdure'
 import type { Outside } from '../outside.js'
 import { echoAgent, echoMachine, helpdeskAgent, payingAgent, refundingAgent, voucherAgent } from './agent.js'
 import { auctionWorkflow } from './auction.js'
@@ -34,6 +42,7 @@ export type Definitions = Record<
   | RootType
   | 'job'
   | 'letter'
+  | 'basket'
   | 'errand'
   | 'echo'
   | 'thinker'
@@ -130,6 +139,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
       courier: courierOf(after('courier')),
       payroll: payroll(outside.bank, settings, after('payroll')),
       tab: tabOf({ ...after('tab'), ...migrate }),
+      basket: basketOf(after('basket')),
       voucher: voucherOf({ ...after('voucher'), ...migrate }),
       parcel: defineMachine({ ...after('parcel'), ...migrate, machine: parcelMachine(outside, code) }),
       renewal: renewalOf(after('renewal'), outside),
@@ -149,6 +159,12 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
 
   const first = ofVersion('1')
   return code.version === 1 ? first : ofVersion('2', first)
+}
+
+/** Its handler changes the context in place. */
+function basketOf(versioned: { version: string }) {
+  const on = { ADD: (context: { items: string[] }) => void context.items.push('tea') }
+  return defineStore({ ...versioned, type: 'basket', store: { context: { items: [] as string[] }, on } })
 }
 
 function voucherOf(versioned: { version: string }) {
