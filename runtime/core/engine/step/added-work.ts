@@ -71,7 +71,8 @@ export function addedWorkOf(
   bindings: Bindings,
 ): AddedWork {
   if (logic.missingTimeouts === undefined) return { marks: record.marks ?? [], timers: [] }
-  const marks: WorkMark[] = []
+  // A dismissal outlasts a rollback, during which the timeout is not missing.
+  const marks = (record.marks ?? []).filter(({ status }) => status === 'dismissed')
   const timers: AddedTimer[] = []
   const definition = bindings.definitionOf(typeOf(record.address), record.version)
   // A timeout may end a `race`, or the whole run, and so stop a call that was made without a limit.
@@ -79,6 +80,7 @@ export function addedWorkOf(
   const mayBegin = !isCalling && isEditedUnder2(definition, bindings)
   for (const timeout of missingTimeoutsOf(record, logic, state)) {
     const known = record.marks?.find(({ id }) => id === timeout.id)
+    if (known?.status === 'dismissed') continue
     const mark = known ?? timeoutMark(timeout)
     marks.push(mark)
     if (known === undefined && mayBegin && timeout.delayMs !== undefined)

@@ -292,6 +292,14 @@ test('a command with an early time does not shorten an added timer', async t => 
   await assertExpiresInAnHour(site)
 })
 
+test('a timeout that is dismissed stays so through a rollback', async t => {
+  const site = await edited(t, approval({}, true), approval(HOUR, true))
+  await site.actor('old').upgrade({ dismiss: true, id: site.id })
+  await site.deploy(approval({}, true))
+  await site.deploy(approval(HOUR, true))
+  assert.equal(await unbegun(site), '')
+})
+
 test('a date that is begun keeps its time', async t => {
   const site = await edited(t, approval(), approval())
   await site.deploy(approval({ until: new Date(site.runtime.clock.now() + 2 * HOUR_MS) }))
