@@ -23,7 +23,7 @@ test('a machine waits for its child and for an independent actor, and then sends
   await runtime.crash()
   await runtime.actor(delivery, 'delivered').send({ type: 'SCANNED' })
   await runtime.actor(delivery, 'lost').terminate('the carrier has lost it')
-  await runtime.actor(fulfillment, 'canceled').cancel('the customer asked')
+  await runtime.actor(fulfillment, 'canceled').terminate('the customer asked')
   await runtime.advance(0)
   assert.equal((await runtime.actor(fulfillment, 'delivered').getSnapshot())?.value, 'closed')
   assert.equal((await runtime.actor(fulfillment, 'lost').getSnapshot())?.value, 'lost')

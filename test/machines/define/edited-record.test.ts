@@ -54,7 +54,7 @@ test('an item of an each continues after an edit, although no outline describes 
     states: { packing: { after: { [HOUR_MS]: 'sent' } }, sent: { type: 'final' } },
   })
   const actors = { ship: each(parcel) }
-  const open = { invoke: { src: 'ship', input: [1], onDone: 'paid' } }
+  const open = { invoke: { src: 'ship', input: [1], onDone: { guard: () => true, target: 'paid' } } }
   await deploys.deploy(orderWith({ actors, open }))
   await deploys.send('o')
   await deploys.deploy(orderWith({ actors, open, on: { CANCEL: 'expired' } }))

@@ -99,7 +99,7 @@ export async function findTasks(t: TestContext, fixture: Fixture): Promise<void>
     await tab.click('Cancel actors')
     await tab.fill('Reason', 'finn has left')
     await tab.click('Cancel 1')
-    await assert.rejects(runtime.actor(order, 'finn-600').output(), /cancelled: finn has left/)
+    await runtime.actor(order, 'finn-600').waitFor('canceled')
   })
 
   await t.test('page through many actors, and run no batch on half a condition', async t => {

@@ -53,7 +53,7 @@ export async function selectionTasks(t: TestContext, fixture: Fixture): Promise<
     await tab.fill('Reason', 'ordered twice')
     await tab.click('Cancel 1')
     await tab.shows('Canceled 1 actor.')
-    await assert.rejects(orders[0]!.output(), /ordered twice/)
+    assert.equal((await orders[0]!.getSnapshot())!.value, 'canceled')
   })
 
   await t.test('send an event to orders, and see which did not take it', async t => {

@@ -130,6 +130,7 @@ export function shopOf(modelUrl: string) {
   })
   const order = defineMachine({
     machine,
+    cancelEvent: { type: 'REJECT' },
     version: '1',
     input: Purchase,
     events: { APPROVE: z.object({ by: z.string().min(1) }) },

@@ -265,6 +265,8 @@ suite('a request that names a child', () => {
         const parent = await historyOf(`order/${key}`)
         if (name === 'call')
           await assert.rejects(send(name, key), { message: /\/item: expected a workflow/ }, transport)
+        else if (name === 'cancel')
+          await assert.rejects(send(name, key), { message: /\/item cannot be canceled/ }, transport)
         else if (name === 'settle')
           await assert.rejects(send(name, key), { message: /\/item: .* no pending call/ }, transport)
         // Apart from its root, a child is released only if it is suspended, and upgraded only with `begin`.

@@ -30,7 +30,14 @@ async function startOrder(
     initial: 'charging',
     states: {
       charging: { invoke: { src: 'charge', onDone: 'first', onError: 'declined' } },
-      first: { invoke: { src: 'next', input, onDone: 'summarized', onError: onError as string } },
+      first: {
+        invoke: {
+          src: 'next',
+          input,
+          onDone: { guard: () => true, target: 'summarized' },
+          onError: onError as string,
+        },
+      },
       fallback: { invoke: { src: 'next', input, onError: 'paid' } },
       summarized: {},
       paid: {},

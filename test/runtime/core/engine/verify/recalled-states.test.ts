@@ -242,7 +242,10 @@ for (const end of ['cancel', 'terminate'] as const)
   test(`the stored record proves the state before a ${end} that ran no code, so a reset undoes it`, async t => {
     const first = countingBy(() => 10)
     const site = await after(t, first, ['ADD'])
+    // Only up to format 12 does a client's cancellation end a machine without running its code.
+    site.format = 12
     await site.actor('o')[end]('by mistake', { id: site.id })
+    site.format = 13
     const reset = (toSeq: number) => site.actor('o').reset({ toSeq, reason: 'a test', id: site.id })
     await site.deploy(
       countingBy(() => 99),

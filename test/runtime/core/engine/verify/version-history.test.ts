@@ -106,7 +106,7 @@ test('policies may change in a child, under an each, of an ask, and for a plain 
       initial: 'a',
       states: {
         a: { invoke: { src: 'plain', onDone: 'b' } },
-        b: { invoke: { src: 'all', input: [1, 2], onDone: 'c' } },
+        b: { invoke: { src: 'all', input: [1, 2], onDone: { guard: () => true, target: 'c' } } },
         c: { type: 'final' },
       },
     })

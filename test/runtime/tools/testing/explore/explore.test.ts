@@ -144,9 +144,11 @@ test('disturbs the items of an each, in a child, of an actor that a machine has 
       states: {
         shipping: { invoke: { src: 'ship', input: { key: 'p', input: undefined }, onDone: 'shipped' } },
         shipped: { type: 'final' },
+        canceled: { type: 'final' },
       },
+      on: { CANCEL: '.canceled' },
     })
-    const order = defineMachine({ machine })
+    const order = defineMachine({ machine, cancelEvent: { type: 'CANCEL' } })
     return {
       actors: [order, parcel],
       scenario: runtime => runtime.actor(order, 'o').start(undefined, { until: 'shipped' }),
@@ -157,7 +159,7 @@ test('disturbs the items of an each, in a child, of an actor that a machine has 
         ]
         const statuses = ended.map(snapshot => snapshot?.status).join()
         const isCanceled = disturbance?.kind === 'cancel'
-        const canceled = disturbance?.actor === 'order/o' ? 'stopped,stopped' : 'error,stopped'
+        const canceled = disturbance?.actor === 'order/o' ? 'done,stopped' : 'error,stopped'
         assert.equal(statuses, isCanceled ? canceled : 'done,done')
         assert.equal(error !== undefined, isCanceled)
         assert.equal(packed.size, disturbance?.kind === 'fail' ? 1 : 2)
