@@ -36,7 +36,12 @@ function jobOf(id: string, options: Parameters<typeof activity>[1]) {
       working: {
         invoke: [
           { src: 'work', onDone: 'done', onError: 'failed' },
-          { src: 'many', input: () => [1, 2, 3], onDone: { guard: () => true, target: 'done' }, onError: 'failed' },
+          {
+            src: 'many',
+            input: () => [1, 2, 3],
+            onDone: { guard: () => true, target: 'done' },
+            onError: 'failed',
+          },
         ],
         on: { POKE: {}, AGAIN: { target: 'working', reenter: true } },
       },
