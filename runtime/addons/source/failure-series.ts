@@ -11,7 +11,7 @@ import type { SourceState } from '#actors/model/commit.js'
 import type { RawMessage } from '#cluster/index.js'
 
 /** The length at which a series stops the source. */
-export const THROWS_MAX = 100
+const THROWS_MAX = 100
 /** Of two different subjects, at least one differs from that of any series. */
 const ROUTED_SUBJECTS_MAX = 2
 
