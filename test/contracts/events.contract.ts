@@ -51,7 +51,8 @@ class Fixture {
   }
 
   readers(client: Client): Promise<Fixture['group']> {
-    return client.consumerGroup('readers', newsroom, { events: ['story'] })
+    // The tests share their runtime, so a group must skip the events of earlier tests.
+    return client.consumerGroup('readers', newsroom, { events: ['story'], from: 'now' })
   }
 
   async handled(count: number, group: ConsumerGroup<unknown> = this.group): Promise<void> {
@@ -116,7 +117,7 @@ export function eventsContract(name: string, servers?: () => string): void {
 function delivery(w: Fixture): void {
   test('each group gets the events that it asks for, from its creation or from the start', async () => {
     await publish(w.client, 'a.b/c', 1, { type: 'rumour' })
-    const late = await w.client.consumerGroup('late', newsroom)
+    const late = await w.client.consumerGroup('late', newsroom, { from: 'now' })
     const all = await w.runtime.consumerGroup('all', newsroom, { from: 'start' })
     await publish(w.client, 'a.b/c', 2)
     const keys = new Set<string>()

@@ -15,7 +15,7 @@ const SHARDS = 2
 const KEYS = [0, 1].map(shard => [...'abcdefgh'].find(key => shardOf(`newsroom/${key}`, SHARDS) === shard)!)
 const RUMOURS = Array.from({ length: 200 }, () => ({ type: 'rumour' as const }))
 const groupOf = (member: ClusterMember, name: string) =>
-  member.consumerGroup(name, newsroom, { events: ['story'] })
+  member.consumerGroup(name, newsroom, { events: ['story'], from: 'now' })
 
 /** Reads up to that story of each actor. Returns their stories, the offsets in the idempotency keys, and whether any were missed. */
 async function read(member: ClusterMember, name: string, last: number) {

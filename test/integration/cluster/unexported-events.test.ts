@@ -89,7 +89,7 @@ test('groups, on and events get every event once while deploys turn the export o
   await deploy(true)
   await using client = await connect({ actors: [newsroom], servers: url, limits: testLimits })
   await publish(client, 'a', 0)
-  await client.consumerGroup('readers', newsroom)
+  await client.consumerGroup('readers', newsroom, { from: 'now' })
   const actor = client.actor(newsroom, 'a')
   const heard: number[] = []
   actor.on('story', ({ n }) => heard.push(n))
@@ -261,7 +261,7 @@ test('a group that reads the stream drains it, and gets the rest from the journa
     return member
   }
   const first = await everywhere(await deploy(true), 0)
-  await first.consumerGroup('newer', newsroom)
+  await first.consumerGroup('newer', newsroom, { from: 'now' })
   const offset = /"offset":"(.+?)"/.exec(await streamed(first, '', /"offset":".+?"/))?.[1]
   await everywhere(first, 1)
   await everywhere(await deploy(false), 2)
