@@ -41,3 +41,8 @@ export function filledList(
     last => rowPositionOf(last, query),
   )
 }
+
+/** Returns the `after` of the page that follows this member of a problem. */
+export function positionOf({ address, letter }: { address: string; letter?: string | undefined }): string {
+  return letter ? `${address},${letter}` : address
+}

@@ -1,11 +1,45 @@
 /** Responses of the verbs that summarize many actors: `problems`, `problemMembers`, `states` and `suggest`. */
 
-import type { TracedErrorValue } from '../errors/errors.js'
-import { array, boolean, type Described, integer, number, object, oneOf, string, typed } from './schema.js'
+import type { ErrorValue, TracedErrorValue } from '../errors/errors.js'
+import {
+  anything,
+  array,
+  boolean,
+  type Described,
+  integer,
+  number,
+  object,
+  oneOf,
+  string,
+  typed,
+} from './schema.js'
 import { SourceView } from './system.js'
 import { CallView, UnservedQueue } from './waits.js'
 
-/** An actor or a dead letter that has a problem. */
+/** A call that was stopped while it may have taken effect. */
+const InDoubtView = object(
+  {
+    /** Names the call among those of its actor, and never changes. `closeCall` takes it. */
+    call: string,
+    /** Whether a late result or a `lookup` has shown that the call has succeeded. */
+    hasSucceeded: boolean,
+  },
+  {
+    input: anything,
+    /** The call has the option `keepInput: false`, so its input is not shown. */
+    isInputWithheld: boolean,
+    /** Absent if no attempt has read the key. */
+    idempotencyKey: string,
+    /** What the call has returned, if that could be stored. */
+    result: anything,
+    /** The error of its last failed attempt. */
+    error: typed<ErrorValue>(object({ name: string, message: string }, { code: string })),
+    /** When its `lookup` is due, in ms since 1970. */
+    lookupAt: number,
+  },
+)
+
+/** An actor, a dead letter or a call in doubt that has a problem. */
 export const ProblemMember = object(
   {
     /** May be that of a child. */
@@ -23,13 +57,14 @@ export const ProblemMember = object(
     ),
     /** The entry that has the error. */
     seq: integer,
-    /** Id of the dead letter. */
+    /** Id of the dead letter. For a call in doubt, it serves only as the position of a page. */
     letter: string,
+    inDoubt: InDoubtView,
     /** Of a retrying activity: the attempt that is running or will run next. */
     attempt: integer,
     /** When that attempt is due, if it waits; in ms since 1970. */
     dueAt: number,
-    /** With `withCalls`: the actor's retrying or paused calls that have the problem. */
+    /** With `withCalls`: the actor's calls that have the problem. */
     calls: array(CallView),
   },
 )
@@ -38,16 +73,16 @@ export type ProblemMember = Described<typeof ProblemMember>
 export const ProblemView = object(
   {
     id: string,
-    kind: oneOf('retrying', 'failed', 'deadLetter', 'suspended', 'paused'),
+    kind: oneOf('retrying', 'failed', 'deadLetter', 'suspended', 'paused', 'inDoubt'),
     type: string,
     /** Name of the error. */
     name: string,
-    /** Number of actors, or of dead letters. */
+    /** Number of actors, of dead letters, or of calls in doubt. */
     count: integer,
     /** Milliseconds since 1970. For a retrying activity the first time is when it was invoked. */
     firstAt: number,
     lastAt: number,
-    /** The actor or dead letter that failed last. */
+    /** The member that failed last. */
     example: ProblemMember,
   },
   {

@@ -1,7 +1,11 @@
-/** Settles all calls of a problem one by one, for the command line and the console. Each is checked and audited by itself. */
+/**
+ * Settles or closes all calls of a problem one by one, for the command line and the console. Each is checked and
+ * audited by itself.
+ */
 
 import type { CallName } from '../model/settlement.js'
 import type { Api } from './contract.js'
+import { positionOf } from './filled-page.js'
 
 /** The actors in one page. The number is small, because each actor may come with thousands of calls. */
 const PAGE_MEMBERS = 32
@@ -32,7 +36,7 @@ export async function* pagesOfCalls(
     const page = await members({ id, after, limit: PAGE_MEMBERS, withCalls: true })
     if (page.length === 0) return
     yield page
-    after = page.at(-1)!.address
+    after = positionOf(page.at(-1)!)
   }
 }
 

@@ -14,7 +14,23 @@ export const DEFAULT_POLICY = {
   heartbeatMs: 0,
 } satisfies PolicyValues
 
-/** The policy's own `pauseAfterMs` for the call with this input. */
-export function pauseMsFor({ pauseAfterMs }: ActivityPolicy, input: unknown): number | undefined {
-  return typeof pauseAfterMs === 'function' ? pauseAfterMs(input) : pauseAfterMs
+/**
+ * Returns the age of its idempotency key at which the call with this input is paused, or Infinity.
+ * @param defaultMs the limit `pauseAfterMs`
+ * @param isResumed whether an operator's retry has begun the call again under its old key. The call's own plan then no
+ * longer bounds the age of that key.
+ */
+export function pauseMsFor(
+  policy: ActivityPolicy,
+  input: unknown,
+  defaultMs: number,
+  isResumed: boolean,
+): number {
+  const { pauseAfterMs, plannedMs = 0, isErrorFinal } = policy
+  if (pauseAfterMs !== undefined)
+    return typeof pauseAfterMs === 'function' ? pauseAfterMs(input) : pauseAfterMs
+  // A plain promise has no key, and runs again after a crash as it does in XState.
+  if (isErrorFinal) return Number.POSITIVE_INFINITY
+  if (plannedMs <= defaultMs) return defaultMs
+  return isResumed ? plannedMs : Number.POSITIVE_INFINITY
 }

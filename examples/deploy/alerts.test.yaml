@@ -90,6 +90,16 @@ tests:
           eval_time: 25m,
           exp_samples: [{ labels: '{alertname="PerdureCallsStuck"}', value: 1 }],
         }
+  - name: PerdureCallsInDoubt
+    interval: 1m
+    input_series:
+      - { series: 'perdure_stuck_calls{type="order",kind="inDoubt"}', values: 2x40 }
+    promql_expr_test:
+      - {
+          expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+          eval_time: 35m,
+          exp_samples: [{ labels: '{alertname="PerdureCallsInDoubt"}', value: 1 }],
+        }
   - name: PerdureCommandsHeld
     interval: 1m
     input_series:

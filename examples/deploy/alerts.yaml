@@ -22,11 +22,18 @@ groups:
         annotations:
           summary: "A bug has suspended actors of the type {{ $labels.type }}. Run 'perdure problems', then deploy a fix or roll back."
       - alert: PerdureCallsStuck
-        expr: sum by (type, kind) (perdure_stuck_calls) > 0
+        expr: sum by (type, kind) (perdure_stuck_calls{kind!="inDoubt"}) > 0
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: "Calls of the type {{ $labels.type }} do not heal ({{ $labels.kind }}). Run 'perdure problems', then fix the cause or settle them."
+      - alert: PerdureCallsInDoubt
+        expr: sum by (type) (perdure_stuck_calls{kind="inDoubt"}) > 0
+        # A call with a lookup often closes itself within this time.
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "Calls of the type {{ $labels.type }} were stopped, and may have taken effect. Run 'perdure problems', then check and close them."
       - alert: PerdureReplayDiffers
         expr: increase(perdure_verify_differences_total[1h]) > 0 or (perdure_verify_differences_total > 0 unless perdure_verify_differences_total offset 1h)
         labels: { severity: critical }

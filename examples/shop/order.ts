@@ -25,7 +25,7 @@ const charge = activity(
   ({ input: cents, actor, services, idempotencyKey }: ActivityArguments<number>) =>
     services.gateway.charge(actor.key, cents, idempotencyKey),
   // Short waits, because a visitor is watching.
-  { retry: { attempts: Infinity, maxMs: '3s', pauseAfterMs: '23h', nonRetryable: [Declined] } },
+  { retry: { attempts: Infinity, maxMs: '3s', nonRetryable: [Declined] } },
 )
 
 const machine = setup({

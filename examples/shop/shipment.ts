@@ -5,7 +5,7 @@ import { z } from 'zod'
 const book = activity(
   ({ input: address, services, idempotencyKey }: ActivityArguments<string>) =>
     services.carrier.book(address, idempotencyKey),
-  { retry: { attempts: Infinity, maxMs: '10m', pauseAfterMs: '23h' } }, // the order is paid, so never give up
+  { retry: { attempts: Infinity, maxMs: '10m' } }, // the order is paid, so never give up
 )
 
 export const shipment = defineWorkflow({

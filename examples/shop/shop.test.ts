@@ -22,7 +22,10 @@ async function openShop(t: TestContext) {
     actors,
     services: { stock, gateway, carrier },
   })
-  t.after(() => runtime.stop())
+  t.after(async () => {
+    const problems = await runtime.problems().finally(() => runtime.stop())
+    assert.ok(!problems.some(({ kind }) => kind === 'inDoubt'), 'no call is left in doubt')
+  })
   const app = shopApp(runtime)
   const request = async (method: string, path: string, body?: object) => {
     const response = await app.request(path, {

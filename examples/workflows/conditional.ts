@@ -7,15 +7,10 @@ import { HOUR, runIfMain } from './run.js'
 const assess = activity(async ({ input }: { input: { damage: string } }) => ({
   amount: input.damage.length * 100,
 }))
-const pay = activity(
-  async ({ input, idempotencyKey }: ActivityArguments<number>) => {
-    console.log(`${idempotencyKey}: paying ${input}`) // a bank pays once for each key
-    return { paid: input }
-  },
-  {
-    retry: { pauseAfterMs: '23h' },
-  },
-)
+const pay = activity(async ({ input, idempotencyKey }: ActivityArguments<number>) => {
+  console.log(`${idempotencyKey}: paying ${input}`) // a bank pays once for each key
+  return { paid: input }
+})
 
 export const claim = defineWorkflow({
   type: 'claim',

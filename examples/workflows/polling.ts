@@ -4,7 +4,11 @@
 import { activity, defineWorkflow } from 'perdure'
 import { HOUR, runIfMain } from './run.js'
 
-const check = activity(async ({ input }: { input: string }) => ({ isReady: input === 'ready' }))
+// A request that only reads is safe to repeat and to stop, so it needs no operator.
+const check = activity(async ({ input }: { input: string }) => ({ isReady: input === 'ready' }), {
+  retry: { pauseAfterMs: Infinity },
+  inDoubt: 'ignore',
+})
 
 export const report = defineWorkflow({
   type: 'report',

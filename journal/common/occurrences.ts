@@ -52,8 +52,10 @@ export function retriedTasks({ address, invocations, quarantine }: Work): Retrie
   return itemsOf(invocations).flatMap(invocation =>
     itemsOf(invocation.tasks).flatMap((task, index) => {
       const { error, state } = task
+      // A paused call that waits for its first lookup needs no operator yet.
+      const goesOn = RETRIED.has(state) || Number.isFinite(task.lookupAt)
       // No further attempt begins while the actor is quarantined, or once the invocation was stopped.
-      const isRetried = RETRIED.has(state) && quarantine === undefined && !invocation.isStopping
+      const isRetried = goesOn && quarantine === undefined && !invocation.isStopping
       if (error === undefined || !(isRetried || state === 'paused')) return []
       const cause = causeOf(isRetried ? 'retrying' : 'paused', address, invocation.src, error)
       return { cause, invocation, index, task: { ...task, error } }
@@ -243,10 +245,20 @@ export function errorOfEntry({ error, command }: JournalEntry): TracedErrorValue
   return { ...command.outcome.error, stack: command.outcome.stack }
 }
 
-/** Returns the problem of a dead letter. A letter that only waits for code or for room has none. */
-export function letterOccurrences({ id, at, command, error, heldFor }: StoredLetter): CausedOccurrence[] {
+/** Returns the problem of a dead letter or a call in doubt. A command that only waits for code or for room has none. */
+export function letterOccurrences({
+  id,
+  at,
+  command,
+  error,
+  heldFor,
+  call,
+}: StoredLetter): CausedOccurrence[] {
   if (heldFor !== undefined) return []
   const address = command.target
-  const cause = causeOf('deadLetter', address, commandAsEvent(command).type, error)
-  return [{ cause, address, letter: id, firstAt: at, lastAt: at, seq: 0 }]
+  const cause =
+    call === undefined
+      ? causeOf('deadLetter', address, commandAsEvent(command).type, error)
+      : causeOf('inDoubt', address, call.activity, error)
+  return [{ cause, address, letter: id, firstAt: at, lastAt: at, seq: call?.seq ?? 0 }]
 }

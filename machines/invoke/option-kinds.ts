@@ -28,6 +28,7 @@ const OPTION_KINDS: { readonly [Name in OptionName]: KindOf<Name> } = {
   overallMs: 'recorded',
   heartbeatMs: 'recorded',
   once: 'hashed',
+  lookup: 'neither',
   onStop: 'hashed',
   queue: 'hashed',
   concurrency: 'hashed',
@@ -35,6 +36,7 @@ const OPTION_KINDS: { readonly [Name in OptionName]: KindOf<Name> } = {
   limitKey: 'neither',
   limitGroup: 'neither',
   priority: 'neither',
+  inDoubt: 'neither',
   keepInput: 'neither',
 }
 

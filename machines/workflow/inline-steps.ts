@@ -8,7 +8,7 @@ import type { Duration } from '#actors/options/duration.js'
 import { OptionNames } from '#actors/options/option-names.js'
 import { isReservedType } from '../common/schemas.js'
 import type { ActivityArguments } from '../invoke/activity.js'
-import { type ActivityOptions, userPolicy } from '../invoke/activity-policy.js'
+import { type ActivityOptions, type Lookup, userPolicy } from '../invoke/activity-policy.js'
 import { nameOf } from './pending-waits.js'
 import { runningMaker, WorkflowMistake } from './steps.js'
 import type { Step } from './types.js'
@@ -16,10 +16,10 @@ import type { Step } from './types.js'
 /**
  * The options of `step`. They are `input` and the options of `activity`, except those for queues, concurrency and rate.
  */
-export interface StepOptions<Input = undefined>
+export interface StepOptions<Input = undefined, Output = never>
   extends Pick<
     ActivityOptions,
-    'retry' | 'attemptMs' | 'overallMs' | 'heartbeatMs' | 'once' | 'onStop' | 'keepInput'
+    'retry' | 'attemptMs' | 'overallMs' | 'heartbeatMs' | 'once' | 'onStop' | 'inDoubt' | 'keepInput'
   > {
   /**
    * A value that is stored with the step and passed to its function. A replay checks that the code still passes the
@@ -27,6 +27,8 @@ export interface StepOptions<Input = undefined>
    * change.
    */
   readonly input?: Input
+  /** Asks the called service whether the step has taken effect, as the option `lookup` of an activity does. */
+  readonly lookup?: Lookup<NoInfer<Input>, Output>
 }
 
 const NAME_CHARS_MAX = 200
@@ -40,7 +42,9 @@ const STEP_OPTIONS = new OptionNames<StepOptions>(
     overallMs: true,
     heartbeatMs: true,
     once: true,
+    lookup: true,
     onStop: true,
+    inDoubt: true,
     keepInput: true,
   },
   {
@@ -65,13 +69,12 @@ const POLICY_WITHOUT_OPTIONS = userPolicy()
  * @example
  * const receipt = yield* step('charge', ({ idempotencyKey }) => payments.charge(cents, idempotencyKey), {
  *   input: cents,
- *   retry: { pauseAfterMs: '23h' },
  * })
  */
 export function step<Output, Input = undefined>(
   name: string,
   run: (call: ActivityArguments<Input>) => PromiseLike<Output> | Output,
-  options?: StepOptions<Input>,
+  options?: StepOptions<Input, NoInfer<Output>>,
 ): Step<Output> {
   const maker = runningMaker('step')
   assertName(name)
@@ -82,7 +85,8 @@ export function step<Output, Input = undefined>(
       `step '${name}': expected a plain or async function, as in step('${name}', () => work()), found ${inspect(run, { depth: -1 })}`,
     )
   }
-  const policy = options === undefined ? POLICY_WITHOUT_OPTIONS : policyOf(name, options)
+  const policy =
+    options === undefined ? POLICY_WITHOUT_OPTIONS : policyOf(name, options as StepOptions<unknown>)
   return maker.make(name, {
     kind: 'call',
     name,
@@ -120,7 +124,9 @@ function policyOf(name: string, options: StepOptions<unknown>): ActivityPolicy {
   try {
     STEP_OPTIONS.assertForSetup(options)
     const { input: _, ...others } = options
-    return Object.keys(others).length === 0 ? POLICY_WITHOUT_OPTIONS : userPolicy(others)
+    return Object.keys(others).length === 0
+      ? POLICY_WITHOUT_OPTIONS
+      : userPolicy(others as ActivityOptions<unknown>)
   } catch (cause) {
     throw new WorkflowMistake(`step '${name}': ${(cause as Error).message}`, { cause })
   }

@@ -26,11 +26,11 @@ export async function debtsContract(
     key: string,
   ): Promise<Pick<Receipt, 'dropped'>> => {
     const reason = 'stuck'
-    const body = { reason, ...(operation === 'reset' && { toSeq: 1 }) }
+    const body = { reason, ...(operation === 'reset' && { toSeq: 1, rerun: true }) }
     if (door === 'http')
       return request(`actors/withdrawal/${key}/${operation}`, operation === 'erase' ? {} : body)
     const actor = (door === 'client' ? client : runtime).actor(withdrawal, key)
-    if (operation === 'reset') return actor.reset({ toSeq: 1, reason })
+    if (operation === 'reset') return actor.reset({ toSeq: 1, reason, rerun: true })
     return operation === 'erase' ? actor.erase() : actor[operation](reason)
   }
 

@@ -80,7 +80,7 @@ const ENDINGS = {
   'run: reset': by(
     'run',
     inTurn(
-      ({ handle }) => handle.reset({ toSeq: 1, reason: 'a test' }),
+      ({ handle }) => handle.reset({ toSeq: 1, reason: 'a test', rerun: true }),
       answered,
       ({ handle }) => handle.terminate('it waits for a new call'),
     ),

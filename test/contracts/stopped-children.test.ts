@@ -307,7 +307,7 @@ suite('a reset during the clean-up of a cancelled actor', () => {
   test('is refused for the started actor itself until it has ended', async t => {
     const { runtime, calls, parent } = await cancelled(t, 'started')
     const started = runtime.actor(booking, 'b')
-    const reset = () => started.reset({ toSeq: 1, reason: 'undo' })
+    const reset = () => started.reset({ toSeq: 1, reason: 'undo', rerun: true })
     await assert.rejects(reset(), {
       code: 'NotHandled',
       message: /trip\/t cancelled this actor after that entry/,

@@ -5,6 +5,7 @@ import { type Client, NonRetryableError } from 'perdure'
 import { explore } from 'perdure/testing'
 import type Stripe from 'stripe'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { callsInDoubt } from '#test/support/calls-in-doubt.js'
 import { importPage, type PageWorkflow } from '#test/support/import-page.js'
 import { StripeAccount, serveStripe, signedWebhook, WEBHOOK_SECRET } from '#test/support/stripe-stand-in.js'
 import { TIMEOUT_MS } from '#test/support/timeouts.js'
@@ -84,7 +85,10 @@ async function purchase(changes: object = {}, daysLater = 0) {
       await runtime.advance(0)
       return status
     },
-    [Symbol.asyncDispose]: () => runtime.stop(),
+    async [Symbol.asyncDispose]() {
+      const listed = await callsInDoubt(runtime).finally(() => runtime.stop())
+      assert.deepEqual(listed, [])
+    },
   }
 }
 
@@ -111,6 +115,7 @@ async function exploredEnds(): Promise<string[]> {
     },
     async check(runtime) {
       const { status } = (await runtime.actor(page.checkout, 'o-1').getSnapshot())!
+      assert.deepEqual(await callsInDoubt(runtime), [])
       ends.add([status, ...account.movements, ...held].join(' '))
     },
   }))
@@ -195,22 +200,21 @@ suite('the guide to payments', () => {
     assert.equal(await it.deliver('payment_intent.payment_failed', account.intents[0]!), 200)
   })
 
-  for (const [name, fault, as, wait] of [
-    ['create', '500 without effect', 'newKey', '2s'],
-    ['charge', '500 with effect', 'done', '2d'],
-    ['charge', '500 with effect', 'newKey', '2s'],
-    ['charge', '500 without effect', 'newKey', '2s'],
-    ['refund', '500 with effect', 'done', '2s'],
-    ['refund', '500 with effect', 'newKey', '2s'],
-    ['refund', '500 without effect', 'newKey', '2d'],
+  for (const [name, fault, as] of [
+    ['create', '500 without effect', 'newKey'],
+    ['charge', '500 with effect', 'done'],
+    ['charge', '500 with effect', 'newKey'],
+    ['charge', '500 without effect', 'newKey'],
+    ['refund', '500 with effect', 'done'],
+    ['refund', '500 with effect', 'newKey'],
+    ['refund', '500 without effect', 'newKey'],
   ] as const)
-    test(`moves money once if ${name} gets a ${fault}, and is settled as ${as} after ${wait}`, async () => {
+    test(`moves money once if ${name} gets a ${fault}, and is settled as ${as}`, async () => {
       if (name === 'refund') failShipping()
       account.faults = { [name === 'charge' ? 'confirm' : name]: fault }
       await using it = await purchase()
       account.faults = {}
-      // Without the pause, the step would succeed once its key has expired.
-      await it.runtime.advance(wait)
+      await it.runtime.advance('2s')
       assert.equal(await it.status(), 'active')
       await it.order.settle(name, { as, reason: 'looked it up' })
       await it.runtime.advance('1s')
@@ -219,6 +223,23 @@ suite('the guide to payments', () => {
         name === 'refund' ? ['error', [900, -900], 0] : ['done', [900], 2],
       )
     })
+
+  for (const name of ['charge', 'refund'] as const)
+    for (const fault of ['500 with effect', '500 without effect'] as const)
+      test(`moves money once, with nobody on call, if ${name} gets a ${fault} before a long outage`, async () => {
+        if (name === 'refund') failShipping()
+        account.faults = { [name === 'charge' ? 'confirm' : name]: fault }
+        await using it = await purchase()
+        account.faults = {}
+        await it.runtime.crash({ downMs: '2d' })
+        await it.runtime.advance('14m')
+        assert.equal(await it.status(), 'active')
+        await it.runtime.advance('2m')
+        assert.deepEqual(
+          [await it.status(), account.movements],
+          name === 'refund' ? ['error', [900, -900]] : ['done', [900]],
+        )
+      })
 
   test('does not charge an order again whose journal is lost and whose keys have expired', async () => {
     await using _lost = await purchase()
@@ -314,6 +335,7 @@ suite("the guide's checkout as a machine", () => {
           async check(runtime) {
             const { value } = (await runtime.actor(page.checkout, 'o-1').getSnapshot())!
             const balance = account.movements.reduce((sum, cents) => sum + cents, 0)
+            assert.deepEqual(await callsInDoubt(runtime), [])
             assert.deepEqual([value, balance, ...held], expected === 'shipped' ? SHIPPED : ['closed', 0])
           },
         }),
@@ -324,6 +346,14 @@ suite("the guide's checkout as a machine", () => {
         ['reserve', 'create', 'charge', 'check'],
       )
     })
+
+  test('leaves nothing in doubt if a webhook comes while it reads the status', async () => {
+    await using it = await purchase(AUTHENTICATED)
+    account.pay(account.intents[0]!)
+    for (const _ of [1, 2, 3]) await it.order.send({ type: 'PAYMENT_CHANGED' })
+    await it.runtime.advance(0)
+    assert.deepEqual([...(await endOf(it)), it.runtime.calls('check').length > 2], [...SHIPPED, true])
+  })
 
   test('gives up after an hour without authentication', async () => {
     await using it = await purchase(AUTHENTICATED)

@@ -51,7 +51,6 @@ function scopeOf(source: string, held: Set<string>): Record<string, unknown> {
     payments,
     mail: { send() {} },
     Declined: class extends Error {},
-    payment: { retry: { pauseAfterMs: '23h' } },
   }
   return {
     defineWorkflow,

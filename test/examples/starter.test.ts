@@ -68,6 +68,7 @@ test("the starter's order ends the same if its cancellation comes during an outa
       },
       async check(runtime) {
         assert.equal((await runtime.actor(order, 'o-1').getSnapshot())?.value, 'paid')
+        assert.ok(!(await runtime.problems()).some(({ kind }) => kind === 'inDoubt'))
       },
     }),
     { outages: true, only: ({ kind }) => kind === 'outage', onProgress() {} },

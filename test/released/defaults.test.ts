@@ -67,13 +67,16 @@ suite('retries and repeated starts', () => {
     await assert.rejects(runtime.actor(plain, 'a').send({ type: 'LATE' }))
 
     await runtime.actor(keyed, 'a').start()
-    await runtime.advance('30h')
+    await runtime.advance('8h')
+    await runtime.actor(keyed, 'b').start()
+    await runtime.advance('22h')
     isDown = false
     await runtime.advance('6m')
+    assert.equal((await runtime.actor(keyed, 'a').pending())[0]?.state, 'paused', 'its key has expired')
     assert.equal(
-      (await runtime.actor(keyed, 'a').getSnapshot())!.status,
+      (await runtime.actor(keyed, 'b').getSnapshot())!.status,
       'done',
-      'an outage of any length heals without an operator',
+      'an outage of 22 hours heals without an operator',
     )
   })
 })

@@ -46,8 +46,8 @@ export async function runOnHost(
 export function hostOptions({ path, servers, clusterName }: Host) {
   return {
     path,
-    // Dead letters must outlast the age of the archive.
-    limits: { ...testLimits, memberAwayMsMax: 10_000 },
+    // Idempotency keys must outlast the age of the archive.
+    limits: { ...testLimits, pauseAfterMs: 50 * 365 * 86_400_000, memberAwayMsMax: 10_000 },
     ...(servers !== undefined && { cluster: { servers, name: clusterName, shards: 2, member: 'm1' } }),
   }
 }

@@ -77,7 +77,7 @@ for (const mode of ['embedded', 'cluster'])
     const third = await deploy(alone)
     await third.actor(alone, 'o4').ask({ type: 'APPROVE' }, { until: 'paid' })
     assert.equal(
-      (await third.actor(alone, 'o4').reset({ toSeq: 2, reason: 'again' })).snapshot.value,
+      (await third.actor(alone, 'o4').reset({ toSeq: 2, reason: 'again', rerun: true })).snapshot.value,
       'approval',
     )
     assert.equal((await third.actor(alone, 'o-1').start({ cents: 5 })).created, true)
@@ -90,8 +90,8 @@ async function byProgram(client: Client): Promise<void> {
   assert.deepEqual((await o.upgrade()).snapshot.context, { cents: 100 })
   await o.ask({ type: 'APPROVE' }, { until: 'paid' })
   await assert.rejects(o.reset({ toSeq: 3, reason: 'no' }), { code: 'NotHandled', message: /rerun/ })
-  assert.equal((await o.fork('c1', { atSeq: 1 })).snapshot.version, '1')
-  assert.equal((await o.reset({ toSeq: 2, reason: 'yes' })).snapshot.value, 'approval')
+  assert.equal((await o.fork('c1', { atSeq: 1, rerun: true })).snapshot.version, '1')
+  assert.equal((await o.reset({ toSeq: 2, reason: 'yes', rerun: true })).snapshot.value, 'approval')
   assert.deepEqual(await o.pending(), [])
 }
 

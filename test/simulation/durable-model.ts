@@ -193,5 +193,8 @@ export function attemptName(token: InvocationToken): string {
 }
 
 function countLetters(journal: Journal): number {
-  return journal.countDeadLetters() + journal.waitingCommands(undefined, Number.MAX_SAFE_INTEGER).length
+  const all = [undefined, Number.MAX_SAFE_INTEGER] as const
+  return (
+    journal.countDeadLetters() + journal.waitingCommands(...all).length + journal.callsInDoubt(...all).length
+  )
 }

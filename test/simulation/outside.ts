@@ -9,7 +9,7 @@
 import { PerdureError } from '#actors/errors/errors.js'
 import type { Address } from '#actors/model/address.js'
 import { readAttemptToken } from '#actors/model/attempt-token.js'
-import { completed, recordHeartbeat } from '#runtime/core/handle/completing.js'
+import { completionCommand, recordHeartbeat, submitForAttempt } from '#runtime/core/handle/completing.js'
 import type { ActorService } from '#runtime/core/handle/service.js'
 import type { Random } from './random.js'
 import type { Owner, Scheduler } from './scheduler.js'
@@ -122,7 +122,10 @@ export class Outside {
       }
       const output = effect()
       // The result is sometimes lost.
-      if (random.chance(0.8)) this.#say('done', token, service => completed(service, { token, output }), true)
+      const parsed = readAttemptToken(token)
+      const complete = async (service: ActorService) =>
+        submitForAttempt(service, completionCommand(service, parsed, { token, output }), parsed.attempt)
+      if (random.chance(0.8)) this.#say('done', token, complete, true)
     }
     scheduler.schedule(random.between(1, 120), goOn)
   }

@@ -49,7 +49,7 @@ const reviewer = defineAgent({
 const askPerson = activity(
   ({ input, signal, services }: ActivityArguments<ReviewRequest>) =>
     services.reviewers!.askPerson(input, signal),
-  { overallMs: '1m' },
+  { overallMs: '1m', inDoubt: 'ignore' },
 )
 
 /** Reviews, by order id. The order is among the open reviews meanwhile, and takes the first answer that it gets. */

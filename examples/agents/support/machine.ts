@@ -44,11 +44,8 @@ const setupOf = (model: LanguageModel, shop: Shop) =>
       findOrder: activity(({ actor, input }: ActivityArguments<string>) => shop.findOrder(actor.key, input), {
         retry: { attempts: 5 },
       }),
-      refund: activity(
-        ({ input, idempotencyKey }: ActivityArguments<Order>) => shop.refund(input, idempotencyKey),
-        {
-          retry: { pauseAfterMs: '23h' },
-        },
+      refund: activity(({ input, idempotencyKey }: ActivityArguments<Order>) =>
+        shop.refund(input, idempotencyKey),
       ),
     },
     delays: { approvalDeadline: 86_400_000 },

@@ -9,6 +9,4 @@ export const charge = activity(
     if (cents > 100_000) throw new NonRetryableError('the card was declined')
     return { receipt: `paid ${cents} cents` }
   },
-  // Gateways forget a key after about a day. A later retry could charge again.
-  { retry: { pauseAfterMs: '23h' } },
 )

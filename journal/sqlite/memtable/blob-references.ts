@@ -45,9 +45,9 @@ function* inEntries({ entries, first, number }: PackedSegment): Generator<BlobRe
     const { address, seq } = entryHead(bytes)
     for (const hash of blobHashesIn(bytes)) yield { address, hash, letter: '', seq, position: first + index }
   }
-  for (const [ordinal, { command, error }] of tailOf(entries).letters.entries()) {
+  for (const [ordinal, { command, error, call }] of tailOf(entries).letters.entries()) {
     const letter = letterId({ commit: number, ordinal })
-    for (const hash of blobHashesIn(encode([command, error])))
+    for (const hash of blobHashesIn(encode([command, error, call])))
       yield { address: command.target, hash, letter, seq: 0, position: Number.POSITIVE_INFINITY }
   }
 }

@@ -1,12 +1,13 @@
 /**
- * Dead letters and waiting commands: their table, and which of them exist as of the last commit. Each has a row, keyed by
- * commit and ordinal, until a commit removes it.
+ * Dead letters, waiting commands and calls in doubt: their table, and which of them exist as of the last commit. Each
+ * has a row, keyed by commit and ordinal, until a commit removes it.
  */
 
 import { decode, encode, toJson } from '#actors/codec/codec.js'
 import { type Address, rootOf } from '#actors/model/address.js'
 import type {
   LetterFilter,
+  StoredCallInDoubt,
   StoredDeadLetter,
   StoredLetter,
   StoredWaitingCommand,
@@ -47,13 +48,17 @@ export class Letters {
   }
 
   waiting(after: string | undefined, limit: number): StoredWaitingCommand[] {
-    return firstOf(this.#after(after, [IS_RARE_LETTER]), isWaiting, limit)
+    return firstOf(this.#after(after, [`(${IS_RARE_LETTER}) AND ${IS_WAITING}`]), isWaiting, limit)
+  }
+
+  inDoubt(after: string | undefined, limit: number): StoredCallInDoubt[] {
+    return firstOf(this.#after(after, [`(${IS_RARE_LETTER}) AND ${IS_IN_DOUBT}`]), isInDoubt, limit)
   }
 
   rootsWithLetters(roots: readonly Address[]): Set<Address> {
     const memTables = this.#memTables()
     const sql = `SELECT address, segment AS "commit", ordinal FROM ${inFamilies('dead_letter')}
-      WHERE NOT ${IS_WAITING}`
+      WHERE NOT ${IS_OTHER}`
     const stored = this.#db
       .all<DeadLetterLocation & { address: Address }>(sql, JSON.stringify(roots))
       .map(row => ({ id: letterId(row), root: rootOf(row.address) }))
@@ -74,7 +79,7 @@ export class Letters {
       .letters()
       .filter(({ id, command }) => command.target === address && !memTables.isLetterRemoved(id))
       .reverse()
-    const sql = `${SELECT} WHERE address = ? AND segment < ? AND NOT ${IS_WAITING}
+    const sql = `${SELECT} WHERE address = ? AND segment < ? AND NOT ${IS_OTHER}
       ORDER BY segment DESC, ordinal DESC`
     for (const row of this.#db.iterate<LetterRow>(sql, address, memTables.firstNumber))
       if (!memTables.isLetterRemoved(letterId(row))) yield letterOf(row)
@@ -109,7 +114,7 @@ export class Letters {
     // Counts the rows with `segment < before`. The subtraction is faster, since SQLite counts a whole table by its
     // pages, and a range by its rows.
     const sql = `SELECT (SELECT count(*) FROM dead_letter) - (SELECT count(*) FROM dead_letter WHERE segment >= @before)
-      - (SELECT count(*) FROM dead_letter WHERE segment < @before AND (${IS_RARE_LETTER}) AND ${IS_WAITING})`
+      - (SELECT count(*) FROM dead_letter WHERE segment < @before AND (${IS_RARE_LETTER}) AND ${IS_OTHER})`
     return (this.#db.value<number>(sql, { before }) ?? 0) - gone.length + kept.length
   }
 
@@ -120,11 +125,15 @@ export class Letters {
 }
 
 export function isDead(letter: StoredLetter | undefined): letter is StoredDeadLetter {
-  return letter !== undefined && letter.heldFor === undefined
+  return letter !== undefined && letter.heldFor === undefined && letter.call === undefined
 }
 
 export function isWaiting(letter: StoredLetter | undefined): letter is StoredWaitingCommand {
   return letter?.heldFor !== undefined
+}
+
+export function isInDoubt(letter: StoredLetter | undefined): letter is StoredCallInDoubt {
+  return letter?.call !== undefined
 }
 
 function firstOf<Kind extends StoredLetter>(
@@ -152,6 +161,14 @@ const SELECT = 'SELECT segment AS "commit", ordinal, bytes FROM dead_letter'
  */
 const IS_WAITING = `(instr(error, '"CommandHeldError"') AND error ->> '$.details.held.position' IS position)`
 /**
+ * The column `error` of a call in doubt. Its text puts the row into the index of rare letters (`IS_RARE_LETTER`), which
+ * a shard reads when it starts.
+ */
+const IN_DOUBT = '{"inDoubt":"CommandHeldError"}'
+const IS_IN_DOUBT = `error = '${IN_DOUBT}'`
+/** Matches all rows that are no dead letters. */
+const IS_OTHER = `(${IS_WAITING} OR ${IS_IN_DOUBT})`
+/**
  * Matches the events that a consumer group has given up on. `@actors` are the hashes of the actors that published them.
  */
 const OF_GROUP = `address = @group AND command ->> '$.event.actor' IN (SELECT value FROM json_each(@actors))`
@@ -171,17 +188,18 @@ export function* lettersBetween(
 }
 
 function deadCondition(only: Exclude<LetterFilter, { readonly address: unknown }> | undefined): Condition {
-  if (only === undefined) return [`NOT ${IS_WAITING}`]
-  if (only === 'rare') return [`(${IS_RARE_LETTER}) AND NOT ${IS_WAITING}`]
+  if (only === undefined) return [`NOT ${IS_OTHER}`]
+  if (only === 'rare') return [`(${IS_RARE_LETTER}) AND NOT ${IS_OTHER}`]
   return [OF_GROUP, { group: only.group, actors: JSON.stringify(only.actors) }]
 }
 
 export function insertLetter(db: Connection, { id, ...letter }: StoredLetter): void {
-  const { position, at, command, error } = letter
+  const { position, at, command, error, call } = letter
   const sql = `INSERT OR REPLACE INTO dead_letter (segment, ordinal, position, address, at, command, error, bytes)
     VALUES (@commit, @ordinal, ?, ?, ?, ?, ?, ?)`
   const bytes = encode(deadLetterRow.pack(letter))
-  db.run(sql, locationOf(id), position, command.target, at, toJson(command), toJson(error), bytes)
+  const reason = call === undefined ? toJson(error) : IN_DOUBT
+  db.run(sql, locationOf(id), position, command.target, at, toJson(command), reason, bytes)
 }
 
 export function deleteLetter(db: Connection, id: string): void {

@@ -11,7 +11,7 @@ import { decode } from '#actors/codec/codec.js'
 import { InvalidEventError, SetupError } from '#actors/errors/errors.js'
 import type { Address } from '#actors/model/address.js'
 import type { Command } from '#actors/model/command.js'
-import type { JournalEntry } from '#actors/model/commit.js'
+import type { JournalEntry, Letter } from '#actors/model/commit.js'
 import { plainRecord } from '#actors/model/record.js'
 import { isOfRemovedIds } from '#actors/model/removed-ids.js'
 import type { Scanned, StoredValue } from '#actors/ports/stored-data.js'
@@ -136,7 +136,7 @@ function letterIds({ db, memTables }: Readers, after: string): string[] {
 function letter(journal: ScannedJournal, id: string): StoredValue[] {
   const value = journal.read(({ letters }) => letters.find(id))
   if (value === undefined) return []
-  return [{ address: value.command.target, place: value.heldFor ? 'waiting' : 'deadLetter', value }]
+  return [{ address: value.command.target, place: placeOf(value), value }]
 }
 
 function auditIds({ db, memTables }: Readers, after: string): string[] {
@@ -187,7 +187,7 @@ function* commit(journal: ScannedJournal, key: string): Generator<Scanned> {
     yield { address: value.address, place: 'published', value, isDeleted: () => isGone(value) }
   for (const [ordinal, value] of letters.entries()) {
     const isDeleted = () => letter(journal, letterId({ commit: number, ordinal })).length === 0
-    yield { address: value.command.target, place: value.heldFor ? 'waiting' : 'deadLetter', value, isDeleted }
+    yield { address: value.command.target, place: placeOf(value), value, isDeleted }
   }
   for (const value of resolvedLetters) yield { address: undefined, place: 'deadLetter', value }
   for (const value of sent) yield { address: value.sender ?? value.target, place: 'sent', value }
@@ -258,4 +258,9 @@ function* indexedIds(journal: ScannedJournal, address: Address): Generator<Store
       yield { address, place: 'commandId', value: { commandId: id, outcome: decode(outcome) }, isDeleted }
     after = rows.at(-1)?.id
   }
+}
+
+function placeOf({ heldFor, call }: Letter): 'waiting' | 'inDoubt' | 'deadLetter' {
+  if (heldFor !== undefined) return 'waiting'
+  return call === undefined ? 'deadLetter' : 'inDoubt'
 }

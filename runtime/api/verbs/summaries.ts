@@ -2,8 +2,10 @@
 
 import type { Input } from '#actors/contract/contract.js'
 import type { ProblemMember, ProblemsReply, StateCount, Suggestions } from '#actors/contract/problems.js'
+import { shownOutput } from '#actors/contract/withheld-inputs.js'
 import { type ErrorValue, SetupError, type TracedErrorValue } from '#actors/errors/errors.js'
 import { typeOf } from '#actors/model/address.js'
+import type { CallInDoubt } from '#actors/model/commit.js'
 import {
   causeOf,
   isInProblem,
@@ -62,7 +64,9 @@ export async function problemMembersOf(
   )
 }
 
-function callsOf(id: string, { address }: Occurrence, journal: Journal): CallName[] {
+function callsOf(id: string, { address, letter }: Occurrence, journal: Journal): CallName[] {
+  const stopped = letter === '' ? undefined : journal.callInDoubt(letter)
+  if (stopped !== undefined) return [{ call: stopped.call.id }]
   const record = journal.read(address)?.record
   return (record === undefined ? [] : retriedTasks(record))
     .filter(({ cause }) => isInProblem(cause, id))
@@ -107,10 +111,10 @@ function memberView(id: string, member: Occurrence, journal: Journal, withStack:
   // A `seq` of 0 means that the entry with the error is not known. An empty `letter` means that the member is an actor.
   const view = { address, at, ...(seq > 0 && { seq }), ...(letter !== '' && { letter }) }
   try {
-    const { error, ...attempt } = detailsOf(id, member, journal, withStack)
+    const { error, ...details } = detailsOf(id, member, journal, withStack)
     if (error === undefined) return view
     const stack = withStack ? error.stack?.slice(0, STACK_CHARS_MAX) : undefined
-    return { ...view, ...attempt, error: { ...shortened(error, withStack), ...defined({ stack }) } }
+    return { ...view, ...details, error: { ...shortened(error, withStack), ...defined({ stack }) } }
   } catch (error) {
     // The journal has reported the damage, which must not hide the other members.
     if (error instanceof SetupError && error.code === 'JournalCorrupt') return view
@@ -145,9 +149,13 @@ function detailsOf(
   { address, letter, seq }: Occurrence,
   journal: Journal,
   withStack: boolean,
-): Pick<ProblemMember, 'attempt' | 'dueAt'> & { readonly error?: TracedErrorValue } {
+): Pick<ProblemMember, 'attempt' | 'dueAt' | 'inDoubt'> & { readonly error?: TracedErrorValue } {
   const kind = kindOfProblem(id)
   if (kind === 'deadLetter') return { error: errorOfLetter(letter, journal, withStack) }
+  if (kind === 'inDoubt') {
+    const listed = journal.callInDoubt(letter)
+    return listed === undefined ? {} : { error: listed.error, inDoubt: inDoubtView(listed) }
+  }
   const recorded = () => {
     const [entry] = seq > 0 ? journal.entries(address, seq - 1, 1) : []
     return entry?.seq === seq ? errorOfEntry(entry) : undefined
@@ -160,6 +168,20 @@ function detailsOf(
   if (task === undefined) return {}
   const { attempt, state, dueAt, error } = task
   return { attempt, ...(state === 'waiting' && { dueAt }), error: (withStack && recorded()) || error }
+}
+
+function inDoubtView({ command: { outcome }, call }: CallInDoubt): ProblemMember['inDoubt'] {
+  const { id, input, isInputWithheld, idempotencyKey, lookupAt } = call
+  const hasFailed = outcome.status === 'error' && outcome.error.code !== 'Stopped'
+  return {
+    call: id,
+    hasSucceeded: outcome.status === 'done',
+    ...(isInputWithheld ? { isInputWithheld } : defined({ input })),
+    ...defined({ idempotencyKey }),
+    ...(outcome.status === 'done' && defined({ result: shownOutput(outcome.output) })),
+    ...(hasFailed && { error: shortened(outcome.error, false) }),
+    ...(Number.isFinite(lookupAt) && { lookupAt }),
+  }
 }
 
 /**

@@ -42,6 +42,10 @@ export async function retriedMember(
   const members = await membersAt(retry, service)
   if (kind === 'failed') return resumed(retry, members.length > 0, service, retries, recipient)
   if (members.length === 0) return 'missing'
+  if (kind === 'inDoubt')
+    throw new PerdureError('NotHandled', `${address}: a call in doubt is closed, and cannot be retried`, {
+      actorId: address,
+    })
   if (kind === 'paused')
     throw new PerdureError('NotHandled', `${address}: only 'settle' continues a paused call`, {
       actorId: address,

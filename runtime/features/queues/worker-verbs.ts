@@ -7,7 +7,8 @@ import { asPublicError, toWireError } from '#actors/errors/wire-error.js'
 import type { Limits } from '#actors/limits/limits.js'
 import { idOf } from '#actors/model/address.js'
 import { readAttemptToken } from '#actors/model/attempt-token.js'
-import type { ActorEvent, InvocationToken, Operation } from '#actors/model/command.js'
+import type { ActorEvent, Command, InvocationToken, KeyUse, Operation } from '#actors/model/command.js'
+import { FORMAT_OF } from '#actors/model/formats.js'
 import { invocationIn, taskAt } from '#actors/model/record.js'
 import {
   type Bindings,
@@ -162,15 +163,18 @@ async function applyReport(
     bindings.current(idOf(actor).type)
     const { host } = deps.shard()
     if (host.refusal !== undefined) throw host.refusal
+    // Until 2.1: the use of the key is stored only once all members can read it.
+    const keyUse: KeyUse =
+      report.isKeyUnread === true && host.format >= FORMAT_OF.callsInDoubt ? { isKeyUnread: true } : {}
     if (report.type === 'done' || report.type === 'beat') {
       const command =
         report.type === 'done'
-          ? completionCommand(service, token, report)
+          ? completionCommand(service, token, report, keyUse)
           : heartbeatCommand(service, token, report.details)
       // The cache loads the actor, so undefined means that the actor does not exist.
       if (host.cache.get(actor, service.clock.now()) === undefined)
         throw new AttemptOverError(actor, token.attempt)
-      await service.submit(command)
+      await service.submit(command).finally(() => noteReport(command, report, host))
       return report.type === 'beat' ? stopRequestFor(report.token, deps.shard()) : {}
     }
     // The work has succeeded after its timeout. Its duration is noted, so that the next attempt may get more time.
@@ -183,7 +187,7 @@ async function applyReport(
     if (report.type === 'emit')
       host.followers.notifyLive(actor, liveEventOf(report, token, service.limits), token.incarnation)
     else {
-      const operation = operationOf(report, token)
+      const operation = operationOf(report, token, keyUse)
       await service.submit({ kind: 'operator', commandId: service.mintId(), target: actor, order: operation })
     }
     return {}
@@ -192,6 +196,18 @@ async function applyReport(
     const isCanceled = thrown instanceof AttemptOverError && hasNoFurtherAttempt(token, deps.shard())
     return isCanceled ? { ...refusal, canceled: true } : refusal
   }
+}
+
+/** The call of an attempt that reports its end may have been stopped meanwhile, and be listed as in doubt. */
+export function noteReport(command: Command, report: Partial<WorkerReport>, host: Shard['host']): void {
+  if (command.kind !== 'result') return
+  const { token, outcome } = command
+  host.callsInDoubt.noteReport(token, {
+    hasReadKey: report.isKeyUnread !== true,
+    hasTakenSignal: report.hasTakenSignal === true,
+    hasReturned: outcome.status === 'done',
+    output: outcome.status === 'done' ? outcome.output : undefined,
+  })
 }
 
 /** Returns true if the attempt's call is over, so that no attempt follows. Returns false if that is unknown. */
@@ -219,8 +235,8 @@ function liveEventOf(report: WorkerReport, { actor }: InvocationToken, limits: L
   return event
 }
 
-function operationOf({ type, lease }: WorkerReport, token: InvocationToken): Operation {
-  if (type === 'handOff') return { type: 'handOff', token }
+function operationOf({ type, lease }: WorkerReport, token: InvocationToken, keyUse: KeyUse): Operation {
+  if (type === 'handOff') return { type: 'handOff', token, ...keyUse }
   if (type !== 'release') throw invalid('type', 'done, beat, release, handOff, emit or late', type)
   if (lease === undefined || !Number.isSafeInteger(lease))
     throw invalid('lease', "the lease number that 'poll' returned for the attempt", lease)

@@ -162,7 +162,7 @@ for (const isNested of [false, true])
     await actor.fork('fork', { rerun: isNested })
     await approve(runtime.actor(definition, 'fork'), 10)
     await approve(actor, 20)
-    await actor.reset({ toSeq, rerun: isNested, reason: 'too little' })
+    await actor.reset({ toSeq, rerun: true, reason: 'too little' })
     await approve(actor, 30)
     assert.deepEqual([...paid.values()], [10, 20, 30])
   })
@@ -176,7 +176,7 @@ test('an approval that a page gave before a reset does not pay again', async () 
   const { actor } = fixture
   const page = new ChatPage(request => chatResponse(actor, request, { ...SHOW_ALL, mayApprove: true }))
   await page.sendMessage({ text: 'Go' })
-  const point = { toSeq: (await actor.getSnapshot())!.seq, reason: 'approved by mistake' }
+  const point = { toSeq: (await actor.getSnapshot())!.seq, reason: 'approved by mistake', rerun: true }
   for (const payments of [[80], [80, 80]]) {
     page.messages = JSON.parse(JSON.stringify(await chatMessages(actor)))
     await page.addToolApprovalResponse({ id: page.lastCall.approval!.id, approved: true })

@@ -68,7 +68,7 @@ test('conversations that were stored in format 4 continue, can be edited, and th
   const options = {
     actors: [clerk],
     path: unpack(t, 'formats/agents-format-4.tar.gz'),
-    ...clockFrom('2026-12-28'),
+    ...clockFrom('2026-12-26T12:00:00Z'),
   }
   await using runtime = (await createRuntime(options)) as EmbeddedRuntime
   const chat = (key: string) => runtime.actor(clerk, key)

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { positionOf } from '#actors/contract/filled-page.js'
 import type { ProblemMember, ProblemView } from '#actors/contract/problems.js'
-import { memberPositionOf } from '#actors/model/problem.js'
 import { connect } from '#runtime/index.js'
 import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
 import { perdure } from '#test/scenarios/cli/in-process.js'
@@ -45,7 +45,7 @@ test('the problems of all shards are grouped, restored and retried', async t => 
     ['deadLetter', 'failed', 'retrying'],
   )
   const letters: ProblemMember[] = []
-  for (let after = ''; letters.length < KEYS.length; after = memberPositionOf(letters.at(-1)!))
+  for (let after = ''; letters.length < KEYS.length; after = positionOf(letters.at(-1)!))
     letters.push(
       ...((await get(`/problems/${problems[0]!.id}/members?limit=5&after=${after}`)).members! as []),
     )

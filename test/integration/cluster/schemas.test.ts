@@ -105,7 +105,7 @@ test('embedded', async () => {
     })
   }
   await using restarted = await createRuntime({ ...setup, path })
-  const before = await restarted.actor(bill, 'a').fork('b', { atSeq: 2 })
+  const before = await restarted.actor(bill, 'a').fork('b', { atSeq: 2, rerun: true })
   assert.equal(before.snapshot.status, 'active')
   assert.equal((await restarted.actor(bill, 'a').output()).toString(), '22.22')
 })

@@ -194,7 +194,7 @@ suite("onStop: 'wait'", () => {
       assert.deepEqual(await finish(), ['a began', 'a aborted', 'a ended', 'release'])
       assert.deepEqual(
         lines.map(line => Object(line)[1]),
-        [DROPPED],
+        'once' in options ? [DROPPED, 'a call is in doubt'] : [DROPPED],
       )
     })
 

@@ -161,7 +161,7 @@ test('unchanged code is not stopped by a crash before every step, nor after a re
     await runtime.advance(1)
   }
   for (let count = 0; count < 6; count++) await next()
-  await actor.reset({ toSeq: 4, reason: 'again' })
+  await actor.reset({ toSeq: 4, reason: 'again', rerun: true })
   for (let count = 0; count < 7; count++) await next()
   assert.equal(await actor.output(), 7)
   assert.deepEqual(deadLetters(runtime), [])

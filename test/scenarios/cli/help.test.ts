@@ -44,6 +44,7 @@ const commands = [
     'problems show',
     'problems retry',
     'problems settle',
+    'problems close',
     'history',
     'timeline',
     'audit',

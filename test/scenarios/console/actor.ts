@@ -63,6 +63,8 @@ async function resetOrder(t: TestContext, fixture: Fixture): Promise<void> {
   await tab.click('Reset to here')
   await tab.fill('Reason', 'approved by mistake')
   await tab.click('Reset')
+  await tab.click(tab.page.getByLabel(/^Run .*charge.* again/))
+  await tab.click('Reset')
   await row(tab, /State review\s*, Current/).waitFor()
   const { value, context } = (await order.getSnapshot())!
   assert.deepEqual([value, context.reviewer], ['review', undefined])

@@ -1,4 +1,7 @@
-/** Settling paused calls. They have a runtime of their own, so that the shop's problems stay as the other tasks expect them. */
+/**
+ * Settling paused calls, and closing calls in doubt. They have a runtime of their own, so that the shop's problems stay
+ * as the other tasks expect them.
+ */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { createRuntime } from '#runtime/index.js'
@@ -60,6 +63,25 @@ export async function settleTasks(t: TestContext, { browser, isCluster }: Fixtur
       await tab.shows(done)
       for (const actor of actors) await assert.rejects(actor.output(), /the account is closed/)
     })
+
+  await t.test('calls in doubt are closed one by one and together', async t => {
+    for (const key of ['d-1', 'd-2', 'd-3'])
+      await (await pausedPayout(runtime, key)).cancel('by the customer')
+    const tab = await Tab.open(t, context, `${url}?kind=inDoubt`)
+    await tab.shows(/inDoubt: 'ignore'/)
+    await tab.page.getByRole('button', { name: 'Review' }).first().waitFor()
+    await tab.check('calls-in-doubt')
+    await tab.click(tab.page.getByRole('button', { name: 'Review' }).first())
+    await tab.fill('Reason', 'the bank has none')
+    await tab.check('close-call')
+    await tab.click('Close call')
+    await tab.shows('The call is closed.')
+    await tab.click('Close all')
+    await tab.fill('Reason', 'the bank has none')
+    await tab.click('Close all')
+    await tab.shows('2 calls closed.')
+    await tab.shows('No calls in doubt')
+  })
 
   await t.test('the columns of problems with different buttons line up', async t => {
     await pausedPayout(runtime, 'p-5')

@@ -55,14 +55,11 @@ export const findEnding = activity(
 
 /** Releases the payments that an ended order has never charged, with one call for each. */
 export const releaseAll = each(
-  activity(
-    ({ input, services }: ActivityArguments<ReleaseRequest>) =>
-      alwaysRetry(async () => {
-        if (!services.release) throw new Error('the gateway has no release: set GATEWAY_RELEASE=true again')
-        return await services.release(input)
-      }),
-    // Gateways forget a request's key after a day, so the retries pause before that and wait for an operator.
-    { retry: { pauseAfterMs: '23h' } },
+  activity(({ input, services }: ActivityArguments<ReleaseRequest>) =>
+    alwaysRetry(async () => {
+      if (!services.release) throw new Error('the gateway has no release: set GATEWAY_RELEASE=true again')
+      return await services.release(input)
+    }),
   ),
 )
 
@@ -71,12 +68,10 @@ export const releaseAll = each(
  * (../order/activities.ts).
  */
 export const refundParts = each(
-  activity(
-    ({ input, services }: ActivityArguments<PartRefundRequest>) =>
-      alwaysRetry(async () => {
-        if (!services.refundPart) throw new Error('the gateway has no refundPart')
-        return await services.refundPart(input)
-      }),
-    { retry: { pauseAfterMs: '23h' } },
+  activity(({ input, services }: ActivityArguments<PartRefundRequest>) =>
+    alwaysRetry(async () => {
+      if (!services.refundPart) throw new Error('the gateway has no refundPart')
+      return await services.refundPart(input)
+    }),
   ),
 )

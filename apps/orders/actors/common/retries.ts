@@ -15,7 +15,13 @@ export async function alwaysRetry<Result>(call: () => Promise<Result>): Promise<
   }
 }
 
+/** For calls that only read. They are safe to repeat and to stop, so they never need an operator. */
+export const readOnly = { retry: { pauseAfterMs: Infinity }, inDoubt: 'ignore' } as const
+
 /** For calls that only read another actor. */
-export const quickRetries = { retry: { initialMs: 100, maxMs: '10s' } } as const
+export const quickRetries = {
+  ...readOnly,
+  retry: { ...readOnly.retry, initialMs: 100, maxMs: '10s' },
+} as const
 
 export const messageOf = (error: unknown): string => String(Object(error).message ?? error)

@@ -6,7 +6,7 @@
  * the order.
  */
 import { type ActivityArguments, activity } from 'perdure'
-import { alwaysRetry } from '../common/retries.js'
+import { alwaysRetry, readOnly } from '../common/retries.js'
 import { model2 } from '../fraud/models.js'
 import { type FraudVerdict, scoreFraud } from '../fraud/scoring.js'
 import type { FraudCase } from '../fraud/signals.js'
@@ -27,6 +27,7 @@ const score = activity(
       answer: await alwaysRetry(async () => services.score?.(facts, signal) ?? scoreFraud(model2, facts)),
     }
   },
+  readOnly,
 )
 
 export const fraudAgent = createAgent<FraudCase, FraudCase, FraudVerdict>({

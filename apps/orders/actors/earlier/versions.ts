@@ -31,6 +31,8 @@ const policy = {
   retry: { attempts: 1_000, initialMs: 50, factor: 2, maxMs: 2_000, nonRetryable: ['CardDeclined'] },
   attemptMs: 10_000,
   overallMs: 30 * 60_000,
+  // A canceled order undoes each request that it has made.
+  inDoubt: 'ignore' as const,
 }
 
 /** Refunds are retried for some eight hours before an operator has to act. */

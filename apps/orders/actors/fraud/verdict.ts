@@ -5,7 +5,7 @@
  */
 import { type ActivityArguments, activity } from 'perdure'
 import type { Purchase } from '../common/purchase.js'
-import { alwaysRetry } from '../common/retries.js'
+import { alwaysRetry, readOnly } from '../common/retries.js'
 import { type ProfileAnswers, stripMarks } from './marks.js'
 import { scoreBundled } from './models.js'
 import { applyRules } from './rules.js'
@@ -50,4 +50,4 @@ export const score = activity(({ input, actor, signal, services }: ActivityArgum
   const purchase = riskInputs || amountScale ? { ...plain, intake } : plain
   const facts = { orderId: actor.key, purchase, features: input.features }
   return alwaysRetry(async () => services.score?.(facts, signal) ?? scoreBundled(facts))
-})
+}, readOnly)

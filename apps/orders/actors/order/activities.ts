@@ -98,8 +98,6 @@ declare module 'perdure' {
 
 type Delays = Pick<RetryOptions, 'initialMs' | 'maxMs'>
 
-const pauseAfterMs = '23h'
-
 /**
  * Creates the activity that charges one payment instrument. Its retries pause after 23 hours, before the gateway
  * forgets the key.
@@ -114,9 +112,13 @@ export function chargeActivity(delays: Delays, needsNoKey?: (request: ChargeRequ
     {
       retry: {
         ...delays,
-        pauseAfterMs: needsNoKey ? request => (needsNoKey(request) ? Infinity : pauseAfterMs) : pauseAfterMs,
+        ...(needsNoKey && {
+          pauseAfterMs: (request: ChargeRequest) => (needsNoKey(request) ? Infinity : '23h'),
+        }),
         nonRetryable: ['CardDeclined'],
       },
+      // An order that is canceled during a charge refunds it by its key, whether or not it has taken effect.
+      inDoubt: 'ignore',
     },
   )
 }
@@ -130,7 +132,7 @@ export function chargeActivity(delays: Delays, needsNoKey?: (request: ChargeRequ
  */
 export function orderActivities(delays: Delays = {}, undoDelays: Delays = delays) {
   // A mail is given up after a minute, since the order can go on without it.
-  const mail: ActivityOptions = { retry: delays, overallMs: '1m' }
+  const mail: ActivityOptions = { retry: delays, overallMs: '1m', inDoubt: 'ignore' }
   return {
     charge: chargeActivity(delays),
     notify: activity(({ input, signal, services }: ActivityArguments<Notice & TrialMode>) => {
@@ -147,9 +149,8 @@ export function orderActivities(delays: Delays = {}, undoDelays: Delays = delays
       activity(
         ({ input, services }: ActivityArguments<BookingRequest & TrialMode>) =>
           input.isShadow ? Promise.resolve({ bookingId: skippedId }) : services.book(input),
-        {
-          retry: { ...delays, pauseAfterMs },
-        },
+        // A canceled order cancels each booking that it has asked for.
+        { retry: delays, inDoubt: 'ignore' },
       ),
     ),
     refund: activity(
@@ -159,11 +160,11 @@ export function orderActivities(delays: Delays = {}, undoDelays: Delays = delays
           throw new Error('the gateway has not refunded a charge for which it gave a receipt')
         return await addOtherRefunds(answer, input.orderId, services)
       },
-      { retry: { ...undoDelays, pauseAfterMs } },
+      { retry: undoDelays },
     ),
     cancelBooking: activity(
       ({ input, services }: ActivityArguments<BookingRequest>) => services.cancelBooking(input),
-      { retry: { ...undoDelays, pauseAfterMs, nonRetryable: ['AlreadyHandedOver'] } },
+      { retry: { ...undoDelays, nonRetryable: ['AlreadyHandedOver'] } },
     ),
   }
 }

@@ -210,6 +210,11 @@ export function actorFindings(figures: ActorFigures): Finding[] {
       "each waits for an operator: 'perdure why' prints the command",
     ),
     ...problemFindings(
+      'calls in doubt',
+      figures.problems.filter(({ kind }) => kind === 'inDoubt'),
+      "each was stopped, and may have taken effect: 'perdure problems' lists them until they are closed",
+    ),
+    ...problemFindings(
       'failed tasks',
       figures.problems.filter(isOfTasks),
       "these workflows still run, and have not seen the error: 'perdure problems' shows it",

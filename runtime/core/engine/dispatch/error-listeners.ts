@@ -15,11 +15,20 @@ export function reportFailure(
   hourly: HourlyReports,
 ): void {
   const { kind, activity } = about
-  // A stuck or paused call is reported again and again, so `hourly` lets each such problem through only once an hour.
-  const needsOperator = kind === 'stuck' || kind === 'paused'
-  if (needsOperator && !hourly.admits(kind, address, activity, error, clock.now())) return
-  if (message !== undefined)
-    logger?.[needsOperator ? 'error' : 'warn']({ actor: address, ...fields, error }, message)
+  const now = clock.now()
+  const line = { actor: address, ...fields, error }
+  if (kind === 'stuck' || kind === 'paused') {
+    // A stuck call is reported at each attempt, and an outage may pause thousands of calls, so `hourly` lets each such
+    // problem into the log only once an hour. A program must still hear of each call that is paused.
+    const isAdmitted = hourly.admits(kind, address, activity, error, now)
+    if (isAdmitted && message !== undefined) logger?.error(line, message)
+    if (!isAdmitted && kind === 'stuck') return
+  } else if (message !== undefined) {
+    const failedAttempts = kind === 'attempt' ? hourly.countAttempt(address, activity, error, now) : 1
+    if (failedAttempts === 1) logger?.warn(line, message)
+    if (failedAttempts > 1)
+      logger?.warn({ ...line, failedAttempts }, `${message}, and others were not logged`)
+  }
   const onActorError = hooks?.onActorError
   if (onActorError === undefined) return
   callSafely(

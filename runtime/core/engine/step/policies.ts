@@ -54,6 +54,12 @@ export function activityOf(logic: ActorLogic, invoked: Invoked): ActivitySource 
   return source?.kind === 'activity' ? source : undefined
 }
 
+/** Whether the activity is a call to a model, or has declared by `pauseAfterMs` that it is safe to repeat. */
+export function isHarmlessToRepeat(logic: ActorLogic, src: string): boolean {
+  const source = activityOf(logic, { src })
+  return source?.isInternal === true || source?.policy.pauseAfterMs === Number.POSITIVE_INFINITY
+}
+
 /** The policies of a logic's activities and asks, and of its children's, by their paths of source names. */
 export function policiesOf(logic: ActorLogic, path = '', ancestors: readonly ActorLogic[] = []): Policies {
   if (ancestors.includes(logic)) return {}

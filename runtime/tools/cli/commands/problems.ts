@@ -1,7 +1,9 @@
-/** `perdure problems`: shows retrying activities, failed actors and dead letters by cause, and retries all of one cause. */
+/** `perdure problems`: shows what needs an operator, grouped by cause, and retries all of one cause. */
 
 import { Command } from 'commander'
+import { toJson } from '#actors/codec/codec.js'
 import type { Api } from '#actors/contract/contract.js'
+import { positionOf } from '#actors/contract/filled-page.js'
 import type { ProblemMember, ProblemsReply, ProblemView } from '#actors/contract/problems.js'
 import { retrySummary } from '#actors/contract/retry-summary.js'
 import { InvalidEventError, PerdureError } from '#actors/errors/errors.js'
@@ -9,7 +11,6 @@ import { addressOf, typeOf } from '#actors/model/address.js'
 import {
   BACKGROUND_TASK,
   kindOfProblem,
-  memberPositionOf,
   SAGA_COMPENSATION,
   SCHEDULE_TICKS,
   UNBEGUN_WORK,
@@ -38,7 +39,7 @@ import { all, pagesOf, withApi, withSourceOptions } from '../sources/source.js'
 import { runBatch, withIdOption } from './batch.js'
 import { notePause } from './pause.js'
 import { harmlessOption, printRetrySummary, type RetryFlags, retryOperation } from './retry.js'
-import { settleProblemCommand } from './settle.js'
+import { closeProblemCommand, settleProblemCommand } from './settle.js'
 
 /** How many actors or dead letters of a problem are shown by default. */
 const defaultRows = 20
@@ -53,6 +54,7 @@ interface Flags extends RetryFlags {
 const KINDS = {
   retrying: 'retrying',
   paused: 'paused',
+  inDoubt: 'call in doubt',
   suspended: 'suspended',
   failed: 'failed',
   deadLetter: 'dead letter',
@@ -69,7 +71,7 @@ export function problemsCommand(): Command {
     .option('--type <type>', 'only problems of this type')
     .action(listProblems)
   const show = new Command('show')
-    .description("Show a problem with an example's stack, and its actors or dead letters.")
+    .description("Show a problem with an example's stack, and its actors, calls or dead letters.")
     .argument('<problem>', "the problem's id")
     .option('--limit <n>', `maximum number of members (${defaultRows}; with --json all)`, parseInteger)
     .action(showProblem)
@@ -87,7 +89,7 @@ export function problemsCommand(): Command {
   const command = new Command('problems')
     .summary('show and retry what fails, grouped by cause')
     .description(
-      'Retrying and paused calls, failed actors and dead letters, grouped by type, activity and cause.',
+      'Retrying and paused calls, calls in doubt, failed actors and dead letters, grouped by type, activity and cause.',
     )
     .addCommand(withHelp(withSourceOptions(list), ['problems list --type order']), { isDefault: true })
     .addCommand(withHelp(withSourceOptions(show), [`problems show ${id}`]))
@@ -98,6 +100,7 @@ export function problemsCommand(): Command {
       ]),
     )
     .addCommand(settleProblemCommand())
+    .addCommand(closeProblemCommand())
   return withHelp(command, ['problems', 'problems --json | jq -r .id', `problems retry ${id}`])
 }
 
@@ -161,7 +164,9 @@ function lacksResult({ kind, example }: ProblemView): boolean {
   return kind === 'suspended' && UNSTORED_ADVICE.test(example.error?.message ?? '')
 }
 
-function causeText({ name, message = '(various messages)', detail }: ProblemView): string {
+function causeText({ kind, name, message = '(various messages)', detail, example }: ProblemView): string {
+  // All calls in doubt of a problem have one message, whose pattern would hide the option that it names.
+  if (kind === 'inDoubt') return `${name}: ${example.error?.message ?? message}`
   return `${name}: ${message}${detail === undefined || repeats(message, detail) ? '' : ` (${detail})`}`
 }
 
@@ -180,7 +185,7 @@ async function showProblem(id: string, flags: Flags): Promise<void> {
     const type = await typeOfProblem(api, id)
     const members = (limit?: number) =>
       pagesOf<ProblemMember>(
-        last => api.problemMembers({ id, after: last && memberPositionOf(last), limit }),
+        last => api.problemMembers({ id, after: last && positionOf(last), limit }),
         limit,
       )
     if (flags.json) {
@@ -191,13 +196,28 @@ async function showProblem(id: string, flags: Flags): Promise<void> {
     if (problem !== undefined) printText(`${problemText(problem)}\n`)
     const limit = flags.limit ?? defaultRows
     const rows = await all(members(limit + 1))
-    printTable(rows.slice(0, limit), {
-      actor: row => row.address,
-      'dead letter': rows[0]?.letter !== undefined && (row => row.letter),
-      last: row => formatTime(row.at),
-      error: row => row.error?.message,
-    })
+    if (kindOfProblem(id) === 'inDoubt') printCallsInDoubt(rows.slice(0, limit))
+    else
+      printTable(rows.slice(0, limit), {
+        actor: row => row.address,
+        'dead letter': rows[0]?.letter !== undefined && (row => row.letter),
+        last: row => formatTime(row.at),
+        error: row => row.error?.message,
+      })
     if (rows.length > limit) printError(`showing the first ${limit} members: use --limit for more`)
+  })
+}
+
+function printCallsInDoubt(rows: readonly ProblemMember[]): void {
+  const shown = (value: unknown) => (value === undefined ? undefined : toJson(value))
+  printTable(rows, {
+    actor: row => row.address,
+    call: row => row.inDoubt?.call,
+    stopped: row => formatTime(row.at),
+    outcome: row => (row.inDoubt?.hasSucceeded ? 'succeeded' : 'unknown'),
+    key: row => row.inDoubt?.idempotencyKey,
+    input: row => shown(row.inDoubt?.input),
+    result: row => shown(row.inDoubt?.result),
   })
 }
 
@@ -227,11 +247,17 @@ function problemText(problem: ProblemView): string {
       'settle all',
       needsOperator ? [`perdure problems settle ${problem.id} OUTCOME REASON`, OUTCOME_LEGEND] : undefined,
     ],
+    ['close all', kind === 'inDoubt' ? `perdure problems close ${problem.id} REASON` : undefined],
     ['stack', example.error?.stack && ownFramesFirst(example.error.stack)],
   ])
 }
 
 async function retryProblem(problem: string, flags: Flags): Promise<void> {
+  if (kindOfProblem(problem) === 'inDoubt')
+    throw new PerdureError(
+      'NotHandled',
+      `calls in doubt are not retried: check them, and run 'perdure problems close ${problem} REASON'`,
+    )
   if (kindOfProblem(problem) === 'paused')
     throw new PerdureError(
       'NotHandled',

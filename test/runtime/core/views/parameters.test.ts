@@ -269,6 +269,8 @@ suite('a request that names a child', () => {
           await assert.rejects(send(name, key), { message: /\/item cannot be canceled/ }, transport)
         else if (name === 'settle')
           await assert.rejects(send(name, key), { message: /\/item: .* no pending call/ }, transport)
+        else if (name === 'closeCall')
+          await assert.rejects(send(name, key), { message: /\/item has no call in doubt/ }, transport)
         // Apart from its root, a child is released only if it is suspended, and upgraded only with `begin`.
         else if (verbOf(name).http.takesChild && name !== 'release' && name !== 'upgrade') {
           assert.doesNotMatch(await send(name, key), new RegExp(`"(id|address)":"order/${key}"`))

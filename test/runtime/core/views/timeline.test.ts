@@ -237,7 +237,7 @@ test('a reset ends the work that it undoes, also a termination, and a fork begin
   const address = await charged('o-3', 9)
   await api.terminate({ address, reason: 'fraud' })
   assert.equal((await api.get({ address }))!.terminated, 'fraud')
-  await api.reset({ address, toSeq: 1, reason: 'a mistake' })
+  await api.reset({ address, toSeq: 1, reason: 'a mistake', rerun: true })
   assert.equal((await api.get({ address }))!.terminated, undefined)
   assert.deepEqual((await rowsOf(address)).map(line).slice(4), [
     'state charging 2-4 stopped',

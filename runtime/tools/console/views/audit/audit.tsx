@@ -14,6 +14,7 @@ const PAGE_RECORDS = 50
 const LABELS: Readonly<Record<string, string>> = {
   retryDeadLetter: 'retry dead letter',
   dropDeadLetter: 'drop dead letter',
+  closeCall: 'close call in doubt',
 }
 const TONES: Readonly<Record<string, Tone>> = {
   terminate: 'danger',

@@ -1,11 +1,11 @@
 /** One group of problems, opened: an example with its stack, and the members, a page at a time. */
 
 import { useState } from 'preact/hooks'
+import { positionOf } from '#actors/contract/filled-page.js'
 import type { ProblemMember, ProblemView } from '#actors/contract/problems.js'
 import { SOURCE_PREFIX } from '#actors/model/source.js'
 import { call } from '../../api/client.js'
 import { useCommands } from '../../api/commands.js'
-import { positionOf } from '../../api/pages.js'
 import { useAction, useQuery } from '../../api/queries.js'
 import { href } from '../../links.js'
 import { Button } from '../../ui/controls.js'
@@ -15,10 +15,12 @@ import { ActorLink, Ago, addressText, Countdown, Text } from '../../ui/text.js'
 import { ErrorDetails, Json } from '../../ui/values.js'
 import { type Column, Table } from '../../ui/view.js'
 import { SettleAll, settleCall } from '../settle.js'
+import { CallFacts, CloseCall, outcomeText } from './in-doubt.js'
 import { RetryEffect } from './retry-all.js'
 
 const PAGE_ROWS = 5
 const PREVIEW_ACTORS = 100
+const TIME_TITLES: Readonly<Record<string, string>> = { paused: 'Paused', inDoubt: 'Stopped' }
 
 export function ProblemDetails({ problem }: { problem: ProblemView }) {
   const { address, error, letter } = problem.example
@@ -33,7 +35,8 @@ export function ProblemDetails({ problem }: { problem: ProblemView }) {
         ) : (
           <ErrorDetails error={error} stack={error.stack} />
         )}
-        {letter !== undefined && <Letter id={letter} />}
+        {problem.kind === 'deadLetter' && <Letter id={letter!} />}
+        <CallFacts member={problem.example} />
       </div>
       <div class="stack">
         <Members problem={problem} />
@@ -43,7 +46,7 @@ export function ProblemDetails({ problem }: { problem: ProblemView }) {
             <a href={href.find({ type: problem.type, problem: problem.id })}>Open in Find</a>
           </p>
         )}
-        <h2>{problem.kind === 'paused' ? 'What to do' : 'If you retry all'}</h2>
+        <h2>{problem.kind === 'paused' || problem.kind === 'inDoubt' ? 'What to do' : 'If you retry all'}</h2>
         <RetryEffect problem={problem} actorsMax={PREVIEW_ACTORS} />
         {problem.kind === 'retrying' && (
           <p>
@@ -105,7 +108,7 @@ function Members({ problem: { id, type, kind, count, example } }: { problem: Pro
       ),
     },
     kind !== 'retrying' && {
-      title: kind === 'paused' ? 'Paused' : 'Failed',
+      title: TIME_TITLES[kind] ?? 'Failed',
       cell: ({ at }) => <Ago at={at} />,
     },
     kind === 'retrying' && {
@@ -128,7 +131,10 @@ function Members({ problem: { id, type, kind, count, example } }: { problem: Pro
           </Button>
         ),
     },
+    kind === 'inDoubt' && { title: 'Outcome', cell: outcomeText },
+    kind === 'inDoubt' && { title: 'Actions', isNumber: true, cell: member => <CloseCall member={member} /> },
     kind !== 'failed' &&
+      kind !== 'inDoubt' &&
       kind !== 'paused' && {
         title: 'Actions',
         isNumber: true,

@@ -19,6 +19,15 @@ export const KINDS = {
     effect:
       'Another attempt could take effect twice, so none begins by itself. Look each call up at its service, and settle it.',
   },
+  inDoubt: {
+    title: 'Calls in doubt',
+    badge: 'In doubt',
+    tone: 'danger',
+    unit: 'call',
+    meaning: 'Stopped, and may have taken effect',
+    effect:
+      'No actor waits for these calls any more. Look each up at its service, undo its effect if it has had one, and close it.',
+  },
   suspended: {
     title: 'Suspended actors',
     badge: 'Suspended',

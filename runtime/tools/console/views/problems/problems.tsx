@@ -1,4 +1,4 @@
-/** What needs an operator: retrying activities, failed actors and dead letters, in groups with one cause each. */
+/** What needs an operator, such as failing calls, failed actors and dead letters, in groups with one cause each. */
 import './problems.css'
 import { useRef } from 'preact/hooks'
 import type { ProblemView } from '#actors/contract/problems.js'
@@ -17,8 +17,11 @@ import { Card, View } from '../../ui/view.js'
 import { FailStuckEvents, SettleAll } from '../settle.js'
 import { UnservedQueues } from '../why.js'
 import { ProblemDetails } from './details.js'
+import { CloseAll } from './in-doubt.js'
 import { badgeOf, isOfSchedules, KINDS, type Kind, lacksWork } from './kinds.js'
 import { RetryAll } from './retry-all.js'
+
+const COUNTED = { actor: 'Actors', call: 'Calls', 'dead letter': 'Letters' }
 
 export function ProblemsView() {
   const type = parameters.value.get('type') ?? undefined
@@ -163,7 +166,7 @@ function Group({ problem, isOpen }: { problem: ProblemView; isOpen: boolean }) {
         </button>
         <dl class="problem-facts">
           <div>
-            <dt>{unit === 'actor' ? 'Actors' : 'Letters'}</dt>
+            <dt>{COUNTED[unit]}</dt>
             <dd>
               <strong>{formatCount(count)}</strong>
             </dd>
@@ -181,10 +184,10 @@ function Group({ problem, isOpen }: { problem: ProblemView; isOpen: boolean }) {
             </dd>
           </div>
         </dl>
-        {kind === 'paused' ? (
-          <SettleAll problem={problem} />
-        ) : (
-          !isOfSchedules(problem) && !lacksWork(problem) && <RetryAll problem={problem} />
+        {kind === 'paused' && <SettleAll problem={problem} />}
+        {kind === 'inDoubt' && <CloseAll problem={problem} />}
+        {kind !== 'paused' && kind !== 'inDoubt' && !isOfSchedules(problem) && !lacksWork(problem) && (
+          <RetryAll problem={problem} />
         )}
       </div>
       {isOpen && <ProblemDetails problem={problem} />}

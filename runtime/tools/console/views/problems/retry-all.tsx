@@ -1,9 +1,9 @@
 /** "Retry all" of a problem: what it would do, and its button. */
 import { signal } from '@preact/signals'
+import { positionOf } from '#actors/contract/filled-page.js'
 import type { ProblemMember, ProblemView } from '#actors/contract/problems.js'
 import { DOUBLE_CLICK, RETRY_ONE_BY_ONE } from '#actors/errors/double-click.js'
 import { call, newId } from '../../api/client.js'
-import { positionOf } from '../../api/pages.js'
 import { useOwnTypes } from '../../api/runtime.js'
 import { batchStarter } from '../../batches/batches.js'
 import { Button } from '../../ui/controls.js'

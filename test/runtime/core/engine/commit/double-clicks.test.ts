@@ -140,26 +140,6 @@ test('doubleClickMs is checked', () => {
   assert.throws(() => defineStore(store), /only defineMachine takes 'doubleClickMs'/)
 })
 
-test('the log warns of a child that is stopped during a call, if it has a cancelEvent', async t => {
-  const warned = []
-  for (const [cancelEvent, isCalling] of [
-    [{ type: 'CANCEL' }, true],
-    [{ type: 'CANCEL' }, false],
-    [undefined, true],
-  ]) {
-    const { world, booking } = bookingWith({ cancelEvent })
-    if (!isCalling) world.error = undefined
-    const trip = tripWith(booking)
-    const { rt, logged } = withWallets(t, [trip])
-    await rt.actor(trip, 't').start()
-    await rt.advance(1)
-    await rt.actor(trip, 't').send({ type: 'LEAVE' })
-    await rt.advance(1)
-    warned.push(/did not get its cancelEvent/.test(logged.join()))
-  }
-  assert.deepEqual(warned, [true, false, false])
-})
-
 test('an erasure logs no dead letters for the events that were held, and a termination does', async t => {
   for (const isErased of [true, false]) {
     const { rt, handle, logged, letters } = await duringOutage(t)

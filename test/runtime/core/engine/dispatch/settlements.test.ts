@@ -112,7 +112,7 @@ suite('a stuck call', () => {
       reports.map(({ kind, activity, error }) => [kind, activity, error.message]),
       [['stuck', 'pay', 'down']],
     )
-    assert.match(errors[0]!, /pauseAfterMs perdure settle payout\/p pay OUTCOME REASON --since \d+$/)
+    assert.match(errors[0]!, /settle it perdure settle payout\/p pay OUTCOME REASON --since \d+$/)
     await rt.advance('1h')
     assert.equal(reports.length, 2)
     await rt.crash()
@@ -122,11 +122,15 @@ suite('a stuck call', () => {
     assert.equal(await gauge('retrying'), 0)
   })
 
-  for (const options of [{ retry: { attempts: 99 } }, { overallMs: '9d' }] as const)
-    test(`is none with ${JSON.stringify(options)}, and the runtime's limit does not pause it`, async t => {
+  for (const [options, state] of [
+    [{ retry: { attempts: 99 } }, 'paused'],
+    [{ overallMs: '9d' }, 'waiting'],
+  ] as const)
+    test(`is none with ${JSON.stringify(options)}, and is ${state} after the runtime's limit`, async t => {
       const { rt, reports, gauge, states } = await started(t, payout(new Bank(), options), KEYED.retry)
       await rt.advance('2h')
-      assert.deepEqual([reports, await gauge('retrying'), await states()], [[], 0, 'waiting'])
+      const stuck = reports.filter(({ kind }) => kind === 'stuck')
+      assert.deepEqual([stuck, await gauge('retrying'), await states()], [[], 0, state])
     })
 
   test("of a consumer is reported, and failing it lets its actor's next event through", async t => {
@@ -213,7 +217,7 @@ suite('pauseAfterMs', () => {
     assert.deepEqual([row?.status, row?.attempts?.length], ['done', bank.keys.length])
   })
 
-  test('is off by default, and a deploy that sets it reaches a call that is stuck', async t => {
+  test('that a deploy sets reaches a call that is stuck', async t => {
     const bank = new Bank()
     let options = {}
     const { rt, states } = await started(
@@ -640,7 +644,7 @@ test('pauseAfterMs may depend on the input, and a function that fails pauses its
   const attempts = [...new Set(bank.keys)].map(key => bank.keys.filter(one => one === key).length)
   assert.deepEqual(
     attempts.toSorted((a, b) => a - b),
-    [6, 30],
+    [1, 1, 6, 30],
   )
 })
 

@@ -18,6 +18,7 @@ import {
   undo,
 } from '#runtime/index.js'
 import { createTestRuntime } from '#runtime/tools/testing/index.js'
+import { callsInDoubt } from '#test/support/calls-in-doubt.js'
 import { inShort, keptLines, refusedRefund, requestsTo } from '#test/support/debtors.js'
 
 const retry = { pauseAfterMs: '1h' } as const
@@ -303,24 +304,20 @@ test('a list that is cut off says so', async t => {
   assert.match((await audit())[0]!, /^terminate: dropped a call of 'pay\[0]'.{1900,2000}…$/)
 })
 
-test('a paused call that its own actor stops is logged as an error', async t => {
+test('a paused call that its own actor stops is listed as in doubt', async t => {
   const machine = setup({ actors: { transfer: activity(gatewayTimeout, { retry }) } }).createMachine({
     initial: 'paying',
     states: { paying: { invoke: { id: 'transfer', src: 'transfer' }, on: { LEAVE: 'left' } }, left: {} },
   })
   const order = defineMachine({ machine, type: 'order', version: '1' })
-  const { runtime, payoutOf, logger } = await start(t, { actors: [payout, order] })
+  const { runtime, payoutOf } = await start(t, { actors: [payout, order] })
   await runtime.actor(order, 'o').start()
   for (const plan of ['race', 'overall'] as const) await payoutOf(plan, plan)
   await (await payoutOf('paused')).settle('transfer', { as: 'failed', reason: 'r' })
   await runtime.actor(order, 'o').ask({ type: 'LEAVE' })
   await runtime.advance('1m')
-  assert.deepEqual(
-    logger
-      .matching('a paused call was stopped')
-      .map(line => /^error.*"idempotencyKey":"(.*?):/.exec(line)?.[1]),
-    ['payout/race', 'payout/overall', 'order/o'],
-  )
+  const listed = (await callsInDoubt(runtime)).map(({ address }) => address)
+  assert.deepEqual(listed.sort(), ['order/o', 'payout/overall', 'payout/race'])
 })
 
 test('`done` warns only without a result', async t => {

@@ -97,7 +97,7 @@ suite('reset', () => {
       signals.map(one => one.aborted),
       [false],
     )
-    await j.reset({ toSeq: 1, reason })
+    await j.reset({ toSeq: 1, reason, rerun: true })
     assert.deepEqual(
       signals.map(one => one.aborted),
       [true],
@@ -124,7 +124,7 @@ suite('fork', () => {
     assert.equal((await o.fork('now', { id: 'f' })).duplicate, true)
     await assert.rejects(o.fork('now'), { code: 'AlreadyExists' })
     await assert.rejects(o.fork('copy', { atSeq: 3 }), { code: 'NotHandled' })
-    assert.equal((await o.fork('copy', { atSeq: 1 })).snapshot.context.euros, 9)
+    assert.equal((await o.fork('copy', { atSeq: 1, rerun: true })).snapshot.context.euros, 9)
     await rt.crash()
     await rt.advance(24 * HOUR)
     assert.deepEqual(

@@ -70,7 +70,7 @@ test('a mark ends when its state is left or entered again, and comes back with a
     assert.equal(missed(), '')
     await begin()
     assert.equal(calls.length, type === 'PAY' ? 0 : 1)
-    await site.actor('k').reset({ toSeq: seq, reason: 'a test', id: site.id })
+    await site.actor('k').reset({ toSeq: seq, reason: 'a test', id: site.id, rerun: true })
     assert.match(missed(), /has not begun/)
   }
 })

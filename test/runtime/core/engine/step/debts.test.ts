@@ -63,7 +63,8 @@ test('a migration drops a compensation unless the new run adds it again, and kee
   }
   await using runtime = await createRuntime({ ...options, actors: [second] })
   assert.equal((await runtime.actor(second, 'kept').upgrade()).dropped, undefined)
-  assert.deepEqual(inShort((await runtime.actor(second, 'lost').upgrade()).dropped), ['undo 1'])
+  const { dropped } = await runtime.actor(second, 'lost').upgrade({ rerun: true })
+  assert.deepEqual(inShort(dropped), ['undo 1'])
 })
 
 test('retention spares failed compensations until they are dismissed, and deletes the actors behind them', async t => {

@@ -75,7 +75,7 @@ test('each month is charged once, the next by the new code, in the step that end
   assert.equal((await plan.getSnapshot({ atSeq: snapshot.seq + 1 }))?.context.currency, 'EUR')
   assertReplays(rt)
   assert.deepEqual(differencesUnder(rt, v2With(z.number().max(0), z.string())), [])
-  assert.equal((await plan.reset({ toSeq: before.seq, reason: 'back' })).snapshot.version, '1')
+  assert.equal((await plan.reset({ toSeq: before.seq, reason: 'back', rerun: true })).snapshot.version, '1')
   assertReplays(rt)
 })
 

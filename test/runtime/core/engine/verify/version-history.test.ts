@@ -84,7 +84,7 @@ test('changed retries and deadlines apply at once, and every entry replays by th
   const actor = runtime.actor(payment, 'p')
   assert.deepEqual((await actor.getSnapshot())?.context, last.context, 'folded from a persisted snapshot')
   assert.deepEqual((await actor.getSnapshot({ atSeq: first.seq }))?.context.results, ['2'])
-  const { snapshot } = await actor.reset({ toSeq: second.seq, reason: 'test' })
+  const { snapshot } = await actor.reset({ toSeq: second.seq, reason: 'test', rerun: true })
   assert.deepEqual(snapshot.context.results, ['2', '4'])
   assert.deepEqual((await call(runtime, payment, 'PAY')).context.results, ['2', '4', '1'])
 })

@@ -144,7 +144,7 @@ async function completes(seed: number): Promise<boolean> {
   const { order, bank, actors } = shop(outside, bugs)
   await using runtime = new VirtualTimeRuntime({ actors, logger: { warn() {}, error() {} } })
   const handle = runtime.actor(order, 'o')
-  const status = async () => (await runtime.advance('1d').then(() => handle.getSnapshot()))?.status
+  const status = async () => (await runtime.advance('1h').then(() => handle.getSnapshot()))?.status
   const story = `seed ${seed}: ${textOf(program)}; ${faults.map(({ name }) => name).join(' and ')} failed`
   await handle.start(program)
   // The faults are removed one by one, and the first retry may come too early.

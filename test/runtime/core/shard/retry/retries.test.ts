@@ -617,6 +617,8 @@ test('a date and a delayed event keep their time in a retry, and a delay gets wh
   outside.repair()
   await runtime.advance('10d')
   assert.deepEqual(await retryAll(runtime, order), RESUMED)
+  // The key of the charge has expired meanwhile.
+  await handle.settle('act', { as: 'newKey', reason: 'it had no effect' })
   await runtime.advance('30d')
   assert.deepEqual(await handle.output(), [10, 10, 19])
 })

@@ -168,7 +168,7 @@ test('a failed actor keeps the entries that its retry needs', async t => {
   outside.down.add('charge')
   await handle.start(undefined, { until: 'done' })
   for (let count = 0; count < 5; count++) await handle.send({ type: 'NOTE' })
-  await runtime.advance('1d')
+  await runtime.advance('12h')
   outside.repair()
   assert.equal((await retryAll(runtime, order)).applied, 1)
   assert.equal(await handle.output(), 'NOTE')
