@@ -35,6 +35,15 @@ export function repeatedSteps(
   // Each round moves the calls for which the new run waits from `open` to `found`, and then gives the run the old
   // outcomes. `found` is `repeats` until the new run has caught up with the old one, and `mayRepeat` from then on.
   let [state, found] = [restarted, repeats]
+  const outputs = new Map<string, unknown>()
+  for (const outcome of outcomes) if ('output' in outcome) outputs.set(nameOf(outcome.id), outcome.output)
+  /** Returns those of the names that the old run would have called after its present wait too. */
+  const aheadInOld = (names: readonly string[]): string[] => {
+    if (names.length === 0) return []
+    const oldLogic = old.behavior.migration.workflow!.logic as WorkflowActorLogic
+    const ahead = namesAhead(oldLogic, oldLogic.decode(old.record.state), outputs, context)
+    return names.filter(name => ahead.has(name))
+  }
   while (state.data.status === 'active') {
     const { data } = state
     for (const name of data.waits.map(nameOf)) if (open.delete(name)) found.push(name)
@@ -46,14 +55,18 @@ export function repeatedSteps(
     if (next === undefined) {
       // The old outcomes lead no further. If the run has not caught up, any open call may still follow. If it has, only
       // those calls count that the new code has moved behind the present wait.
-      const later = hasCaughtUp ? movedAhead([...open], logic, state, old, outcomes, context) : open
-      return { repeats, mayRepeat: [...mayRepeat, ...later] }
+      const inNew = hasCaughtUp ? namesAhead(logic, state, outputs, context) : open
+      const called = [...open].filter(name => inNew.has(name))
+      const inOld = hasCaughtUp ? aheadInOld(called) : []
+      const later = called.filter(name => !inOld.includes(name))
+      return { repeats, mayRepeat: [...mayRepeat, ...later], inNextRound: aheadInOld(mayRepeat) }
     }
     state = next
   }
   // The run may have failed only because it got the old outcomes. Then the open calls cannot be ruled out.
   const hasFailed = state.data.status === 'error'
-  return { repeats, mayRepeat: hasFailed ? [...mayRepeat, ...open] : mayRepeat }
+  const inNextRound = aheadInOld(mayRepeat)
+  return { repeats, mayRepeat: hasFailed ? [...mayRepeat, ...open] : mayRepeat, inNextRound }
 }
 
 /** Whether the new run has caught up: it waits only for events and timers, and for one that the old run waits for. */
@@ -62,25 +75,6 @@ function waitsAsBefore(now: WorkflowData, before: WorkflowData): boolean {
   if (names.some(name => name !== 'receive' && name !== 'sleep')) return false
   if (now.receives.length > 0) return now.receives.some(type => before.receives.includes(type))
   return before.waits.some(id => nameOf(id) === 'sleep')
-}
-
-/** Returns those of `names` that the new run calls after its present wait, and that the old run does not call there. */
-function movedAhead(
-  names: readonly string[],
-  logic: WorkflowActorLogic,
-  state: WorkflowState,
-  { behavior, record }: OldActor,
-  outcomes: readonly Outcome[],
-  context: StepContext,
-): string[] {
-  const outputs = new Map<string, unknown>()
-  for (const outcome of outcomes) if ('output' in outcome) outputs.set(nameOf(outcome.id), outcome.output)
-  const inNew = namesAhead(logic, state, outputs, context)
-  const called = names.filter(name => inNew.has(name))
-  if (called.length === 0) return called
-  const oldLogic = behavior.migration.workflow!.logic as WorkflowActorLogic
-  const inOld = namesAhead(oldLogic, oldLogic.decode(record.state), outputs, context)
-  return called.filter(name => !inOld.has(name))
 }
 
 /** The steps that follow each way in which the present wait can end, as far as the code takes guessed events and results. */

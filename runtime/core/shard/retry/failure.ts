@@ -25,14 +25,19 @@ export function failingStep(
   harmless: readonly string[],
   error: ErrorValue = errorOfActor(ended),
 ): number {
-  const causes = causesOf(error)
-  const isCause = ({ name, message }: ErrorValue) =>
-    causes.some(cause => cause.name === name && cause.message === message)
-  const matching = [...steps.keys()].filter(index => errorsGiven(steps, index).some(isCause))
+  const matching = stepsGiving(steps, error)
   const undoable = matching.find(
     index => whyNotUndone(steps.slice(index), ended.record, harmless) === undefined,
   )
   return undoable ?? matching.at(-1) ?? throwingStep(steps, ended.record)
+}
+
+/** Returns the indexes of the steps that have given the actor that error, or one of its causes. */
+export function stepsGiving(steps: readonly ReplayedStep[], error: ErrorValue): number[] {
+  const causes = causesOf(error)
+  const isCause = ({ name, message }: ErrorValue) =>
+    causes.some(cause => cause.name === name && cause.message === message)
+  return [...steps.keys()].filter(index => errorsGiven(steps, index).some(isCause))
 }
 
 /**

@@ -28,7 +28,7 @@ import { interruptible } from '../output/interruption.js'
 import { printError, printJson, printLine } from '../output/output.js'
 import { withApi, withSourceOptions } from '../sources/source.js'
 import { harmlessOption, printRetrySummary, type RetryFlags, retryOperation } from './retry.js'
-import { BEGIN, dismissOption } from './revisions.js'
+import { BEGIN, dismissOption, RERUN } from './revisions.js'
 
 interface Flags extends RetryFlags, FilterFlags {
   readonly preview?: boolean
@@ -90,9 +90,10 @@ export function batchCommand(): Command {
       )
         .option(...BEGIN)
         .addOption(dismissOption())
-        .action((type, { begin, dismiss, ...flags }) => {
+        .option(...RERUN)
+        .action((type, { begin, dismiss, rerun, ...flags }) => {
           if (dismiss) return run(type, { upgrade: { dismiss } }, flags)
-          return run(type, { upgrade: begin ? { begin } : true }, flags)
+          return run(type, { upgrade: begin || rerun ? defined({ begin, rerun }) : true }, flags)
         }),
     )
   return withHelp(command, [

@@ -1,5 +1,6 @@
 /** What an upgrade would do, shown before it is confirmed: to one actor, and to the first actors of a batch. */
 
+import type { Signal } from '@preact/signals'
 import type { Input } from '#actors/contract/contract.js'
 import type { UpgradePreview } from '#actors/contract/upgrade.js'
 import { countedNoteText, mergedNotes, notesOfActor, noteText } from '#actors/model/upgrade-note.js'
@@ -12,7 +13,7 @@ import { Debts } from './debts.js'
 const SAMPLE_ACTORS = 50
 const EVERY_MS = 10_000
 
-export function UpgradeOfActor({ address }: { address: string }) {
+export function UpgradeOfActor({ address, rerun }: { address: string; rerun: Signal<boolean> }) {
   return (
     <Loaded query={useQuery('previewUpgrade', { address }, { everyMs: EVERY_MS })}>
       {preview => (
@@ -26,6 +27,7 @@ export function UpgradeOfActor({ address }: { address: string }) {
           <Repeats previews={[preview]} />
           <Notes lines={preview.notes?.map(noteText) ?? []} />
           {preview.by !== 'replay' && <Debts address={address} keeps={['event']} />}
+          {preview.by !== 'replay' && <Rerun rerun={rerun} />}
           {preview.problem !== undefined && (
             <Notice tone={preview.status === 'busy' ? 'neutral' : 'danger'}>
               <Text lines>{messageOf(preview.problem)}</Text>
@@ -37,7 +39,15 @@ export function UpgradeOfActor({ address }: { address: string }) {
   )
 }
 
-export function UpgradeOfBatch({ query, count }: { query: Input<'list'>; count: number }) {
+export function UpgradeOfBatch({
+  query,
+  count,
+  rerun,
+}: {
+  query: Input<'list'>
+  count: number
+  rerun: Signal<boolean>
+}) {
   const load = async (signal: AbortSignal) => {
     const actors = await call('list', { ...query, limit: SAMPLE_ACTORS }, signal)
     return Promise.all(
@@ -58,6 +68,7 @@ export function UpgradeOfBatch({ query, count }: { query: Input<'list'>; count: 
               fail, {having('current').length} on the newest version.
             </p>
             <Repeats previews={previews} />
+            {previews.some(({ by }) => by === 'migrate') && <Rerun rerun={rerun} />}
             <Notes
               lines={mergedNotes(previews.flatMap(({ id, notes }) => notesOfActor(id, notes))).map(
                 countedNoteText,
@@ -72,6 +83,21 @@ export function UpgradeOfBatch({ query, count }: { query: Input<'list'>; count: 
         )
       }}
     </Loaded>
+  )
+}
+
+/** Without this choice, an upgrade that could repeat a call or drop a compensation is refused. */
+function Rerun({ rerun }: { rerun: Signal<boolean> }) {
+  const choose = (event: { readonly currentTarget: HTMLInputElement }) => {
+    rerun.value = event.currentTarget.checked
+  }
+  return (
+    <div class="consent">
+      <label>
+        <input type="checkbox" checked={rerun.value} onChange={choose} />
+        Allow calls to run again, and compensations to be dropped
+      </label>
+    </div>
   )
 }
 

@@ -112,18 +112,16 @@ function BatchForm({ query, operation, count, onClose }: BatchFormProps) {
   const [start] = useState(batchStarter)
   const { type, status } = query
   const harmless: Harmless = useSignal()
+  const rerun = useSignal(false)
   const onFailed = status === 'error' ? ON_FAILED[operation] : undefined
   const effect = onFailed ?? OPERATIONS[operation].effect
   // `kind` is the word for the actors that the operation needs, as in "3 retrying actors".
   const kind = onFailed ? 'failed' : operation === 'retry' && !query.quarantined ? 'retrying' : 'active'
   const run = async (chosen: BatchOperation, reason?: string) => {
     const what = 'send' in chosen ? `Send ${chosen.send.type} to` : verbOf(operation)
-    await start(
-      `${what} ${plural(count, 'actor')} of ${type}`,
-      count,
-      { query, order: 'retry' in chosen ? retryOperation(harmless) : chosen },
-      reason,
-    )
+    let order = 'retry' in chosen ? retryOperation(harmless) : chosen
+    if ('upgrade' in chosen && rerun.value) order = { upgrade: { rerun: true } }
+    await start(`${what} ${plural(count, 'actor')} of ${type}`, count, { query, order }, reason)
     onClose()
   }
   // An actor that has ended takes no operation, except that a failed actor takes those in `ON_FAILED`.
@@ -154,7 +152,7 @@ function BatchForm({ query, operation, count, onClose }: BatchFormProps) {
         />
       )}
       {operation === 'cancel' && <CancelEffect type={type} version={query.version} />}
-      {operation === 'upgrade' && <UpgradeOfBatch {...{ query, count }} />}
+      {operation === 'upgrade' && <UpgradeOfBatch {...{ query, count, rerun }} />}
       {operation === 'send' ? (
         <EventForm {...{ type, count, run, onClose }} />
       ) : (
