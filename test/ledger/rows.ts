@@ -11,6 +11,7 @@ import { isPartOf, type Kind, type Node, nodesOf } from './actors/programs.js'
 import { answerRow } from './answers.js'
 import { auctionRow } from './auctions.js'
 import { busyActorRow } from './busy-actors.js'
+import { callsInDoubtRow } from './calls-in-doubt.js'
 import { catchUp, cutSourceOff } from './catching-up.js'
 import { fillBasket } from './changes-in-place.js'
 import { flood, make, newRequest, publish, transact } from './clients.js'
@@ -730,6 +731,7 @@ const table = {
   staffedChat: staffedChatRow(machine.crash.run),
   payroll,
   debts,
+  callsInDoubt: callsInDoubtRow(machine.crash.run),
   pause,
   uploads,
   ...growthRows,

@@ -1,0 +1,55 @@
+/**
+ * A payroll without refunds is canceled while its bank loses its responses, and the process then crashes. Each transfer
+ * that has left the bank must stay listed as in doubt, until the operator closes it.
+ */
+import type { Problem } from 'perdure'
+import { until } from '#test/support/until.js'
+import type { Row } from './rows.js'
+import type { Scene } from './scene.js'
+
+type ProblemMember = Problem['example']
+
+export function callsInDoubtRow(crash: Row['run']): Row {
+  return {
+    weight: 0.5,
+    async run(scene, draw) {
+      const { host, outside, findings } = scene
+      const key = scene.newId('payroll')
+      const handle = host.client.actor(host.definitions.payroll, key)
+      await host.awaited(outside.repair(host.client))
+      outside.bank.fault = 'loses its responses'
+      await host.awaited(handle.start({ refunds: false, isParallel: true }))
+      await host.settle()
+      await host.awaited(host.retried(() => handle.cancel('by the plan')))
+      await host.settle()
+      outside.bank.fault = 'none'
+      const crashed = await crash(scene, draw)
+
+      const listed = await callsOf(scene, key)
+      for (const name of outside.bank.effects.filter(name => name.startsWith(`${key} `)))
+        if (!listed.some(({ inDoubt }) => `${key} ${inDoubt!.input}` === name))
+          findings.push(`promise 4: ${name} has left the bank, and is not listed as in doubt`)
+      for (const { inDoubt } of listed) {
+        const body = JSON.stringify({ call: inDoubt!.call, reason: 'by the plan' })
+        const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body }
+        const route = `http://localhost/actors/payroll/${key}/close-call`
+        await host.awaited(
+          until(async () => (await host.client.fetch(new Request(route, init))).status < 500 || undefined),
+        )
+      }
+      if ((await callsOf(scene, key)).length > 0)
+        findings.push(`promise 4: a closed call of ${key} is still listed`)
+      return `${key} is canceled with ${listed.length} in doubt, which are closed after ${crashed}`
+    },
+  }
+}
+
+async function callsOf(scene: Scene, key: string): Promise<ProblemMember[]> {
+  const { problems } = await until(() => scene.http<{ problems: Problem[] }>('/problems?type=payroll'))
+  const calls: ProblemMember[] = []
+  for (const { id } of problems.filter(({ kind }) => kind === 'inDoubt'))
+    calls.push(
+      ...(await until(() => scene.http<{ members: ProblemMember[] }>(`/problems/${id}/members`))).members,
+    )
+  return calls.filter(({ address }) => address === `payroll/${key}`)
+}
