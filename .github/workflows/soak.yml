@@ -32,6 +32,7 @@ jobs:
           - fuzz
           - ledger
           - life
+          - cluster-life
           - chats
           - simulation
           - cluster-simulation

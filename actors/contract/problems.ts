@@ -139,6 +139,16 @@ const KeptActors = object(
 )
 export type KeptActors = Described<typeof KeptActors>
 
+/** The beginning of a shard's history, which only a stopped member may have. The shard's log is not purged meanwhile. */
+const MissingHistory = object({
+  shard: integer,
+  /** The position at which the history on the running members begins. */
+  from: integer,
+  /** The members that may have the earlier entries. Empty if they are not known. */
+  members: array(string),
+})
+export type MissingHistory = Described<typeof MissingHistory>
+
 export const ProblemsReply = object(
   {
     /** Largest first. */
@@ -156,6 +166,8 @@ export const ProblemsReply = object(
     keptActors: array(KeptActors),
     /** Sources that keep failing, or wait for an operator. */
     sources: array(SourceView),
+    /** Only in a cluster, and only if no type is asked for. */
+    missingHistories: array(MissingHistory),
   },
 )
 export type ProblemsReply = Described<typeof ProblemsReply>

@@ -163,6 +163,11 @@ export function isFull({ err_code: code, description }: StoreRefusal): boolean {
   return code === FAILED_CODE && /maximum (bytes|messages)|no space|quota|resource/i.test(description)
 }
 
+/** Whether a request has failed because a message was refused for lack of space. */
+export function isOutOfSpace(error: unknown): boolean {
+  return error instanceof JetStreamApiError && isFull(error.apiError())
+}
+
 interface StoreRefusal {
   readonly err_code: number
   readonly description: string

@@ -31,6 +31,7 @@ export const PARTS = {
   fuzz: program(15, 10_000, (from, count) => `fuzz/run.js --inputs ${count} --from ${from}`),
   ledger: program(60, 30, (from, count) => `ledger/run.js --seeds ${count} --from ${from}`),
   life: program(15, 2, (from, count) => `scenarios/life/run.js --seeds ${count} --from ${from}`),
+  'cluster-life': program(30, 1, seed => `scenarios/cluster-life/run.js --from ${seed}`),
   chats: program(15, 200, (from, count) => `machines/agent/lives/run.js --seeds ${count} --from ${from}`),
   simulation: program(
     60,

@@ -11,7 +11,11 @@ import { thisProcess } from '#runtime/compose.js'
 import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
 import type { ClusterSettings } from '#runtime/hosts/member/compose-cluster.js'
 import type { AnyDefinition } from '#runtime/index.js'
-import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
+import {
+  type NatsServer,
+  type ServerOptions,
+  startNatsServer,
+} from '#runtime/tools/testing/nats-server/start-server.js'
 import { parcel, strict } from './http-fixture.js'
 import { joinWithParts } from './members.js'
 import { memberLimits, shortLease } from './timeouts.js'
@@ -46,9 +50,10 @@ export class RepairFixture {
   static async open(
     t: TestContext,
     actors: readonly AnyDefinition[] = [parcel, strict],
+    serverOptions: ServerOptions = {},
   ): Promise<RepairFixture> {
     const directory = await mkdtemp(join(tmpdir(), 'perdure-healing-'))
-    const fixture = new RepairFixture(await startNatsServer(), directory, actors)
+    const fixture = new RepairFixture(await startNatsServer(serverOptions), directory, actors)
     t.after(async () => {
       await fixture.stopAll().finally(() => fixture.server.stop())
       await rm(directory, { recursive: true, maxRetries: 20 })

@@ -22,6 +22,7 @@ import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
 import { SystemClock } from '#runtime/core/util/system-clock.js'
 import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
 import { connect } from '#runtime/index.js'
+import { perdure } from '#test/scenarios/cli/in-process.js'
 import { ChildProgram } from '#test/support/child-program.js'
 import { connectionFor } from '#test/support/cluster-log.js'
 import { parcel, strict } from '#test/support/http-fixture.js'
@@ -173,7 +174,9 @@ Fixture.test('a member with an empty disk starts from a checkpoint if the log wa
   assert.ok(journal !== undefined && journal.historyFrom > 10, String(journal?.historyFrom))
   assert.ok(journal.entries('strict/s-1', 0, 100).every(one => one.position >= journal.historyFrom))
   assert.deepEqual([await fixture.repair.aside('m2'), fixture.repair.errors], [[], []])
-  // The new member makes checkpoints of its later commits too.
+  // The new member makes checkpoints of its later commits too, and purges the log once the history is given up.
+  const accept = () => perdure(undefined, 'accept-history-loss', '--nats', fixture.repair.server.url)
+  await until(async () => (await accept()).stdout.startsWith('accepted') || undefined)
   const kept = (await fixture.checkpoints.kept(SHARD))[0]?.id
   await fixture.addUntilFloor(second, journal.position)
   assert.notEqual((await fixture.checkpoints.kept(SHARD))[0]?.id, kept)

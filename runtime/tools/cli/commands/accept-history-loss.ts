@@ -1,4 +1,4 @@
-/** `perdure accept-history-loss`: ends the finding of `doctor` about histories that no member has any more. */
+/** `perdure accept-history-loss`: gives up the histories that no running member has. */
 import { Command } from 'commander'
 import { limits } from '#actors/limits/limits.js'
 import { type ClusterFlags, withClusterOptions } from '../input/cluster-flags.js'
@@ -10,8 +10,8 @@ export function acceptHistoryLossCommand(): Command {
   const command = new Command('accept-history-loss')
     .summary('accept that histories of shards are lost')
     .description(
-      "Accept that no running member has the beginning of some shards' histories, so that 'perdure doctor' no longer calls it 'bad'. " +
-        'Deletes nothing. A further loss is reported again.',
+      "Accept that no running member has the beginning of some shards' histories, so that it is no longer a problem. " +
+        'Their logs are then purged again, after which a stopped member cannot bring them back. A further loss is reported again.',
     )
     .action(accept)
   return withHelp(withClusterOptions(command), ['accept-history-loss --nats nats://nats-1:4222'])

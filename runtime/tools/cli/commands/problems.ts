@@ -18,6 +18,7 @@ import {
 import { STUCK_MS, shellWord } from '#actors/model/settlement.js'
 import { ownFramesFirst } from '#runtime/core/util/stack-frames.js'
 import { keptActorsText } from '#runtime/core/views/kept-actors.js'
+import { missingHistoryText } from '#runtime/core/views/missing-history.js'
 import { sourceAdvice, sourceText } from '#runtime/core/views/source-text.js'
 import { stuckGroupText } from '#runtime/core/views/stuck-group.js'
 import { unservedText } from '#runtime/core/views/wait-sentence.js'
@@ -112,10 +113,11 @@ async function listProblems(flags: Flags): Promise<void> {
 }
 
 function printProblems(reply: ProblemsReply, flags: Flags): void {
-  const { problems, more, isPartial, queues = [], consumerGroups = [], sources = [], keptActors = [] } = reply
+  const { problems, more, isPartial, queues = [], consumerGroups = [], sources = [] } = reply
+  const { keptActors = [], missingHistories = [] } = reply
+  const lists = [problems, queues, consumerGroups, sources, keptActors, missingHistories]
   if (flags.json) for (const problem of problems) printJson(problem)
-  else if ([problems, queues, consumerGroups, sources, keptActors].every(list => list.length === 0))
-    printLine('no problems')
+  else if (lists.every(list => list.length === 0)) printLine('no problems')
   else if (problems.length > 0)
     printTable(
       problems,
@@ -134,6 +136,7 @@ function printProblems(reply: ProblemsReply, flags: Flags): void {
     print(
       `${problem.id} needs a retry after its activity is fixed: see 'perdure problems show ${problem.id}'`,
     )
+  if (missingHistories.length > 0) print(missingHistoryText(missingHistories))
   for (const queue of queues) print(`the queue ${unservedText(queue)}`)
   for (const source of sources) print(`the source ${sourceText(source)}: ${sourceAdvice(source)}`)
   for (const kept of keptActors) print(keptActorsText(kept))

@@ -3,6 +3,7 @@ import './problems.css'
 import { useRef } from 'preact/hooks'
 import type { ProblemView } from '#actors/contract/problems.js'
 import { keptActorsText } from '#runtime/core/views/kept-actors.js'
+import { missingHistoryText } from '#runtime/core/views/missing-history.js'
 import { sourceAdvice, sourceText } from '#runtime/core/views/source-text.js'
 import { stuckGroupText } from '#runtime/core/views/stuck-group.js'
 import { useQuery } from '../../api/queries.js'
@@ -33,10 +34,15 @@ export function ProblemsView() {
       actions={<TypeSelect value={type} onChange={type => setParameters({ type, open: undefined })} />}
     >
       <Loaded query={query}>
-        {({ problems, more, isPartial, queues, consumerGroups, sources, keptActors }) => (
+        {({ problems, more, isPartial, queues, consumerGroups, sources, keptActors, missingHistories }) => (
           <>
             <Totals problems={problems} />
             <Batches />
+            {missingHistories && (
+              <Notice tone="danger">
+                In this cluster, <Text>{missingHistoryText(missingHistories)}</Text>.
+              </Notice>
+            )}
             {queues && <UnservedQueues queues={queues} />}
             {sources?.map(source => (
               <Notice key={source.name} tone="danger">
@@ -55,9 +61,8 @@ export function ProblemsView() {
               </Notice>
             ))}
             {/* An empty list would say "No problems", so it is left out while one of the warnings above is shown. */}
-            {((queues ?? consumerGroups ?? sources ?? keptActors) === undefined || problems.length > 0) && (
-              <Groups problems={problems} />
-            )}
+            {((queues ?? consumerGroups ?? sources ?? keptActors ?? missingHistories) === undefined ||
+              problems.length > 0) && <Groups problems={problems} />}
             {(more > 0 || isPartial) && (
               <Notice tone="neutral">
                 {more > 0

@@ -1,0 +1,16 @@
+/**
+ * A member of the cluster's life. It prints a line once it has joined, and then a line for each event that it consumes.
+ * Arguments: the URL of the build's entry point, and the runtime's options as JSON.
+ */
+import { defineTally } from './tally.js'
+
+const { createRuntime, defineStore }: typeof import('#runtime/index.js') = await import(process.argv[2]!)
+const tally = defineTally(defineStore)
+// Each trouble causes warnings. Errors go to the test's output, where they explain a failure.
+const logger = { warn() {}, error: (fields: object, message?: string) => console.error(message, fields) }
+const runtime = await createRuntime({ actors: [tally], logger, ...JSON.parse(process.argv[3]!) })
+process.on('SIGTERM', () => void runtime.stop().then(() => process.exit()))
+console.log('joined')
+
+const group = await runtime.consumerGroup('audit', tally, { from: 'start' })
+group.consume(({ key, event }) => console.log(`event ${key} ${event.n}`))
