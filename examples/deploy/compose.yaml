@@ -9,6 +9,8 @@ x-member: &member
   environment:
     NATS_URL: nats://nats-1:4222,nats://nats-2:4222,nats://nats-3:4222
     REPLICAS: "3"
+    # Each member returns with its volume, so the others wait for it instead of copying its histories.
+    RESTART_WAIT_SECONDS: "120"
     ZONE: this-machine # otherwise each container counts as a host of its own
   depends_on: [nats-1, nats-2, nats-3]
   restart: always

@@ -31,6 +31,8 @@ spec:
           env:
             - { name: NATS_URL, value: "nats://nats:4222" }
             - { name: REPLICAS, value: "3" }
+            # Each pod returns with its volume, so the others wait for it instead of copying its histories.
+            - { name: RESTART_WAIT_SECONDS, value: "120" }
             # Each pod has its own host name, so only this keeps a shard's two copies on different nodes.
             - { name: ZONE, valueFrom: { fieldRef: { fieldPath: spec.nodeName } } }
           ports:

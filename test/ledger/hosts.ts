@@ -461,7 +461,7 @@ export class ClusterHost extends Host {
     try {
       const runtime = await createRuntime({
         ...options,
-        limits: { ...options.limits, leaveMsMax: 1_000, stopMsMax: 1_000 },
+        limits: { ...options.limits, memberRestartMsMax: 120_000, leaveMsMax: 1_000, stopMsMax: 1_000 },
         path,
         control: false,
         cluster: { servers: link.url, shards: 2, zone, member },

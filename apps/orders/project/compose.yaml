@@ -27,6 +27,8 @@ x-member: &member
     ZONE: this-machine
     # The wait for a silent owner. With less, an owner is replaced while it only changes its NATS server.
     MEMBER_AWAY_SECONDS: ${MEMBER_AWAY_SECONDS:-4}
+    # Each member returns with its volume, so the other waits for it instead of handing histories over.
+    RESTART_WAIT_SECONDS: ${RESTART_WAIT_SECONDS:-120}
     # The continuous backup is only for a single process.
     REPLICA_URL: ""
     HOST: 0.0.0.0

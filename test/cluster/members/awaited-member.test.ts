@@ -30,7 +30,7 @@ function after(views: readonly LiveMember[][], limits = {}) {
   const calls: string[] = []
   const awaited = new AwaitedMember({
     clock,
-    limits: limitsWith(limits),
+    limits: limitsWith({ memberRestartMsMax: 120_000, ...limits }),
     assign: assigned,
     onChange: () => calls.push('change'),
     onWarning: message => calls.push(message),
@@ -45,7 +45,7 @@ const WAITING = [
   [a, b],
 ]
 
-test('an announced restart is awaited for two minutes', () => {
+test('an announced restart is awaited until the limit has passed', () => {
   const { awaited, advance, calls } = after([...WAITING, [live('a', { localGroups: ['g'] }), b]])
   advance(119_999)
   assert.deepEqual([awaited.wait?.member, awaited.wait?.before, calls], ['c', assigned([a, b, c]), []])

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { limits } from '#actors/limits/limits.js'
 import { SentRetention } from '#cluster/checkpoints/sent-retention.js'
 import { assign } from '#cluster/members/assignment.js'
 import { shardsIn } from '#runtime/core/shard/directory-mode.js'
@@ -49,7 +50,7 @@ test('a member that does not return is replaced after the wait', async t => {
   assert.equal(warnings.length, 2)
 })
 
-test('nobody waits for a member that was drained, has a new name or an empty disk, or has the limit 0', async t => {
+test('nobody waits for a member that was drained, has a new name or an empty disk, or has the default limit', async t => {
   const cluster = await RestartingCluster.open(t)
   const stopUnawaited = async (id: string) => {
     await cluster.untilWhole()
@@ -62,7 +63,7 @@ test('nobody waits for a member that was drained, has a new name or an empty dis
   await cluster.member('c').drain()
   await stopUnawaited('c')
   assert.equal(announcements.callCount(), 0)
-  await cluster.start('c', { memberRestartMsMax: 0 })
+  await cluster.start('c', { memberRestartMsMax: limits.memberRestartMsMax })
   await stopUnawaited('c')
   await cluster.start('c', {}, 'renamed')
   await stopUnawaited('c')
