@@ -1,4 +1,5 @@
 /** Adds streams for the service's subjects that have none. A stream that exists stays as it is. */
+import { JetStreamApiError } from '@nats-io/jetstream'
 import { type NatsConnection, nanos } from '@nats-io/transport-node'
 import { dayMs, hourMs } from '../../actors/common/time.js'
 import type { Settings } from '../settings.js'
@@ -16,6 +17,7 @@ export const afterSaleSubject = 'orders.after-sale'
  * A busy shop may shorten the duplicate window to save the servers' memory. Only a window below this gets a warning.
  */
 const shortWindowMs = hourMs
+const notClusteredCode = 10074
 
 /**
  * @param published the subjects to which the service publishes the entries of orders
@@ -31,8 +33,14 @@ export async function setUpStreams(
     (await request('list the streams', () => streams.names(subject).next()))[0]
   const add = async (name: string, subjects: string[]): Promise<string> => {
     const times = { max_age: nanos(30 * dayMs), duplicate_window: nanos(dayMs) }
+    const addWith = (replicas: number) => streams.add({ name, subjects, num_replicas: replicas, ...times })
     await request(`add the stream ${name} for ${subjects.join(', ')}`, () =>
-      streams.add({ name, subjects, num_replicas: REPLICAS, ...times }),
+      addWith(REPLICAS ?? (nats.info?.cluster === undefined ? 1 : 3)).catch((error: unknown) => {
+        // A leaf node names a cluster even if its JetStream is a single server.
+        const isSingleServer = error instanceof JetStreamApiError && error.code === notClusteredCode
+        if (REPLICAS === undefined && isSingleServer) return addWith(1)
+        throw error
+      }),
     )
     return name
   }
