@@ -1,9 +1,9 @@
 /**
  * Backup and restore of a journal. Each runs in a worker thread and creates its target directory atomically.
  *
- * A backup can be taken while a runtime is running. It is consistent as of one commit and blocks no commits, and a
- * runtime started on it behaves as after a clean shutdown. During a backup the write-ahead log cannot be truncated, so
- * it grows with each commit.
+ * A backup can be taken while a runtime is running. It is consistent as of one commit and blocks no commits, and its
+ * journal is as after a clean shutdown. During a backup the write-ahead log cannot be truncated, so it grows with each
+ * commit.
  *
  * A restored journal continues from the backup's position: activities that were pending then run again with the same
  * idempotency keys, whatever happened since. Running it beside the original duplicates every actor.

@@ -173,6 +173,7 @@ slowTest(
         join(folder, `data-${week}`),
       ])
       runtime = await open(week)
+      await runtime.resume()
       if (week === 3) await payday('early')
       await sell()
       await payday(`${week}`)

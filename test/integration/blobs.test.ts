@@ -69,6 +69,7 @@ test('a 50 MB file passes three steps, a crash and a backup, is stored once, and
       path: from,
       limits: testLimits,
     })) as EmbeddedRuntime
+    if (from === copy) await runtime.resume()
     const actor = runtime.actor(report, 'r')
     await actor.send({ type: 'GO' })
     const { hash, copy } = (await actor.output())!

@@ -28,13 +28,14 @@ import { replicaId } from '#journal/replication/litestream.js'
 import { readByThread } from '#journal/threads/reading-threads.js'
 import { activity, connect, defineWorkflow, type Runtime } from '#runtime/index.js'
 import { perdure } from '#test/scenarios/cli/in-process.js'
-import { BackupFixture, report } from '#test/support/bank.js'
+import { BackupFixture } from '#test/support/bank.js'
 import { ChildProgram } from '#test/support/child-program.js'
 import { isSoak } from '#test/support/effort.js'
 import { isGone, stateOf } from '#test/support/faults/processes.js'
 import { serverFor } from '#test/support/nats/nats-fixture.js'
 import { person } from '#test/support/note-taker.js'
 import { findLitestream } from '#test/support/programs.js'
+import { restoreAndResume } from '#test/support/restores.js'
 import { filesWith } from '#test/support/stored-text.js'
 import { NEVER_MS, TIMEOUT_MS } from '#test/support/timeouts.js'
 import { until, untilCostly } from '#test/support/until.js'
@@ -133,7 +134,7 @@ test('after a kill and the loss of the directory, the replica has all that was a
       assert.ok(!existsSync(pages), "an erasure leaves none of Litestream's copies of pages")
       rmSync(path, { recursive: true })
 
-      await report('restore', await download(), path)
+      await restoreAndResume(await download(), path)
       assert.deepEqual(filesWith(path, 'secret-'), [])
       assert.match((await perdure(path, 'export', 'person/a')).stdout, /\[redacted\]/)
       const runtime = await fixture.start('data')
@@ -180,7 +181,7 @@ test('Litestream is started again when it dies, a stop uploads all, and an earli
   await fixture.stopAll()
 
   for (const [text, flags] of Object.entries({ early: ['-timestamp', moment], late: [] })) {
-    await report('restore', await download(...flags), fixture.path(text))
+    await restoreAndResume(await download(...flags), fixture.path(text))
     const db = openDatabase(fixture.path(`${text}/journal.db`), { readonly: true })
     assert.deepEqual(db.values("SELECT name FROM sqlite_schema WHERE name LIKE '%litestream%'"), [])
     db.close()
@@ -248,7 +249,7 @@ test('Litestream starts again only on a journal that is locked, although the hos
     await note(runtime, 'ann', name)
   }
   await fixture.stopAll()
-  await report('restore', await download(), fixture.path('restored'))
+  await restoreAndResume(await download(), fixture.path('restored'))
   assert.equal((await contextOf(await fixture.start('restored'), 'ann'))?.text, 'compacted')
 })
 
@@ -270,7 +271,7 @@ test('a directory does not overwrite what another has written to its replica sin
   await write('original')
   // Litestream lists times in seconds.
   const nextSecond = Math.ceil((Date.now() + 1) / 1000) * 1000
-  for (const name of ['successor', 'copy']) await report('restore', await download(), fixture.path(name))
+  for (const name of ['successor', 'copy']) await restoreAndResume(await download(), fixture.path(name))
   await until(() => Date.now() >= nextSecond || undefined)
   await write('successor')
   await refuses('original', 'lacks commits')
@@ -278,7 +279,7 @@ test('a directory does not overwrite what another has written to its replica sin
   rmSync(fixture.path('replica'), { recursive: true })
   await write('other')
   for (const name of ['original', 'copy']) await refuses(name, 'now that of another journal')
-  await report('restore', await download(), fixture.path('restored'))
+  await restoreAndResume(await download(), fixture.path('restored'))
   assert.equal((await contextOf(await fixture.start('restored'), 'ann'))?.text, 'other')
 })
 
@@ -297,7 +298,7 @@ test('Litestream has built the index before commits go on, if the host drops the
     assert.match([1, 2, 3].map(() => readFileSync('/proc/locks')).join(''), lock)
   await note(runtime, 'ann', 'after')
   await fixture.stopAll()
-  await report('restore', await download(), fixture.path('restored'))
+  await restoreAndResume(await download(), fixture.path('restored'))
   assert.equal((await contextOf(await fixture.start('restored'), 'ann'))?.notes, 2)
 })
 
@@ -319,7 +320,7 @@ test('a stop uploads all although Litestream has died since the last sync', asyn
   await note(runtime, 'ann', 'last')
   await fixture.stopAll()
   assert.match(fixture.errors.join(), /its last sync has failed/)
-  await report('restore', await download(), fixture.path('restored'))
+  await restoreAndResume(await download(), fixture.path('restored'))
   assert.equal((await contextOf(await fixture.start('restored'), 'ann'))?.text, 'last')
 })
 
@@ -330,7 +331,7 @@ test('a stop uploads all although Litestream waits for its restart', async t => 
   await note(runtime, 'ann', 'last')
   await until(() => fixture.errors[0])
   await fixture.stopAll()
-  await report('restore', await download(), fixture.path('restored'))
+  await restoreAndResume(await download(), fixture.path('restored'))
   assert.equal((await contextOf(await fixture.start('restored'), 'ann'))?.text, 'last')
 })
 
@@ -364,7 +365,7 @@ for (const compactInPlaceBytesMax of [1, 2 ** 30])
       await uploaded('secret-key')
       await runtime.actor(person, 'secret-key').erase()
       await note(runtime, 'afterwards', 'kept')
-      await report('restore', await uploaded('afterwards'), fixture.path('restored'))
+      await restoreAndResume(await uploaded('afterwards'), fixture.path('restored'))
     } finally {
       await stop()
     }
@@ -434,7 +435,7 @@ test('replication outlasts a takeover and an outage of the replica, and its jour
 
   const { url } = await serverFor(t)
   for (const [name, from] of Object.entries({ second: fixture.path('backup'), third: await download() })) {
-    await report('restore', from, '--nats', url, '--cluster-name', name, '--shards', '1')
+    await restoreAndResume(from, '--nats', url, '--cluster-name', name, '--shards', '1')
     const member = await fixture.start(name, { cluster: { servers: url, name } })
     assert.equal((await contextOf(member, 'ann'))?.text, name)
   }
@@ -460,7 +461,7 @@ test('a replica that is deleted is noticed and written again', async t => {
   await note(runtime, 'bob', 'after')
   await uploadOf(runtime)
   await fixture.stopAll()
-  await report('restore', await download(), fixture.path('restored'))
+  await restoreAndResume(await download(), fixture.path('restored'))
   assert.equal(await (await fixture.start('restored')).count(person), 2)
 })
 
@@ -636,7 +637,7 @@ for (const [when, replicaCheckMs] of Object.entries({ check: 1_000, stop: NEVER_
     const runtime = await fixture.start('data', { ...options, limits })
     await uploadOf(runtime)
     await runtime.backup(fixture.path('backup'))
-    await report('restore', fixture.path('backup'), fixture.path('copy'))
+    await restoreAndResume(fixture.path('backup'), fixture.path('copy'))
     await note(runtime, 'ann', 'original')
     const copy = await fixture.start('copy', { ...options, logger: { warn() {}, error() {} } })
     await note(copy, 'ann', 'copy')
@@ -816,7 +817,7 @@ test('one command restores the replica into a volume on which starts were refuse
   for (const ifHeld of ['fail', 'take'] as const)
     await assert.rejects(fixture.start('volume', { ...options, ifHeld }), /perdure restore REPLICA_URL/)
   assert.match((await restore(volume, '--timestamp', 'noon')).stderr, /invalid -timestamp/)
-  assert.equal((await restore(volume, '--paused')).code, 0)
+  assert.equal((await restore(volume)).code, 0)
   assert.ok(existsSync(`${volume}/paused.json`))
   assert.match((await restore(volume)).stderr, /is not empty/)
   assert.equal((await contextOf(await fixture.start('volume', options), 'ann'))?.text, 'kept')

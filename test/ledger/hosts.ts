@@ -294,6 +294,8 @@ export class DirectoryHost extends Host {
     await perdure('restore', backup, this.#path, ...(hasErasures ? ['--erasures', list] : []))
     await this.database?.outbox.redeliver({ since: new Date(0) })
     await this.#open(code)
+    assert.equal((await this.client.stats()).paused?.reason, 'restored from a backup')
+    await this.client.resume()
   }
 
   protected end(): Promise<void> {

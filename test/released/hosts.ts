@@ -1,9 +1,8 @@
 /** Opens the data of a release in an embedded runtime, and as the only member of a cluster. */
-import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { perdure } from '#test/scenarios/cli/in-process.js'
+import { restoreAndResume } from '#test/support/restores.js'
 import { TIMEOUT_MS, testLimits } from '#test/support/timeouts.js'
 import { unpack } from './archives.js'
 
@@ -56,7 +55,6 @@ export function hostOptions({ path, servers, clusterName }: Host) {
 export async function restoreBackup({ path, servers }: Host): Promise<Host> {
   const restored = { path: `${path}.restored`, servers, clusterName: 'restored' }
   const target = servers ? ['--nats', servers, '--cluster-name', restored.clusterName] : [restored.path]
-  const { code, stderr } = await perdure(undefined, 'restore', `${path}.backup`, ...target)
-  assert.equal(code, 0, stderr)
+  await restoreAndResume(`${path}.backup`, ...target)
   return restored
 }

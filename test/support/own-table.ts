@@ -5,9 +5,10 @@ import { setImmediate } from 'node:timers/promises'
 import Database from 'better-sqlite3'
 import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
 import type { Client, Runtime } from '#runtime/index.js'
-import { all, BackupFixture, report } from './bank.js'
+import { all, BackupFixture } from './bank.js'
 import { importPage, type PageMachine } from './import-page.js'
 import { owningAll } from './members.js'
+import { restoreAndResume } from './restores.js'
 import { untilEqual } from './until.js'
 
 export interface Page {
@@ -121,7 +122,7 @@ export async function assertTableStaysTrue(
   await fixture.stopAll()
   const target =
     servers === undefined ? [fixture.path('restored')] : ['--nats', servers, '--cluster-name', 'restored']
-  await report('restore', backup, ...target)
+  await restoreAndResume(backup, ...target)
   service = await deploy(second, 'restored')
   await follows(service.sweep)
   assert.deepEqual([...table.rows.keys()].sort(), ['a', 'b', 'd', 'e', 'f'])

@@ -4,7 +4,8 @@ import { existsSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Pause } from '#actors/contract/views.js'
 import { SetupError } from '#actors/errors/errors.js'
-import { syncDirectory, writePrivateFile } from '#journal/index.js'
+import type { Journal } from '#actors/ports/journal.js'
+import { manifestFile, readManifest, syncDirectory, writePrivateFile } from '#journal/index.js'
 
 const FILE = 'paused.json'
 
@@ -38,4 +39,19 @@ export function writePause(directory: string, wanted: Pause | undefined): Pause 
   }
   syncDirectory(file)
   return readPause(directory)
+}
+
+/**
+ * Pauses a backup that somebody uses as a data directory without a restore, since the original may have gone on. Call
+ * it whenever the journal was opened for writing.
+ * @throws SetupError `JournalCorrupt`
+ */
+export function pauseIfBackup(directory: string, journal: Pick<Journal, 'position'>, now: number): void {
+  const manifest = manifestFile(directory)
+  if (!existsSync(manifest)) return
+  // Earlier releases left the manifest in place, so the copy may have been running for a long time.
+  if (journal.position === readManifest(directory).position)
+    writePause(directory, { since: now, reason: 'copied from a backup' })
+  // Opening the journal has changed its file, so the manifest no longer describes it.
+  rmSync(manifest)
 }

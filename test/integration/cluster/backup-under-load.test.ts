@@ -7,6 +7,7 @@ import type { Runtime } from '#runtime/index.js'
 import { account, all, BackupFixture, OPENING, report, textsIn, transfer, vault } from '#test/support/bank.js'
 import { isSoak } from '#test/support/effort.js'
 import { serverFor } from '#test/support/nats/nats-fixture.js'
+import { restoreAndResume } from '#test/support/restores.js'
 import { NEVER_MS } from '#test/support/timeouts.js'
 import { until } from '#test/support/until.js'
 
@@ -130,8 +131,7 @@ test('transfers go on during a backup, and each ends once wherever it is restore
   for (const shards of SHARDS)
     await t.test(`a cluster of ${shards} shards`, async () => {
       const name = `shards${shards}`
-      const restored = await report(
-        'restore',
+      const restored = await restoreAndResume(
         backup,
         '--nats',
         url,
@@ -148,7 +148,7 @@ test('transfers go on during a backup, and each ends once wherever it is restore
       )
     })
   await t.test('an embedded runtime', async () => {
-    const restored = await report('restore', backup, fixture.path('embedded'))
+    const restored = await restoreAndResume(backup, fixture.path('embedded'))
     await assertWhole('embedded', await fixture.start('embedded'), restored.entries)
   })
 })

@@ -18,6 +18,7 @@ import { account, all, BackupFixture, OPENING, report, textsIn, vault } from '#t
 import { connectionFor } from '#test/support/cluster-log.js'
 import { makeDeadLetter } from '#test/support/dead-letter.js'
 import { connectionTo, jetstreamOf, managerOf, serverFor } from '#test/support/nats/nats-fixture.js'
+import { restoreAndResume } from '#test/support/restores.js'
 import { filesWith } from '#test/support/stored-text.js'
 import { NEVER_MS } from '#test/support/timeouts.js'
 import { until } from '#test/support/until.js'
@@ -99,7 +100,7 @@ test('an embedded runtime moves to a cluster and back with its timers, schedules
   await report('backup', fixture.path('up'), '--path', fixture.path('first'))
   await fixture.stopAll()
 
-  await report('restore', fixture.path('up'), '--nats', url, '--shards', '3')
+  await restoreAndResume(fixture.path('up'), '--nats', url, '--shards', '3')
   const member = await fixture.start('member', { cluster: { servers: url } })
   assert.deepEqual(await stateOf(member), before)
   for (const text of ['new', 'secret', 'third'])
@@ -107,7 +108,7 @@ test('an embedded runtime moves to a cluster and back with its timers, schedules
   await report('backup', fixture.path('down'), '--nats', url)
   await fixture.stopAll()
 
-  await report('restore', fixture.path('down'), fixture.path('last'))
+  await restoreAndResume(fixture.path('down'), fixture.path('last'))
   const last = await fixture.start('last')
   assert.deepEqual(await stateOf(last), before)
   await last.actor(notice, 'secret').erase()
@@ -145,9 +146,9 @@ test('commands that a stopped cluster has acknowledged are validated and applied
   assert.deepEqual([saved.commands, saved.warnings], [items.length + 2, []])
 
   // No runtime has started on this directory, so its own backup must hold the commands too.
-  await report('restore', fixture.path('backup'), fixture.path('embedded'))
+  await restoreAndResume(fixture.path('backup'), fixture.path('embedded'))
   await report('backup', fixture.path('second'), '--path', fixture.path('embedded'))
-  await report('restore', fixture.path('second'), '--nats', url, '--cluster-name', 'copy', '--shards', '3')
+  await restoreAndResume(fixture.path('second'), '--nats', url, '--cluster-name', 'copy', '--shards', '3')
   const embedded = await fixture.start('embedded')
   assert.deepEqual(await itemsOf(embedded), items)
   await fixture.stopAll()
@@ -185,7 +186,7 @@ test('history that no copy has any more is reported, and the states are restored
   assert.deepEqual(readdirSync(join(fixture.path('a'), 'transfers')), [])
   await fixture.stopAll()
   const saved = await report('backup', fixture.path('stopped'), '--nats', url)
-  const restored = await report('restore', fixture.path('stopped'), fixture.path('embedded'))
+  const restored = await restoreAndResume(fixture.path('stopped'), fixture.path('embedded'))
   assert.match(
     saved.warnings.join(),
     /history of shard 0 before position \d+ is not in the backup: no running member/,
@@ -237,13 +238,13 @@ test('a restore refuses a damaged backup and an existing cluster, and leaves not
 
   // As a restore leaves it that is killed at once, and one that is killed while it creates or deletes streams.
   await new Kvm(jetstreamOf(connection)).create('copy_shards')
-  await report('restore', backup, ...elsewhere)
+  await restoreAndResume(backup, ...elsewhere)
   await streams.delete('COPY_JOURNAL')
   const notes = await new Kvm(jetstreamOf(connection)).open('copy_shards')
   await notes.put('restore', JSON.stringify({ id: 'killed', expiresAt: 0 }))
   const cluster = { servers: url, name: 'copy' }
   await assert.rejects(fixture.start('b', { cluster }), /the restore of cluster 'copy' is not complete/)
-  await report('restore', backup, ...elsewhere)
+  await restoreAndResume(backup, ...elsewhere)
   // The cluster knows the structure that its actors ran, although no member has a journal yet.
   const outlines = (await all(await notes.keys('outline.>'))).length
   assert.equal(outlines, 1)

@@ -6,6 +6,7 @@ import { type Client, connect, defineStore } from '#runtime/index.js'
 import { BackupFixture, report } from '#test/support/bank.js'
 import { connectionTo, managerOf, serverFor } from '#test/support/nats/nats-fixture.js'
 import { RepairFixture } from '#test/support/repair-fixture.js'
+import { restoreAndResume } from '#test/support/restores.js'
 import { inspectionLimits, testLimits } from '#test/support/timeouts.js'
 import { until } from '#test/support/until.js'
 
@@ -57,7 +58,7 @@ test('ids stay known through a failover, restores between both modes, and a stri
   await report('backup', fixture.path('up'), '--path', fixture.path('first'))
   await fixture.stopAll()
 
-  await report('restore', fixture.path('up'), '--nats', servers, '--shards', '2')
+  await restoreAndResume(fixture.path('up'), '--nats', servers, '--shards', '2')
   const a = await fixture.start('a', { cluster: { servers } })
   await assertKnown(a)
   await payAndFlood(a, 'cluster')
@@ -75,7 +76,7 @@ test('ids stay known through a failover, restores between both modes, and a stri
   await report('backup', fixture.path('down'), '--nats', servers)
   await fixture.stopAll()
 
-  await report('restore', fixture.path('down'), fixture.path('last'))
+  await restoreAndResume(fixture.path('down'), fixture.path('last'))
   await assertKnown(await fixture.start('last'))
   await fixture.stopAll()
   fixture.verify('last')

@@ -30,6 +30,7 @@ import { connectionFor } from '#test/support/cluster-log.js'
 import { connectionTo, managerOf, serverFor } from '#test/support/nats/nats-fixture.js'
 import { type News, newsroom, publish } from '#test/support/newsroom.js'
 import { OperatedCluster } from '#test/support/operated-cluster.js'
+import { restoreAndResume } from '#test/support/restores.js'
 import { filesWith } from '#test/support/stored-text.js'
 import { NEVER_MS, TIMEOUT_MS, testLimits } from '#test/support/timeouts.js'
 import { until, untilCostly, untilEqual, untilMatches } from '#test/support/until.js'
@@ -190,11 +191,11 @@ test('through restores to other shapes, groups get exactly what they had not han
   assert.deepEqual([expected[0].slow?.map(([n]) => n), expected[0].a?.length], [numbers(200), 1])
   await fixture.stopAll()
 
-  await report('restore', fixture.path('1'), '--nats', url, '--cluster-name', 'second', '--shards', '2')
+  await restoreAndResume(fixture.path('1'), '--nats', url, '--cluster-name', 'second', '--shards', '2')
   const second = await member('second', 2)
   await report('backup', fixture.path('2'), '--nats', url, '--cluster-name', 'second')
   assert.deepEqual(await rest(second), expected)
-  await report('restore', fixture.path('2'), fixture.path('third'))
+  await restoreAndResume(fixture.path('2'), fixture.path('third'))
   assert.deepEqual(await rest(await fixture.start('third')), expected)
   await fixture.stopAll()
   for (const name of ['perdure', 'second', 'third']) fixture.verify(name)
@@ -219,7 +220,7 @@ test('a group of an earlier release drains the stream under its keys, and then r
   await report('backup', fixture.path('backup'), '--nats', url)
   await fixture.stopAll()
 
-  await report('restore', fixture.path('backup'), fixture.path('embedded'))
+  await restoreAndResume(fixture.path('backup'), fixture.path('embedded'))
   const embedded = await fixture.start('embedded')
   const expected = await read(embedded, 12)
   assert.match(expected.a?.[0]?.[1] ?? '', /^readers:\d+:1\.\d+$/)
@@ -235,7 +236,7 @@ test('a group of an earlier release drains the stream under its keys, and then r
   )
 
   // In the restored cluster, all these events are from before its format began.
-  await report('restore', fixture.path('backup'), '--nats', url, '--cluster-name', 'second')
+  await restoreAndResume(fixture.path('backup'), '--nats', url, '--cluster-name', 'second')
   const second = await member('second')
   await publish(second, 'a', 2)
   const got = await read(second, 13)
@@ -324,7 +325,7 @@ test('a group that an older consumer has used keeps its keys when an embedded ru
   await publish(embedded, 'a', 0, 1)
   await report('backup', fixture.path('backup'), '--path', fixture.path('embedded'))
   const expected = await read(embedded, 2)
-  await report('restore', fixture.path('backup'), '--nats', url, '--shards', '3')
+  await restoreAndResume(fixture.path('backup'), '--nats', url, '--shards', '3')
   const runtime = await member()
   assert.deepEqual(await read(runtime, 2), expected)
 })
@@ -341,7 +342,7 @@ test('a dead letter whose event was too large to copy can be retried after a mov
   await untilEqual(async () => (await group.status()).deadLettered, 1)
   await failing.stop()
   await report('backup', fixture.path('backup'), '--path', fixture.path('embedded'))
-  await report('restore', fixture.path('backup'), '--nats', url, '--shards', '1')
+  await restoreAndResume(fixture.path('backup'), '--nats', url, '--shards', '1')
 
   const runtime = await member('perdure', 1)
   const [letter] = await all(runtime.deadLetters.list())
@@ -389,7 +390,7 @@ test('a backup without the history gives a group its unhandled events from the s
   await streams.purge('PERDURE_EVENTS', { seq: 4 })
   const { warnings } = await report('backup', fixture.path('backup'), '--nats', url)
   assert.match(warnings.join(), /history of shard 0/)
-  await report('restore', fixture.path('backup'), fixture.path('embedded'))
+  await restoreAndResume(fixture.path('backup'), fixture.path('embedded'))
   const embedded = await fixture.start('embedded')
   await publish(embedded, 'slow', 200)
   const restored = await embedded.consumerGroup('readers', newsroom)
@@ -420,7 +421,7 @@ test('a consumer runs on through a restore with fewer shards', async t => {
   await handled(group, 12)
   await fixture.stopAll()
   for (const name of await all(streams.names())) await streams.delete(name)
-  await report('restore', fixture.path('backup'), '--nats', url, '--shards', '2')
+  await restoreAndResume(fixture.path('backup'), '--nats', url, '--shards', '2')
   const second = await fixture.start('second', { cluster: { servers: url } })
   for (const key of KEYS) await publish(second, key, 2)
   await Promise.race([
@@ -455,7 +456,7 @@ for (const schema of ['this', 'an earlier'])
       copyFileSync(fixture.path('backup/journal.db'), backup)
       openDatabase(backup, {}).exec(TO_SCHEMA_12).close()
     }
-    await report('restore', backup, fixture.path('second'))
+    await restoreAndResume(backup, fixture.path('second'))
     assert.equal(hasEarlierSchema(fixture.path('second')), schema === 'an earlier')
     const second = await fixture.start('second', { paused: true })
     await second.resume()
@@ -482,7 +483,7 @@ test('a restore that notifies a group keeps the commands that were pending in th
   const deps = { journal, clock: new SystemClock(), limits: limitsWith(limits) }
   await commitOffline({ pending: [command] }, deps).finally(() => journal.close())
   await report('backup', fixture.path('backup'), '--path', fixture.path('first'))
-  await report('restore', fixture.path('backup'), fixture.path('second'))
+  await restoreAndResume(fixture.path('backup'), fixture.path('second'))
 
   const restored = openJournal({ path: fixture.path('second'), readOnly: true })
   const targets = restored.pending().map(({ target }) => target)
@@ -505,9 +506,9 @@ test('a group keeps its events through two restores in quarantine, and passes no
   await consumer.stop()
   await report('quarantine', address, 'a test', '--path', fixture.path('first'))
   await first.backup(fixture.path('1'))
-  await report('restore', fixture.path('1'), '--nats', url, '--shards', '1')
+  await restoreAndResume(fixture.path('1'), '--nats', url, '--shards', '1')
   await (await member('perdure', 1)).backup(fixture.path('2'))
-  await report('restore', fixture.path('2'), fixture.path('third'))
+  await restoreAndResume(fixture.path('2'), fixture.path('third'))
   const third = await fixture.start('third')
   await report('release', address, '--path', fixture.path('third'))
   const got = await read(third, 201)

@@ -6,6 +6,7 @@ import type { Runtime } from '#runtime/index.js'
 import { BackupFixture, report } from '#test/support/bank.js'
 import { owningAll } from '#test/support/deployments.js'
 import { connectionTo, managerOf, serverFor } from '#test/support/nats/nats-fixture.js'
+import { restoreAndResume } from '#test/support/restores.js'
 import { keysOf, wallet } from '#test/support/wallet.js'
 
 const WALLETS = ['a', 'b', 'c', 'd', 'e', 'f']
@@ -26,21 +27,12 @@ test('the same call has the same key on every member, and after a restore to a c
   const keys = await payAll(members[0]!, 'ann')
   await fixture.stopAll()
 
-  await report(
-    'restore',
-    fixture.path('backup'),
-    '--nats',
-    servers,
-    '--cluster-name',
-    'copy',
-    '--shards',
-    '2',
-  )
+  await restoreAndResume(fixture.path('backup'), '--nats', servers, '--cluster-name', 'copy', '--shards', '2')
   const copy = await fixture.start('copy', { cluster: { servers, name: 'copy' } })
   await report('backup', fixture.path('second backup'), '--nats', servers, '--cluster-name', 'copy')
   assert.deepEqual(await payAll(copy, 'ann'), keys)
 
-  await report('restore', fixture.path('second backup'), fixture.path('directory'))
+  await restoreAndResume(fixture.path('second backup'), fixture.path('directory'))
   assert.deepEqual(await payAll(await fixture.start('directory'), 'ann'), keys)
   await fixture.stopAll()
   assert.ok(fixture.verify('copy') > 0)
@@ -52,7 +44,7 @@ test('a data directory takes its keys into a cluster, which keeps them if NATS l
   const embedded = await fixture.start('embedded')
   const first = await keysOf(embedded, 'pay', 'eve')
   await embedded.backup(fixture.path('backup'))
-  await report('restore', fixture.path('backup'), '--nats', servers, '--shards', '1')
+  await restoreAndResume(fixture.path('backup'), '--nats', servers, '--shards', '1')
   const member = await fixture.start('member', { cluster: { servers } })
   assert.deepEqual(await keysOf(member, 'pay', 'ann'), await keysOf(embedded, 'pay', 'ann'))
 

@@ -17,6 +17,7 @@ import {
 } from '#test/support/local-readers.js'
 import { owningAll } from '#test/support/members.js'
 import { newsroom, publish } from '#test/support/newsroom.js'
+import { restoreAndResume } from '#test/support/restores.js'
 import { NEVER_MS } from '#test/support/timeouts.js'
 import { untilCostly, untilEqual, untilTrue } from '#test/support/until.js'
 
@@ -165,7 +166,7 @@ test('a reset rewinds local consumers, but not to before a restore that has move
   await Promise.all(consumers.map(consumer => consumer.stop()))
   await report('backup', fixture.path('backup'), '--nats', url)
   await fixture.stopAll()
-  await report('restore', fixture.path('backup'), '--nats', url, '--cluster-name', 'second')
+  await restoreAndResume(fixture.path('backup'), '--nats', url, '--cluster-name', 'second')
   const second = await readers.member('second', { ...STEADY_MEMBER, name: 'second' })
   await assert.rejects(second.api.reset(reset), { code: 'NotHandled', message: /restored or moved since/ })
 })

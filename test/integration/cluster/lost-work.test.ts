@@ -15,8 +15,9 @@ import {
   step,
   undo,
 } from '#runtime/index.js'
-import { BackupFixture, report } from '#test/support/bank.js'
+import { BackupFixture } from '#test/support/bank.js'
 import { serverFor } from '#test/support/nats/nats-fixture.js'
+import { restoreAndResume } from '#test/support/restores.js'
 
 /** What the provider has carried out, by key. */
 const effects = new Map<string, string>()
@@ -123,8 +124,7 @@ for (const [source, shards] of [
     await pay(original, 'i-1')
     await fixture.stopAll()
 
-    await report(
-      'restore',
+    await restoreAndResume(
       fixture.path('backup'),
       '--nats',
       servers,
@@ -156,7 +156,7 @@ for (const [source, shards] of [
 test('where shards are merged, a new actor does not get the keys of an erased one', async t => {
   const { fixture } = await backedUpShop(t, 2)
   await fixture.stopAll()
-  await report('restore', fixture.path('backup'), fixture.path('directory'))
+  await restoreAndResume(fixture.path('backup'), fixture.path('directory'))
   const copy = await fixture.start('directory')
   for (const seat of SEATS) {
     await buy(copy, seat)

@@ -13,6 +13,7 @@ import { makeDeadLetter } from '#test/support/dead-letter.js'
 import { serverFor } from '#test/support/nats/nats-fixture.js'
 import { person } from '#test/support/note-taker.js'
 import { OperatedCluster } from '#test/support/operated-cluster.js'
+import { restoreAndResume } from '#test/support/restores.js'
 import { filesWith } from '#test/support/stored-text.js'
 import { NEVER_MS } from '#test/support/timeouts.js'
 import { until } from '#test/support/until.js'
@@ -75,7 +76,7 @@ for (const source of ['an embedded runtime', 'a cluster'])
       await fixture.stopAll()
     }
     const path = fixture.path('restored')
-    assert.equal((await report('restore', backup, path, '--erasures', list)).erased, 3)
+    assert.equal((await restoreAndResume(backup, path, '--erasures', list)).erased, 3)
     assert.notDeepEqual(filesWith(backup, 'secret-'), [])
     assert.deepEqual(filesWith(path, 'secret-'), [])
     assert.equal((await perdure(path, 'audit', '--erasures')).stdout.trim().split('\n').length, 4)
@@ -84,8 +85,7 @@ for (const source of ['an embedded runtime', 'a cluster'])
     assert.doesNotMatch(exported, /bob says/)
     await check(await fixture.start('restored'))
 
-    const second = await report(
-      'restore',
+    const second = await restoreAndResume(
       backup,
       '--nats',
       url,
@@ -119,7 +119,7 @@ test('a stopped directory of an earlier release keeps its hidden fields, and a w
     )
     assert.equal(existsSync(path), false)
   }
-  await report('restore', backup, path)
+  await restoreAndResume(backup, path)
   assert.match((await perdure(path, 'export', 'person/bob')).stdout, /\[redacted\]/)
 })
 
@@ -215,7 +215,7 @@ test('asks that are in transit to an erased actor fail', async t => {
   })
   await report('backup', backup, '--path', fixture.path('first'))
   writeFileSync(list, 'desk/d')
-  await report('restore', backup, fixture.path('restored'), '--erasures', list)
+  await restoreAndResume(backup, fixture.path('restored'), '--erasures', list)
   const restored = await fixture.start('restored')
   await until(async () => (await restored.count(visitor, { status: 'done' })) === keys.length || undefined)
 })

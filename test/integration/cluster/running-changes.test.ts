@@ -11,9 +11,9 @@ import { backupCluster } from '#runtime/hosts/backup/cluster-backup.js'
 import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
 import { type Client, defineStore, defineWorkflow, ref } from '#runtime/index.js'
 import { Listener } from '#test/runtime/addons/inspector/orders.js'
-import { perdure } from '#test/scenarios/cli/terminal.js'
 import { nkeyUser, operatorUser } from '#test/support/nats/credentials.js'
 import { OperatedCluster, probed } from '#test/support/operated-cluster.js'
+import { restoreAndResume } from '#test/support/restores.js'
 import { NEVER_MS, TIMEOUT_MS, testLimits } from '#test/support/timeouts.js'
 import { until } from '#test/support/until.js'
 
@@ -231,16 +231,7 @@ test('after a restore with more shards a client goes on, and a former member sto
   // The client stays connected.
   const { streams } = (await cluster.access()).connection.jsm
   for (const name of await streams.names().next()) await streams.delete(name)
-  const restored = await perdure(
-    undefined,
-    'restore',
-    cluster.path('backup'),
-    '--nats',
-    cluster.server.url,
-    '--shards',
-    '3',
-  )
-  assert.equal(restored.code, 0, JSON.stringify(restored))
+  await restoreAndResume(cluster.path('backup'), '--nats', cluster.server.url, '--shards', '3')
   const [totals] = await Promise.all([addToAll(), cluster.member('b', { shards: 3 }, SHORT_LEASE)])
   assert.deepEqual(totals, Array(10).fill(2))
   await link.heal()

@@ -7,6 +7,7 @@ import { Link } from '#test/support/faults/link.js'
 import { connectionTo, managerOf, serverFor } from '#test/support/nats/nats-fixture.js'
 import { type News, newsroom, publish } from '#test/support/newsroom.js'
 import { OperatedCluster } from '#test/support/operated-cluster.js'
+import { restoreAndResume } from '#test/support/restores.js'
 import { NEVER_MS, TIMEOUT_MS, testLimits } from '#test/support/timeouts.js'
 import { until } from '#test/support/until.js'
 
@@ -274,7 +275,7 @@ test('a group that reads the stream drains it, and gets the rest from the journa
   assert.deepEqual(await consumed(member, 'older', 6), { a: [1, 2, 3], b: [1, 2, 3] })
   assert.deepEqual(await consumed(member, 'oldest', 8), { a: [0, 1, 2, 3], b: [0, 1, 2, 3] })
 
-  await report('restore', fixture.path('backup'), '--nats', url, '--cluster-name', 'second')
+  await restoreAndResume(fixture.path('backup'), '--nats', url, '--cluster-name', 'second')
   const second = await deploy(false, 'second')
   assert.deepEqual(await consumed(second, 'newer', 6), { a: [1, 2, 3], b: [1, 2, 3] })
   assert.match(await streamed(second, '?after=0.0', /"n":3/), LACKS)

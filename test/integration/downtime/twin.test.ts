@@ -193,8 +193,6 @@ async function compare(t: TestContext, isCluster: boolean, absence: Absence, see
     await original.stop()
     const cluster = isCluster && absence === 'restored' ? 'copy' : undefined
     const target = cluster ? ['--nats', servers, '--cluster-name', cluster] : [at('copy')]
-    // The unread commands in a cluster's backup would be applied during a pause, also the late ones.
-    if (!isCluster) target.push('--paused')
     const { stdout, stderr } = await perdure(undefined, 'restore', at('backup'), ...target)
     const [, since] =
       /outbox\.redeliver\(\{ since: new Date\('(.+)'\) \}\)/.exec(stdout) ?? assert.fail(stderr)
@@ -220,8 +218,9 @@ async function compare(t: TestContext, isCluster: boolean, absence: Absence, see
   else [back] = await Promise.all([open({ ...setting, path: at('b') }), open({ ...setting, path: at('c') })])
   const [found, expected] = [await outcomes(back, orders), await outcomesOfTwin(orders, stored)]
   // A paused cluster applies its commands while no timer fires, so a late one may win too. Those in time must still come first.
+  const wasPaused = absence === 'paused' || (isCluster && absence.startsWith('restored'))
   for (const { key, input } of orders)
-    if (absence === 'paused' && input === 'commands') found[key] = found[key]!.slice(0, expected[key]!.length)
+    if (wasPaused && input === 'commands') found[key] = found[key]!.slice(0, expected[key]!.length)
   assert.deepEqual(found, expected)
 }
 

@@ -330,6 +330,7 @@ suite('operating', () => {
     await perdure('restore', `${path}-backup`, `${path}-restored`)
     assert.equal(await outbox.redeliver({ since: new Date(0) }), 140)
     const runtime = await start({ path: `${path}-restored` })
+    await runtime.resume()
     await send(items.slice(140))
     assert.deepEqual(await itemsOf(runtime, 'a'), items)
   })

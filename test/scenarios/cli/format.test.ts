@@ -10,6 +10,7 @@ import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { SCHEMA_OF_1_7, SCHEMA_OF_FORMAT_13, schemaAt } from '#test/support/earlier-schemas.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { serverFor } from '#test/support/nats/nats-fixture.js'
+import { restoreAndResume } from '#test/support/restores.js'
 import { testLimits } from '#test/support/timeouts.js'
 import { untilEqual } from '#test/support/until.js'
 import { counter } from './counter.js'
@@ -47,7 +48,7 @@ async function setUp(t: TestContext) {
   await using earlier = new VirtualTimeRuntime({ actors: [counter], format: () => 12 })
   await Promise.all([add(earlier, 'a'), add(earlier, 'b')])
   await earlier.backup(at('earlier'))
-  await run('restore', at('earlier'), at('data'))
+  await restoreAndResume(at('earlier'), at('data'))
   async function start(name: string, options: Partial<RuntimeOptions> = {}): Promise<Runtime> {
     const limits = { ...testLimits, leaveMsMax: 100, formatWaitMs: 1 }
     const runtime = await createRuntime({ actors: [counter], path: at(name), limits, ...options })

@@ -1,5 +1,6 @@
-/** `perdure pause`, `resume` and `restore --paused` on data directories and clusters. */
+/** `perdure pause`, `resume` and the pause of a restored copy, on data directories and clusters. */
 import assert from 'node:assert/strict'
+import { cpSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { jetstreamManager } from '@nats-io/jetstream'
@@ -59,7 +60,7 @@ test('a paused directory says so everywhere, and stays paused until it is resume
   await second.stop()
   assert.match(await run('stats', '--path', at('data')), /paused +since/)
 
-  await run('restore', at('backup'), at('restored'), '--paused')
+  await run('restore', at('backup'), at('restored'))
   const restored = await start('restored')
   assert.equal((await restored.stats()).paused?.reason, 'restored from a backup')
   const problems = async (...flags: string[]) => {
@@ -108,7 +109,7 @@ test('a paused cluster takes in a member and gets other shards, and no activity 
   await second.backup(at('backup'))
   await Promise.all([first.stop(), second.stop()])
 
-  await run('restore', at('backup'), '--shards', '3', '--paused', ...inCluster('new'))
+  await run('restore', at('backup'), '--shards', '3', ...inCluster('new'))
   const third = await member('m3', 'new', 3)
   assert.equal(await third.count(payment, { status: 'active' }), 7)
   assert.match(await run('doctor', ...inCluster('new')), /poor +paused +since .*: restored from a backup/)
@@ -144,4 +145,28 @@ test('a pause and its end outlast the loss of the members bucket while no member
   await (await member('away')).stop()
   await second.actor(payment, 'a').output()
   assert.equal((await (await afterLoss(second)).stats()).paused, undefined)
+})
+
+test('a plain copy of a backup starts paused, until it is resumed once', async t => {
+  const { payment, calls, logged, at, start } = shop(t)
+  const original = await start('data', { paused: true })
+  await original.actor(payment, 'a').start({ name: 'a' })
+  await original.backup(at('backup'))
+  for (const copy of ['copy', 'edited', 'resumed']) cpSync(at('backup'), at(copy), { recursive: true })
+  logged.length = 0
+
+  const copy = await start('copy')
+  assert.equal((await copy.stats()).paused?.reason, 'copied from a backup')
+  assert.match(logged.join(), /the runtime is paused.*'perdure resume'/)
+  await run('quarantine', 'payment/a', 'it was paid since', '--path', at('edited'))
+  assert.ok((await (await start('edited')).stats()).paused)
+  assert.deepEqual(calls, [])
+
+  assert.equal(await run('resume', '--path', at('resumed')), 'resumed\n')
+  const resumed = await start('resumed')
+  await resumed.actor(payment, 'a').output()
+  await resumed.stop()
+  // Release 1.7 has left the manifest in a copy on which it ran.
+  cpSync(at('backup/backup.json'), at('resumed/backup.json'))
+  assert.equal((await (await start('resumed')).stats()).paused, undefined)
 })

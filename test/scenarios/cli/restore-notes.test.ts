@@ -16,6 +16,8 @@ test('a restore names consumer groups, and a move finds the time of a last commi
 
   const restored = await perdure(undefined, 'restore', backup, fixture.path('restored'))
   assert.match(restored.stdout, /Consumer groups may get events again under new idempotency keys.*backwards/)
+  assert.match(restored.stdout, /The result is paused.*'perdure resume'/)
   const moved = await perdure(undefined, 'restore', backup, fixture.path('moved'), '--move')
   assert.match(moved.stdout, /the backup's last commit was at 2/)
+  assert.doesNotMatch(moved.stdout, /paused/)
 })

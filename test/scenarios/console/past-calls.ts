@@ -2,9 +2,10 @@
 import type { TestContext } from 'node:test'
 import { setup } from 'xstate'
 import { activity, defineMachine, defineWorkflow, step } from '#runtime/index.js'
-import { BackupFixture, report } from '#test/support/bank.js'
+import { BackupFixture } from '#test/support/bank.js'
 import { type Fixture, serve } from '#test/support/console/fixture.js'
 import { Tab } from '#test/support/console/tab.js'
+import { restoreAndResume } from '#test/support/restores.js'
 
 /** The gateway never responds for the customer `canceled`. */
 function gateway({ actor, signal }: { actor: { key: string }; signal: AbortSignal }): Promise<string> {
@@ -48,7 +49,7 @@ export async function pastCallTasks(t: TestContext, { browser, isCluster }: Fixt
   await first.actor(renewal, 'paid').output()
   await first.backup(fixture.path('backup'))
   await fixture.stopAll()
-  await report('restore', fixture.path('backup'), fixture.path('restored'))
+  await restoreAndResume(fixture.path('backup'), fixture.path('restored'))
 
   for (const [name, directory, version] of [
     ['a price change', 'data', '1'],

@@ -33,7 +33,7 @@ test('after a move, the subjects and a new webhook skip the earlier entries, and
   await assert.rejects(old.get('/actors/after-sale/canceled'), /NotFound/)
   await old.stop('SIGTERM')
   await new ComposeProject(path, {}).run(
-    `npx perdure backup move --path data\nnpx perdure restore move --shards 2 --nats ${server.url}`,
+    `npx perdure backup move --retire --path data\nnpx perdure restore move --move --shards 2 --nats ${server.url}`,
   )
 
   const nats = await connectionTo(t, server.url)

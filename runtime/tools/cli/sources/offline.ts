@@ -22,7 +22,7 @@ import { thisProcess } from '#runtime/compose.js'
 import { Bindings, bindHistories, pauseRecord } from '#runtime/core/engine/index.js'
 import { admitReason } from '#runtime/core/handle/admission.js'
 import { commitOffline, commitOperation, eraseOffline } from '#runtime/core/shard/offline-operations.js'
-import { readPause, writePause } from '#runtime/core/shard/pause-file.js'
+import { pauseIfBackup, readPause, writePause } from '#runtime/core/shard/pause-file.js'
 import { assertNotRetired } from '#runtime/core/shard/retired-file.js'
 import { mintCommandId } from '#runtime/core/util/command-id.js'
 import { packageVersion } from '#runtime/core/util/package-version.js'
@@ -127,7 +127,10 @@ async function withLockedJournal<Result>(
   const killedHolder = existsSync(holderFile) ? readFileSync(holderFile) : undefined
   const journal = openJournal({ path, ownThread: true, holder: { ...thisProcess(), since: clock.now() } })
   try {
-    if (journal.logPosition === undefined) return await use(journal)
+    if (journal.logPosition === undefined) {
+      pauseIfBackup(path, journal, clock.now())
+      return await use(journal)
+    }
     const why = `${path} is a copy of a cluster's log and cannot be changed directly: use --nats to send the command to the cluster`
     throw new UnavailableError(why, undefined, false)
   } finally {

@@ -16,8 +16,9 @@ import type { StepResult } from '#runtime/core/engine/step/step-result.js'
 import { activity, createWorker, defineWorkflow } from '#runtime/index.js'
 import { createTestRuntime } from '#runtime/tools/testing/index.js'
 import { anyCharacter, anyValue } from '#test/support/any-value.js'
-import { BackupFixture, report } from '#test/support/bank.js'
+import { BackupFixture } from '#test/support/bank.js'
 import { fewRuns } from '#test/support/effort.js'
+import { restoreAndResume } from '#test/support/restores.js'
 import { until } from '#test/support/until.js'
 import { keysOf, pay, signingWallet, wallet } from '#test/support/wallet.js'
 
@@ -28,7 +29,7 @@ test('after a restore a call gets a used key only if it is the same call', async
   await original.backup(fixture.path('backup'))
   const [ann] = await keysOf(original, 'pay', { to: 'ann', cents: 100 })
   const afterRestore = async (name: string, how: 'pay' | 'refund', input: object) => {
-    await report('restore', fixture.path('backup'), fixture.path(name))
+    await restoreAndResume(fixture.path('backup'), fixture.path(name))
     return (await keysOf(await fixture.start(name), how, input))[0]
   }
   assert.equal(await afterRestore('same', 'pay', { cents: 100, to: 'ann' }), ann)
@@ -45,7 +46,7 @@ test('each item has a key of its own, which does not depend on the other items',
   await original.backup(fixture.path('backup'))
   const many = Array.from({ length: 40 }, () => 'ann')
   const before = await keysOf(original, 'payAll', [...many, 'bob'])
-  await report('restore', fixture.path('backup'), fixture.path('restored'))
+  await restoreAndResume(fixture.path('backup'), fixture.path('restored'))
   const after = await keysOf(await fixture.start('restored'), 'payAll', [...many, 'carl'])
   assert.deepEqual(after.slice(0, -1), before.slice(0, -1))
   assert.equal(new Set([...before, ...after]).size, many.length + 2)
@@ -87,7 +88,7 @@ test('a call keeps its key from the runtime to a worker, through a restore', asy
   await original.actor(job, 'j').start(undefined)
   await until(() => keys[0])
   await original.backup(fixture.path('backup'))
-  await report('restore', fixture.path('backup'), fixture.path('restored'))
+  await restoreAndResume(fixture.path('backup'), fixture.path('restored'))
   const restored = await fixture.start('restored', { queues: 'elsewhere' })
   const activities = { mail: mailWith(async () => 'sent') }
   await using _ = await createWorker({ path: fixture.path('restored'), queue: 'mail', activities })
@@ -104,7 +105,7 @@ test('after a restore a token does not complete another call at the same positio
   await original.backup(fixture.path('backup'))
   await original.actor(signing, 'w').send({ type: 'SIGN', what: '100 to Ann' })
   const ann = await until(() => tokens[0])
-  await report('restore', fixture.path('backup'), fixture.path('restored'))
+  await restoreAndResume(fixture.path('backup'), fixture.path('restored'))
   const restored = await fixture.start('restored')
   await restored.actor(signing, 'w').send({ type: 'SIGN', what: '5 to Bob' })
   const bob = await until(() => tokens[1])
