@@ -181,7 +181,9 @@ test('the log is kept for a member of release 1.7, which has not recorded its hi
   const { connection, start, perdure, assertHeld } = await afterStopOfA(t)
   await forgetHolders(connection)
   await assertHeld(await start('b'))
-  await untilCostly(async () => /a former member may have it/.test((await perdure('problems')).stdout) || undefined)
+  await untilCostly(
+    async () => /a former member may have it/.test((await perdure('problems')).stdout) || undefined,
+  )
 })
 
 test('a history that a purge of release 1.7 has destroyed holds nothing back', async t => {

@@ -5,7 +5,9 @@ import { playLife } from './life.js'
 import { type Plan, planOf } from './plan.js'
 
 test('no history or event is lost if the log is to be purged while two of three members are away', async () => {
-  const absences = ['a', 'b'].map(member => ({ member, signal: 'SIGKILL', losesDisk: member === 'a' }) as const)
+  const absences = ['a', 'b'].map(
+    member => ({ member, signal: 'SIGKILL', losesDisk: member === 'a' }) as const,
+  )
   const plan: Plan = {
     members: ['a', 'b', 'c'],
     waitsForRestarts: false,

@@ -26,7 +26,7 @@ async function running(t: TestContext, options: ActivityOptions) {
 }
 
 const cases: [ActivityOptions, StopOptions | undefined, abortedAfterMs: number][] = [
-  [{}, undefined, 0],
+  [{}, undefined, 5_000],
   [{ once: true }, undefined, 5_000],
   [{ once: true }, { graceMs: 0 }, 0],
   [{ once: true }, { graceMs: '20s' }, 20_000],
@@ -61,11 +61,13 @@ test('the grace period ends with the last activity; meanwhile commands are appli
 })
 
 test('invalid options are refused and stop nothing; the argument of a listener is ignored', async t => {
-  const { rt, signals, logger } = await running(t, {})
+  const { rt, open, signals, logger } = await running(t, {})
   await assert.rejects(rt.engine.stop({ graceMs: 'soon' as never }), /option graceMs: expected milliseconds/)
   await assert.rejects(rt.engine.stop({ graceMs: -1 }), /found -1/)
   await assert.rejects(rt.engine.stop({ grace: 5 } as never), /did you mean 'graceMs'/)
   assert.equal(signals[0]!.aborted, false)
-  await rt.engine.stop('SIGTERM' as never)
-  assert.deepEqual([signals[0]!.aborted, logger.logged], [true, []])
+  const stopped = rt.engine.stop('SIGTERM' as never)
+  open('paid')
+  await stopped
+  assert.deepEqual([signals[0]!.aborted, logger.logged], [false, []])
 })
