@@ -26,7 +26,6 @@ export {
   tryLockElection,
 } from './files/lock.js'
 export { PRIVATE_FOLDER, writePrivateFile } from './files/private-files.js'
-export { inodeOfSocket, removeSocket } from './files/sockets.js'
 export { JournalBuilder } from './rebuild/journal-builder.js'
 export { JournalSource, type JournalTotals, type SourceEntry } from './rebuild/journal-source.js'
 export type { LitestreamOptions } from './replication/litestream.js'

@@ -5,6 +5,12 @@ import { existsSync, rmSync } from 'node:fs'
 // With NODE_ENV=production, npm would leave out the build tools.
 const INSTALL = 'npm ci --include=dev'
 
+// npm only warns if the field `engines` is not met.
+if (Number.parseInt(process.versions.node, 10) < 26) {
+  console.error(`Perdure needs Node.js 26 or later, but this is ${process.versions.node}.`)
+  process.exit(1)
+}
+
 // npm runs its scripts in the root of the project.
 if (!existsSync('node_modules')) {
   console.log(`The packages are not installed yet, so '${INSTALL}' runs first.`)

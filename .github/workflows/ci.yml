@@ -12,27 +12,19 @@ jobs:
   test:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
-    strategy:
-      fail-fast: false
-      matrix:
-        node: [20, 22, 24, 26]
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: ${{ matrix.node }}
+          node-version: 26
       - run: npm start
       - run: npm test
       - run: npm test -- fast --rest --no-build
       # Missing programs are installed with apt and conda.
-      - if: matrix.node != 20
-        run: sudo apt-get update && npm run test:install
-      - if: matrix.node == 22 || matrix.node == 24
-        run: npm test -- platform --rest --no-build
-      - if: matrix.node == 26
-        run: npm run lint && npm test -- all --rest --no-build
+      - run: sudo apt-get update && npm run test:install
+      - run: npm run lint && npm test -- all --rest --no-build
 
   macos:
     runs-on: macos-15
@@ -43,6 +35,6 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
       - run: npm ci
       - run: npm test -- fast

@@ -80,7 +80,7 @@ async function sourceOf(hash: string): Promise<BlobSource> {
 /** Reads a blob from any source. If that source is closed during the read, another one supplies the rest. */
 async function* readFromAny(hash: string): AsyncGenerator<Uint8Array> {
   let interruption: unknown
-  for (let delivered = 0; ; ) {
+  for (let delivered = 0; ;) {
     let source: BlobSource | undefined
     try {
       source = await sourceOf(hash)

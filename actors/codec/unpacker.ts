@@ -51,7 +51,7 @@ export function unpackerOf(packr: Packr): (bytes: Uint8Array) => unknown {
 function withDoubledMarks(bytes: Buffer, drops: (string: Uint8Array) => boolean): Buffer {
   const parts: Uint8Array[] = []
   let copied = 0
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const type = bytes[at]!
     const data = at + (HEADER_BYTES[type - 0xc0] ?? 1)
     if (data > bytes.length) break

@@ -19,7 +19,7 @@ export async function filledPage<Request extends Pick<Input<'list'>, 'after' | '
 ): Promise<readonly Row[]> {
   const { limit = 0 } = request
   const rows = new Map<string, Row>()
-  for (let page = await read(request); ; ) {
+  for (let page = await read(request); ;) {
     const known = rows.size
     for (const row of page) if (!rows.has(idOf(row))) rows.set(idOf(row), row)
     const last = page.at(-1)

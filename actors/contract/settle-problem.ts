@@ -32,7 +32,7 @@ export async function* pagesOfCalls(
   id: string,
   members: Api['problemMembers'],
 ): AsyncGenerator<readonly Called[]> {
-  for (let after: string | undefined; ; ) {
+  for (let after: string | undefined; ;) {
     const page = await members({ id, after, limit: PAGE_MEMBERS, withCalls: true })
     if (page.length === 0) return
     yield page

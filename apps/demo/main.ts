@@ -57,7 +57,7 @@ try {
 }
 // The demo is over, so closing the channel to the parent process must not count as an interruption.
 process.off('disconnect', interrupt)
-if (process.connected) process.disconnect()
+if (process.connected) process.disconnect?.()
 
 async function demo(given: ProgramOptions): Promise<boolean> {
   const { orders, seed, input, kills, gatewayMs, gatewayFaults = '' } = given

@@ -67,7 +67,7 @@ async function receive(message: ToRuntime): Promise<void> {
     case 'stop':
       await runtime.stop()
       await external.close()
-      process.disconnect()
+      process.disconnect?.()
   }
 }
 

@@ -171,7 +171,7 @@ export class CheckpointStore {
     const { info, release } = await consumersOf(connection.nc).add(connection.jsm, checkpointsStream, config)
     try {
       const consumer = await connection.js.consumers.get(checkpointsStream, info.name)
-      for (let next = 0; next < checkpoint.chunks; )
+      for (let next = 0; next < checkpoint.chunks;)
         next = await this.#readSome(shard, checkpoint, consumer, next, take)
     } finally {
       release()

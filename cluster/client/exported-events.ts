@@ -121,7 +121,7 @@ export class ExportedEvents {
     // The search narrows the range from `cursor.sequence` to `high`. Each round reads a page after the middle, and
     // moves the cursor to the shard's last event there that lies before the reader's entry. If there is none, the
     // search goes on in the lower half.
-    for (let high = state.last_seq; high - cursor.sequence > PAGE_MESSAGES_MAX; ) {
+    for (let high = state.last_seq; high - cursor.sequence > PAGE_MESSAGES_MAX;) {
       const middle = Math.floor((cursor.sequence + high) / 2)
       for (const message of (await fetchAfter(middle, type, this.#deps)).messages) {
         const last = this.#positionOf(message, cursor.last)

@@ -30,7 +30,7 @@ export async function dial(
   const plain = servers.find(address => address.startsWith('ws:'))
   if (tls && plain !== undefined)
     throw new SetupError('InvalidDefinition', `servers: expected wss:// because 'tls' is set, found ${plain}`)
-  // The package `ws` is used because Node.js 20 has no WebSocket, and that of later versions takes no certificates.
+  // The package `ws` is used because the WebSocket of Node.js takes no certificates.
   const { WebSocket } = await import('ws')
   const readFiles = () => Promise.all([tls?.caFile, tls?.certFile, tls?.keyFile].map(contentOf))
   let files = await readFiles()

@@ -198,7 +198,7 @@ export class InFlightCommits {
     const { connection, limits, clock } = this.#deps
     const mismatchSince = new Map<Append, number>()
     let open = appends
-    for (let refusals = 0; ; ) {
+    for (let refusals = 0; ;) {
       if (!connection.isConnected) await connection.connected()
       open = open.filter(append => !append.isOver)
       if (open.length === 0) return

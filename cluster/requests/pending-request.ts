@@ -175,7 +175,7 @@ export function packReplies(replies: readonly GroupedReply[]): Uint8Array {
  */
 export function unpackReplies(given: Uint8Array, take: (token: string, body: Uint8Array) => void): void {
   const bytes = Buffer.from(given.buffer, given.byteOffset, given.length)
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const body = at + LENGTH_BYTES + bytes[at]!
     if (body > bytes.length) return
     const end = body + bytes.readUInt32LE(body - 4)

@@ -205,7 +205,7 @@ export function packCommands(items: readonly GroupedCommand[]): Uint8Array {
 export function unpackCommands(given: Uint8Array): readonly PackedCommand[] | undefined {
   const bytes = Buffer.from(given.buffer, given.byteOffset, given.length)
   const commands: PackedCommand[] = []
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const head = at + LENGTH_BYTES
     if (head > bytes.length) return undefined
     const keyEnd = head + bytes.readUInt32LE(at)

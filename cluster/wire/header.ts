@@ -74,7 +74,7 @@ export function headerFields(headers: RawHeaders | undefined): HeaderFields {
 /** Reads headers from lines of `name:value`. */
 export function fieldsIn(text: string): HeaderFields {
   const fields: Fields = {}
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     const next = text.indexOf('\n', at)
     const end = next === -1 ? text.length : next
     const colon = text.indexOf(':', at)

@@ -1,10 +1,9 @@
-# A lock file from Node.js 20 has a better-sqlite3 that may need a compiler, which the slim image lacks.
-FROM node:24 AS dependencies
+FROM node:26 AS dependencies
 WORKDIR /app
 COPY package*.json perdure-*.tgz ./
 RUN npm install --omit=dev
 
-FROM node:24-slim
+FROM node:26-slim
 WORKDIR /app
 COPY --from=dependencies /app/node_modules node_modules
 COPY . .

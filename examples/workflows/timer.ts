@@ -9,7 +9,7 @@ export const reminder = defineWorkflow({
   version: '1',
   types: { events: {} as { type: 'MOVE'; to: Date }, context: {} as { at?: Date } },
   *run({ receive, context }, first: Date) {
-    for (let at = first; ; ) {
+    for (let at = first; ;) {
       context.at = at
       const moved = yield* receive('MOVE', { until: at })
       if (moved === undefined) return new Date()

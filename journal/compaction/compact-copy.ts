@@ -64,7 +64,7 @@ export async function makeCopy({ from, to, descriptor, synced, upTo, limits }: C
     try {
       // A pass is the rounds that it takes to reach the journal's last commit (`isLast`). Each pass is shorter than the
       // one before, so few commits are left for `replaceByCopy`.
-      for (let passes = 0; passes < PASSES && existsSync(to); ) {
+      for (let passes = 0; passes < PASSES && existsSync(to);) {
         const { round, isLast } = nextRound(
           segmentsWithRecords(original, endOf(copied.newest()).number),
           limits,

@@ -16,7 +16,7 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type Database from 'better-sqlite3'
 import { here } from '#actors/util/here.js'
-import { assertCompatible, inodeOf } from './database.js'
+import { inodeOf } from './database.js'
 import { IS_WINDOWS } from './directory.js'
 
 interface IdleConnection {
@@ -106,7 +106,6 @@ function otherAddons(): Map<string, Open> {
       const manifest = join(main, '../../package.json')
       // Hard links to one installation load one copy.
       if (inodeOf(manifest) === inodeOf(require.resolve('better-sqlite3/package.json'))) continue
-      assertCompatible(process.versions.node, require(manifest).version)
       const Addon = require(main) as typeof Database
       addons.set(main, journal => new Addon(journal, { readonly: true, fileMustExist: true }))
     } catch {

@@ -213,7 +213,7 @@ function commonEndLength(before: Buffer, after: Buffer): number {
 function anchoredRuns(before: Buffer, after: Buffer): Run[] | undefined {
   const runs: Run[] = []
   let from = 0
-  for (let at = 0; at < after.length; ) {
+  for (let at = 0; at < after.length;) {
     if (runs.length === RUNS_MAX) return undefined
     const length = commonLength(before, from, after, at)
     const next = at + length === after.length ? undefined : resume(before, from + length, after, at + length)

@@ -267,7 +267,7 @@ function stackOf(outermost: Step<unknown>): Stack {
   stoppedStacks.delete(outermost)
   if (known !== undefined) return known
   const frames: Frame[] = []
-  for (let generator = outermost; isNative(generator) && !isMadeStep(generator); ) {
+  for (let generator = outermost; isNative(generator) && !isMadeStep(generator);) {
     const found = frameOf(generator)
     if (!('delegate' in found)) return { frames, stopped: found }
     frames.push(found)

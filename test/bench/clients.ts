@@ -54,7 +54,7 @@ export class Clients {
     const began = performance.now()
     const lives = new Set<Promise<void>>()
     const failures: unknown[] = []
-    for (let begun = 0; !this.#isEnding && failures.length === 0; ) {
+    for (let begun = 0; !this.#isEnding && failures.length === 0;) {
       const due = ((performance.now() - began) / 1000) * perSecond
       for (; begun < due && this.inFlight < IN_FLIGHT_MAX; begun++) {
         const life = this.#life(began + (begun / perSecond) * 1000)

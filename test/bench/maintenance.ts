@@ -57,7 +57,7 @@ export const maintenanceBench: Bench = {
       },
       list: async () => {
         let found = 0
-        for (const end = Date.now() + phaseMs; Date.now() < end; )
+        for (const end = Date.now() + phaseMs; Date.now() < end;)
           for await (const _ of runtime.list(order, { state: 'open' })) found++
         return `${found} actors found`
       },
@@ -129,7 +129,7 @@ async function fill(path: string, actors: number, expiring: number): Promise<voi
       index: { value: !hasEnded && n % 10 === 0 ? 'open' : 'closed' },
     }))
   }
-  for (let from = 0; from < expiring + actors; ) {
+  for (let from = 0; from < expiring + actors;) {
     const length = Math.min(
       expiring + actors - from,
       ACTORS_A_COMMIT * (from < expiring ? 1 : commandsPerOrder),

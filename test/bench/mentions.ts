@@ -44,17 +44,14 @@ async function measure(path: string): Promise<Line> {
   }
 }
 
-/** The types of Node.js 20 lack this function. */
-const threadCpuUsage: typeof process.cpuUsage = Reflect.get(process, 'threadCpuUsage')
-
 /** Measures the main thread's CPU time in each turn of the event loop, which other processes do not lengthen. */
 function watchTurns(): () => number {
   let longest = 0
-  let last = threadCpuUsage()
+  let last = process.threadCpuUsage()
   let next = setImmediate(function turn() {
-    const { user, system } = threadCpuUsage(last)
+    const { user, system } = process.threadCpuUsage(last)
     longest = Math.max(longest, (user + system) / 1e3)
-    last = threadCpuUsage()
+    last = process.threadCpuUsage()
     next = setImmediate(turn)
   })
   return () => {

@@ -26,7 +26,7 @@ import {
   type UIMessage,
   wrapLanguageModel,
 } from 'ai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { z } from 'zod'
 import { type Answer, callsTools, modelAt, says, startModelServer } from '#examples/agents/model-server.js'
 import { type AgentContext, chatMessages, chatResponse, defineAgent } from '#machines/agent/index.js'
@@ -549,6 +549,6 @@ test('sub-agents work for the tenant of each message, across a crash, and their 
 for (const provider of ['anthropic', 'openai', 'google'] as const)
   test(`${provider}: the agent sends the requests of ToolLoopAgent, and the page shows its answers`, () =>
     fc.assert(
-      fc.asyncProperty(conversations, conversation => compare(conversation, provider)),
+      fc.property(conversations, conversation => compare(conversation, provider)),
       { numRuns: isSoak ? 150 : isFull ? 2 : 1, endOnFailure: true },
     ))

@@ -249,7 +249,7 @@ function changesContract(fixture: FixtureMaker): void {
     await using w = await fixture([counter], { commitCommandsMax: 8, readAheadEntriesMax: 16 })
     const c = w.client.actor(counter, 'c')
     for (let n = 0; n < 20; n++) await c.send(add(1))
-    const slow = () => new Promise<void>(setImmediate)
+    const slow = () => new Promise<void>(resolve => setImmediate(resolve))
     const readers = [
       seqs(c.changes({ afterSeq: 0 }), 121),
       seqs(c.changes({ afterSeq: 0 }), 121, slow),

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type Actor, type AnyMachineSnapshot, type AnyStateMachine, createActor } from 'xstate'
 import { digest } from '#actors/codec/digest.js'
 import { Stepper, underEither } from '#test/machines/stepping.js'
@@ -74,9 +74,9 @@ function byUs(machine: AnyStateMachine, walk: readonly string[]): Report[] {
 const walks = fc.array(fc.constantFrom(...eventTypes), { maxLength: 20 })
 
 underEither(logicOf => {
-  test('random statecharts behave as under createActor', () => {
+  test('random statecharts behave as under createActor', async () => {
     let moved = 0
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer(), walks, (seed, walk) => {
         const machine = randomStatechart(seed, false)
         const [theirs, ours] = [byXState(machine, walk), byUs(machine, walk)]
@@ -97,9 +97,9 @@ underEither(logicOf => {
       mayThrow: true,
     })
 
-  test('random parallel statecharts behave the same after a restore, failures included', () => {
+  test('random parallel statecharts behave the same after a restore, failures included', async () => {
     let compared = 0
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer(), walks, (seed, walk) => {
         const machine = randomStatechart(seed, true)
         let [live, restored]: Stepper[] = []

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { digest } from '#actors/codec/digest.js'
 import type { ActorLogic, Effect, Step, StepContext, Stimulus } from '#actors/model/logic.js'
 import { runs } from '#test/support/effort.js'
@@ -54,8 +54,8 @@ export function logicContract({ name, logic, input, stimuli, mayThrow }: LogicUn
     assert.equal(fingerprint(logic, one), fingerprint(logic, two))
   })
 
-  test(`${name}: a step is pure, mutates nothing, and is the same on a restored state`, () => {
-    fc.assert(
+  test(`${name}: a step is pure, mutates nothing, and is the same on a restored state`, async () => {
+    await fc.assert(
       fc.property(walks, walk => {
         let live = logic.initial(input, contextAt(1)).state
         let restored = logic.decode(logic.encode(live))
@@ -82,8 +82,8 @@ export function logicContract({ name, logic, input, stimuli, mayThrow }: LogicUn
     )
   })
 
-  test(`${name}: encoding is stable, and status and snapshot survive it`, () => {
-    fc.assert(
+  test(`${name}: encoding is stable, and status and snapshot survive it`, async () => {
+    await fc.assert(
       fc.property(walks, walk => {
         let state = logic.initial(input, contextAt(1)).state
         for (const [index, stimulus] of walk.entries()) {
@@ -103,13 +103,13 @@ export function logicContract({ name, logic, input, stimuli, mayThrow }: LogicUn
     )
   })
 
-  test(`${name}: an ended actor handles nothing, and reserved event types are ignored`, () => {
+  test(`${name}: an ended actor handles nothing, and reserved event types are ignored`, async () => {
     const { state } = logic.initial(input, contextAt(1))
     for (const type of ['xstate.init', 'xstate.stop', 'xstate.done.actor.x', 'xstate.after.1.x', '$start']) {
       const step = logic.step(state, { type: 'event', event: { type } }, contextAt(2))
       assert.deepEqual([step.state === state, step.effects, step.handled], [true, [], false])
     }
-    fc.assert(
+    await fc.assert(
       fc.property(walks, walk => {
         let at = state
         for (const [index, stimulus] of walk.entries()) {

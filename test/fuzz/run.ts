@@ -88,7 +88,7 @@ function supervise(): void {
     console.log(why)
     process.exitCode = 1
   }
-  worker.on('error', error => fail(`seed ${current[0]}: ${error.stack}`))
+  worker.on('error', (error: Error) => fail(`seed ${current[0]}: ${error.stack}`))
   // Until the table is printed.
   process.exitCode = 1
   worker.on('message', (message: string | { readonly failed: number }[]) => {

@@ -72,8 +72,8 @@ test('a 50 MB file passes three steps, a crash and a backup, is stored once, and
     if (from === copy) await runtime.resume()
     const actor = runtime.actor(report, 'r')
     await actor.send({ type: 'GO' })
-    const { hash, copy } = (await actor.output())!
-    assert.deepEqual([hash, await sha256(copy)], [expected, expected])
+    const output = (await actor.output())!
+    assert.deepEqual([output.hash, await sha256(output.copy)], [expected, expected])
     await runtime.compact()
     assert.equal(storedBytes(from), size)
     assert.ok(statSync(join(from, 'journal.db')).size < size + MB)

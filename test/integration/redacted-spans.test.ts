@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { test } from 'node:test'
-import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base'
+import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace'
 import { createWorker } from '#runtime/addons/worker/create-worker.js'
 import { activity, createRuntime, defineWorkflow, NonRetryableError } from '#runtime/index.js'
 import { listeningLogger } from '#test/support/engine-fixture.js'
@@ -31,7 +31,7 @@ const order = defineWorkflow({
 for (const where of ['the runtime', 'a worker', 'a worker of a cluster'])
   test(`the error of an activity in ${where} is redacted in all spans`, async t => {
     const exporter = new InMemorySpanExporter()
-    const provider = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] })
+    const provider = new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] })
     const common = { tracing: provider.getTracer('shop'), logger: listeningLogger() }
     const { path, remove } = temporaryDirectory()
     t.after(remove)

@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { rootOf } from '#actors/model/address.js'
 import type { Attributes } from '#actors/model/attributes.js'
 import type { Journal } from '#actors/ports/journal.js'
@@ -130,7 +130,7 @@ describe('a SQLite journal and the model in memory', () => {
     it(`agree after random operations, written by ${hasThread ? 'another' : 'this'} thread`, async () => {
       const writer = hasThread ? { sharedThread: sharedWriterThread() } : {}
       await fc.assert(
-        fc.asyncProperty(
+        fc.property(
           fc.array(step, { minLength: 1, maxLength: 25 }),
           fc.integer({ min: 1, max: 4 }),
           fc.boolean(),

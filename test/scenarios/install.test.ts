@@ -1,32 +1,19 @@
 import assert from 'node:assert/strict'
-import { execFileSync, execSync, spawn, spawnSync } from 'node:child_process'
+import { execSync, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { delimiter, join, resolve } from 'node:path'
 import { test } from 'node:test'
 
-const AS_NODE_20 = "data:text/javascript,Object.defineProperty(process.versions,'node',{value:'20.19.0'})"
-
-test("'npm install' in a checkout on Node.js 20 reuses the SQLite that was compiled before", t => {
-  const root = mkdtempSync(join(tmpdir(), 'perdure install-'))
-  t.after(() => rmSync(root, { recursive: true }))
-  cpSync('scripts', join(root, 'scripts'), { recursive: true })
-  const installed = join(root, 'node_modules/better-sqlite3')
-  writePackage(join(root, 'node_modules/.better-sqlite3-12'), '12.0.0')
-
-  for (const version of ['13.0.0', '13.1.0']) {
-    writePackage(installed, version)
-    // With this PATH, nothing can be downloaded or compiled.
-    execFileSync(process.execPath, ['--import', AS_NODE_20, 'scripts/prepare.mjs'], {
-      cwd: root,
-      env: { PATH: root },
-    })
-    assert.equal(JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8')).version, '12.0.0')
-  }
+test("'npm start' names the version of Node.js that it needs", () => {
+  const asOlderNode = "data:text/javascript,Object.defineProperty(process.versions,'node',{value:'24.11.0'})"
+  const args = ['--import', asOlderNode, 'scripts/install-if-missing.mjs']
+  const { status, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' })
+  assert.deepEqual([status, stderr], [1, 'Perdure needs Node.js 26 or later, but this is 24.11.0.\n'])
 })
 
-test("'npm run shop' loads the bundle, since Node.js 20 cannot start a thread from the source", t => {
+test("'npm run shop' loads the bundle, as a user's project does", t => {
   const folder = mkdtempSync(join(tmpdir(), 'perdure-probe-'))
   t.after(() => rmSync(folder, { recursive: true }))
   const probe = join(folder, 'probe.cjs')
@@ -73,7 +60,7 @@ for (const [how, ending] of [
   test(`a first installation that ${how} leaves no node_modules, so the next command tries again`, async t => {
     const root = mkdtempSync(join(tmpdir(), 'perdure clone-'))
     t.after(() => rmSync(root, { recursive: true }))
-    // This stands for an npm that ends halfway, as when SQLite cannot be compiled.
+    // This stands for an npm that ends halfway, as when the network fails.
     writeFileSync(join(root, 'npm'), `#!/bin/sh\nmkdir -p node_modules/tool began\n${ending}\n`, {
       mode: 0o755,
     })

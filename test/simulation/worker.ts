@@ -8,4 +8,4 @@ for (const seed of seeds) {
   const result = await simulate({ seed })
   await new Promise<void>(resolve => process.send?.(result, () => resolve()))
 }
-process.disconnect()
+process.disconnect?.()

@@ -1,5 +1,5 @@
 /** Any value that can be stored, for property tests. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Reference } from '#actors/model/address.js'
 
 /** Any character but lone surrogates. fast-check's own unit, 'binary', takes a second to list them all first. */

@@ -1,5 +1,5 @@
 /** Any command that may come from outside, for property tests of the wire. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { encodePayload, normalize } from '#actors/codec/codec.js'
 import { addressOf, childAddress } from '#actors/model/address.js'
 import type { Command } from '#actors/model/command.js'

@@ -35,7 +35,7 @@ export class CounterLoad {
   async run(ask: (key: string) => Promise<unknown>): Promise<void> {
     const began = performance.now()
     const asks = new Set<Promise<void>>()
-    for (let begun = 0; !this.#isOver; ) {
+    for (let begun = 0; !this.#isOver;) {
       for (; begun * this.#everyMs < performance.now() - began && asks.size < UNANSWERED_MAX; begun++) {
         const one = this.#timed(`c-${begun % this.#counters}`, began + begun * this.#everyMs, ask)
         asks.add(one)

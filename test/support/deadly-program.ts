@@ -14,7 +14,7 @@ const ends: Record<string, () => void> = {
   exit: () => process.exit(7),
   abort: () => process.abort(),
   memory: () => {
-    for (const held: unknown[] = []; ; ) held.push(new Array(1_000_000).fill(held.length))
+    for (const held: unknown[] = []; ;) held.push(new Array(1_000_000).fill(held.length))
   },
 }
 

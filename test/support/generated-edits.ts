@@ -62,7 +62,7 @@ export function drawEdit(seed: number): Edit {
     ...places,
     ...places.filter(place => place.includes('0-')).flatMap(place => [place, place, place]),
   ]
-  for (let left = random.between(1, 2); left > 0; ) {
+  for (let left = random.between(1, 2); left > 0;) {
     const place = random.pick(likely)
     after[place] = draw(place)
     if (after[place] !== before[place]) left--

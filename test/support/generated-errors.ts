@@ -1,5 +1,5 @@
 /** Generates errors, each with what must arrive of it by the rules of docs/reference/errors.md. Shares no code with the product. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 /** `kept` is undefined for a value that is left out. */
 export interface Generated<Thrown = unknown> {

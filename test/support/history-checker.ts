@@ -94,7 +94,7 @@ async function heardOf({ connection, layout }: ReaderDeps, countMin: number): Pr
   })
   const consumer = await connection.js.consumers.get(stream)
   const places = new Map<number, Heard>()
-  for (let left = count; left > 0; )
+  for (let left = count; left > 0;)
     for await (const message of await consumer.fetch({ max_messages: left, expires: 5_000 })) {
       left--
       const event = {

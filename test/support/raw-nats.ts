@@ -28,7 +28,7 @@ export class RawNats {
 
   private constructor(socket: Socket) {
     this.#socket = socket
-    socket.on('data', bytes => {
+    socket.on('data', (bytes: Buffer) => {
       this.#bytes = Buffer.concat([this.#bytes, bytes])
       while (this.#takeOne());
     })

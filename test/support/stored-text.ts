@@ -45,7 +45,7 @@ function contains(file: string, text: string): boolean {
 /** Decompresses the longest part of a stream that is valid. */
 function beginningOf(stream: Buffer): Buffer {
   let found = Buffer.alloc(0)
-  for (let [valid, invalid, length] = [0, stream.length + 1, stream.length]; length > valid; ) {
+  for (let [valid, invalid, length] = [0, stream.length + 1, stream.length]; length > valid;) {
     try {
       const finishFlush = constants.BROTLI_OPERATION_FLUSH
       found = brotliDecompressSync(stream.subarray(0, length), { finishFlush })

@@ -5,13 +5,13 @@
 import { context, type Span, trace } from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
 import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-http'
-import { BasicTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base'
+import { SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace'
 import { createRuntime } from '#runtime/index.js'
 import { ledger, watchedOrder } from './engine-watched.js'
 
 const [path = '', url = '', life = ''] = process.argv.slice(2)
 
-const provider = new BasicTracerProvider({
+const provider = new TracerProvider({
   spanProcessors: [
     {
       onStart: (span: Span) => {
@@ -21,7 +21,7 @@ const provider = new BasicTracerProvider({
       forceFlush: async () => {},
       shutdown: async () => {},
     },
-    new SimpleSpanProcessor(new OTLPTraceExporter({ url })),
+    new SimpleSpanProcessor({ exporter: new OTLPTraceExporter({ url }) }),
   ],
 })
 context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())

@@ -1,6 +1,6 @@
 /**
  * Adds the settings of `.env`, if there is one, to the environment, whose own values win. `npm start` preloads this
- * file, since Node.js 20 has no `--env-file-if-exists`.
+ * file, since `--env-file-if-exists` reads neither a byte order mark nor UTF-16.
  */
 import { existsSync, readFileSync } from 'node:fs'
 import { parseEnv } from 'node:util'

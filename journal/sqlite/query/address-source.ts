@@ -99,7 +99,7 @@ export class SecondaryIndex {
   *#first(ranges: readonly IndexRange[], after: Address, length: number): TimeSliced<AddressPage> {
     let first: Address[] = []
     for (const range of ranges)
-      for (let cursor: Cursor | undefined = { value: range.from, no: -1 }; cursor !== undefined; ) {
+      for (let cursor: Cursor | undefined = { value: range.from, no: -1 }; cursor !== undefined;) {
         // `after` finds the row at which this slice ends, and `between` reads the slice's lowest addresses. The last
         // slice has no such row, and ends with the range.
         const next: Cursor | undefined = this.#db.get(this.#sql.after, { ...range, ...cursor })

@@ -143,7 +143,7 @@ export class Derived {
   *#pageEntries(address: Address): Generator<PageEntry> {
     const sql = `SELECT seq, entries FROM page WHERE actor = (SELECT no FROM actor WHERE address = ?) AND seq < ?
        ORDER BY seq DESC LIMIT 1`
-    for (let seq = Number.MAX_SAFE_INTEGER; ; ) {
+    for (let seq = Number.MAX_SAFE_INTEGER; ;) {
       const page = this.#db.get<{ readonly seq: number; readonly entries: string }>(sql, address, seq)
       const entries = page && unlessDamaged(() => (JSON.parse(page.entries) as PageEntry[]).reverse())
       if (entries === undefined) return

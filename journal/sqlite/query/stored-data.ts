@@ -107,7 +107,7 @@ function unread(what: string, error: unknown): Scanned {
 
 function paged(page: (readers: Readers, after: string) => readonly string[]): Part['keys'] {
   return function* (journal, from) {
-    for (let after: string | undefined = from; after !== undefined; ) {
+    for (let after: string | undefined = from; after !== undefined;) {
       const last: string = after
       const keys = journal.read(readers => page(readers, last))
       yield* keys
@@ -153,7 +153,7 @@ function auditRecord(journal: ScannedJournal, id: string): StoredValue[] {
 
 /** Lists the numbers of the kept commits after `after`, up to and including `last`. */
 function* commitsBetween(journal: ScannedJournal, after: number, last: number): Generator<string> {
-  for (let number = after; ; ) {
+  for (let number = after; ;) {
     const from = number + 1
     number = journal.read(({ segments }) => segments.numberFrom(from)) ?? from
     if (number > last) return
@@ -251,7 +251,7 @@ function* indexedIds(journal: ScannedJournal, address: Address): Generator<Store
   const sql = `SELECT id, outcome FROM command_id WHERE address = ? AND id > ? ORDER BY id LIMIT ${KEYS_AT_ONCE}`
   const isDeleted = () => journal.read(({ memTables }) => memTables.isRemoved(address))
   // Text sorts before bytes, which are the hash of a long id.
-  for (let after: IdRow['id'] | undefined = ''; after !== undefined; ) {
+  for (let after: IdRow['id'] | undefined = ''; after !== undefined;) {
     const last: IdRow['id'] = after
     const rows: IdRow[] = journal.read(({ db }) => db.all<IdRow>(sql, address, last))
     for (const { id, outcome } of rows)

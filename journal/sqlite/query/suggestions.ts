@@ -54,7 +54,7 @@ export class SuggestionIndex {
   #roots(start: string, limit: number): Address[] {
     const sql = 'SELECT address FROM actor WHERE address >= ? AND address < ? ORDER BY address LIMIT 1'
     const roots: Address[] = []
-    for (let from = start; roots.length < limit; ) {
+    for (let from = start; roots.length < limit;) {
       const address = this.#db.value<Address>(sql, from, `${start}\x7f`)
       if (address === undefined) break
       const parent = parentOf(address)

@@ -99,7 +99,7 @@ export class AuditTable {
     const conditions = filters.map((name, index) => `${index === 0 ? '' : '+'}${name} = ? AND `).join('')
     const select = `SELECT id, record FROM audit WHERE ${conditions} id >= ? AND id < ? ORDER BY id DESC LIMIT ?`
     // '~' sorts after every id.
-    for (let before = query.before ?? '~'; ; ) {
+    for (let before = query.before ?? '~'; ;) {
       const values = [...filters.map(name => query[name]), auditIdAt(query.since), before, limit]
       const rows = this.#db.all<{ readonly id: string; readonly record: Buffer }>(select, ...values)
       for (const { id, record } of rows) yield { ...(decode(record) as StoredAuditRecord), id }

@@ -30,7 +30,7 @@ export interface ChunkedRecord {
 
 export function chunked(record: Buffer): ChunkedRecord {
   const chunks: [string, Buffer][] = []
-  for (let at = 0; at < record.length; ) {
+  for (let at = 0; at < record.length;) {
     const chunk = record.subarray(at, endOfChunk(record, at))
     chunks.push([hash('sha256', chunk, 'base64url').slice(0, HASH_CHARS), chunk])
     at += chunk.length

@@ -6,7 +6,7 @@
  * without a control socket if none can be created.
  */
 
-import { chmodSync, mkdirSync, renameSync, rmdirSync, rmSync, writeFileSync } from 'node:fs'
+import { chmodSync, mkdirSync, renameSync, rmdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import type { IncomingMessage, RequestListener, Server } from 'node:http'
 import type { Socket } from 'node:net'
 import { dirname, join } from 'node:path'
@@ -15,7 +15,6 @@ import { PerdureError } from '#actors/errors/errors.js'
 import type { Limits } from '#actors/limits/limits.js'
 import type { Command, InvocationToken } from '#actors/model/command.js'
 import type { Clock } from '#actors/ports/clock.js'
-import { inodeOfSocket, removeSocket } from '#journal/index.js'
 import { type AttemptStanding, isOfAttempt } from '#runtime/core/engine/index.js'
 import type { HostLogger } from '#runtime/core/util/default-logger.js'
 import { http } from '#runtime/core/util/node-http.js'
@@ -146,18 +145,18 @@ const besideJournal: ListenAddress = async (server, { socket, staging, pointer }
     rmSync(staging, { recursive: true, force: true })
   }
   rmSync(pointer, { force: true })
-  return unlessReplaced(socket, () => removeSocket(socket))
+  return unlessReplaced(socket, () => rmSync(socket, { force: true }))
 }
 
 const inTempDirectory: ListenAddress = async (server, { socket, pointer }, directory) => {
   const temporary = makeTempDirectory(directory)
   const there = join(temporary, 'control.sock')
   await publishSocket(server, join(temporary, 's'), there)
-  removeSocket(socket)
+  rmSync(socket, { force: true })
   writeFileSync(pointer, `${there}\n`, { mode: 0o600 })
   return unlessReplaced(there, () => {
     rmSync(pointer, { force: true })
-    removeSocket(there)
+    rmSync(there, { force: true })
     rmdirSync(dirname(there))
   })
 }
@@ -167,16 +166,17 @@ const inTempDirectory: ListenAddress = async (server, { socket, pointer }, direc
  * own.
  */
 function unlessReplaced(socket: string, remove: () => void): () => void {
-  const inode = inodeOfSocket(socket)
+  const readInode = () => statSync(socket, { bigint: true, throwIfNoEntry: false })?.ino
+  const inode = readInode()
   return () => {
     // If the socket is already gone, nobody has replaced it, and `remove` still clears away the other files.
-    if ((inodeOfSocket(socket) ?? inode) === inode) remove()
+    if ((readInode() ?? inode) === inode) remove()
   }
 }
 
 /** Creates the socket where no other user has access, then moves it in place, over one left by a killed process. */
 async function publishSocket(server: Server, made: string, destination: string): Promise<void> {
-  removeSocket(made)
+  rmSync(made, { force: true })
   await listening(server, made)
   chmodSync(made, 0o600)
   renameSync(made, destination)

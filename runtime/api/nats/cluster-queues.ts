@@ -121,7 +121,7 @@ export function workerVerbs(
     poll: async input => {
       const { signal, ...request } = admitPoll(input, limits)
       const endsAt = client.clock.elapsed() + request.timeoutMs
-      for (let leftMs = request.timeoutMs; ; ) {
+      for (let leftMs = request.timeoutMs; ;) {
         const timeoutMs = Math.min(leftMs, limits.queueRefreshMs)
         const tasks = await pollOnce({ ...request, timeoutMs })
         if (signal?.aborted === true) return releaseAll(verbs, tasks)

@@ -21,7 +21,7 @@ export async function mergedPage<Row extends object>(
     { length: source.shards },
     (_, shard): Part<Row> => ({ shard, limit: share, rows: [] }),
   )
-  for (let unread = parts; ; ) {
+  for (let unread = parts; ;) {
     // In a later round, a shard is read from its first row again. If it continued after its last row instead, a row
     // that has moved in the order could be missed or come twice.
     await Promise.all(

@@ -87,10 +87,12 @@ export function throughVerbs(api: Api, { askTimeoutMs }: Limits): Pick<Transport
 
 async function readChanges(
   api: Api,
-  { address, after }: FeedRequest,
+  request: FeedRequest,
   { answered, next }: FeedListener,
   signal: AbortSignal,
 ): Promise<void> {
+  const { address } = request
+  let { after } = request
   if (after === undefined) {
     const view = await api.get({ address })
     if (signal.aborted) return

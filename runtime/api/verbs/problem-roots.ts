@@ -13,7 +13,7 @@ export function* rootsWithProblem(
   journal: Journal,
 ): TimeSliced<ListedActor[]> {
   const found: ListedActor[] = []
-  for (let after = query.after ?? ''; ; ) {
+  for (let after = query.after ?? ''; ;) {
     const members = yield* journal.problemMembers({
       problem,
       after: readMemberPosition(after),

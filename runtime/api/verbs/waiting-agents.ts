@@ -57,7 +57,7 @@ function* workflowsAbove({ tag: _, ...filter }: ListFilter, journal: Journal): T
 
 function* rootsOfWaitingChildren({ type, prefix }: ListFilter, journal: Journal): TimeSliced<Set<Address>> {
   const roots = new Set<Address>()
-  for (let after: Address | undefined = ''; after !== undefined; ) {
+  for (let after: Address | undefined = ''; after !== undefined;) {
     const page: readonly ListedActor[] = yield* journal.listing({
       type,
       prefix,

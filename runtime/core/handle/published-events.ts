@@ -63,7 +63,7 @@ async function* readFrom(
   signal: AbortSignal | undefined,
 ): AsyncGenerator<Published> {
   const read = (atSeq?: number) => service.api.get({ address, atSeq })
-  for (let { after, seen } = await start; signal?.aborted !== true; ) {
+  for (let { after, seen } = await start; signal?.aborted !== true;) {
     const closing = new AbortController()
     const removeAbortListener = signal && onAbort(signal, () => closing.abort())
     let nextId: string | undefined

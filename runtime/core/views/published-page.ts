@@ -37,7 +37,7 @@ export async function publishedPage(
   // If the entries right after `after` were pruned, the page tells the reader where the kept history begins.
   const page = { events, ...(firstSeq > after + 1 && { firstSeq }), ...identityOf(address, journal()) }
   let bytes = 0
-  for (let last = after; ; ) {
+  for (let last = after; ;) {
     const entries = journal().events(address, last, readShareEntriesMax, readAheadBytesMax)
     if (entries.length === 0) return page
     for (const { seq, published } of entries) {

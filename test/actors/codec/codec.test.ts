@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { inspect } from 'node:util'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Packr } from 'msgpackr'
 import { decode, encode, encodePayload, normalize, toErrorValue, toJson } from '#actors/codec/codec.js'
 import { BIGINT_DIGITS_MAX } from '#actors/codec/special.js'
@@ -14,15 +14,15 @@ import { runs } from '#test/support/effort.js'
 const effort = { numRuns: runs(100) }
 
 describe('the codec', () => {
-  it('round-trips every supported value', () => {
-    fc.assert(
+  it('round-trips every supported value', async () => {
+    await fc.assert(
       fc.property(anyValue, value => assert.deepStrictEqual(decode(encode(value)), value)),
       effort,
     )
   })
 
-  it('normalizes to a copy that equals the decoded value, and is idempotent', () => {
-    fc.assert(
+  it('normalizes to a copy that equals the decoded value, and is idempotent', async () => {
+    await fc.assert(
       fc.property(anyValue, value => {
         const normal = normalize(value)
         assert.deepStrictEqual(normal, decode(encode(value)))
@@ -60,8 +60,8 @@ describe('the codec', () => {
     assert.equal(decode(packed(unsigned, 2n ** 64n - 1n)), 2n ** 64n - 1n)
   })
 
-  it('is stateless: copies of the bytes decode in any order', () => {
-    fc.assert(
+  it('is stateless: copies of the bytes decode in any order', async () => {
+    await fc.assert(
       fc.property(fc.array(anyValue, { maxLength: 5 }), values => {
         const encodings = values.map(value => Uint8Array.from(encode(value)))
         assert.deepStrictEqual(encodings.toReversed().map(decode), values.toReversed())
@@ -143,7 +143,7 @@ describe('the codec', () => {
         )
     })
 
-  it('refuses an unserialisable value nested in any container', () => {
+  it('refuses an unserialisable value nested in any container', async () => {
     const bad = fc.constantFrom(() => 1, Symbol('x'), new WeakSet(), Promise.resolve())
     const around = fc.constantFrom<((bad: unknown) => unknown)[]>(
       one => ({ a: [one] }),
@@ -152,7 +152,7 @@ describe('the codec', () => {
       one => new Error('x', { cause: one }),
       one => ({ d: new Date(0), $x: -0, one }),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(bad, around, around, (one, inner, outer) => {
         assert.throws(() => encode(outer(inner(one))), UnserialisableError)
         assert.throws(() => normalize(outer(inner(one))), UnserialisableError)
@@ -213,8 +213,8 @@ describe('toErrorValue', () => {
     assert.equal(toErrorValue(Object.create(null)).name, 'Error')
   })
 
-  it('always returns a value that can be encoded', () => {
-    fc.assert(
+  it('always returns a value that can be encoded', async () => {
+    await fc.assert(
       fc.property(fc.anything(), thrown => void encode(toErrorValue(thrown))),
       effort,
     )
@@ -222,8 +222,8 @@ describe('toErrorValue', () => {
 })
 
 describe('toJson', () => {
-  it('gives plain JSON for plain data, and keeps the order of keys', () => {
-    fc.assert(
+  it('gives plain JSON for plain data, and keeps the order of keys', async () => {
+    await fc.assert(
       fc.property(fc.json(), text => {
         const value = JSON.parse(text)
         fc.pre(!/"\$|__proto__|-0/.test(text))
@@ -251,8 +251,8 @@ describe('toJson', () => {
     assert.match(toJson(new Error('no')), /"message":"no"/)
   })
 
-  it('distinguishes any two values that the codec distinguishes', () => {
-    fc.assert(
+  it('distinguishes any two values that the codec distinguishes', async () => {
+    await fc.assert(
       fc.property(anyValue, anyValue, (a, b) => {
         if (toJson(a) === toJson(b)) assert.deepStrictEqual(normalize(a), normalize(b))
       }),

@@ -1,21 +1,21 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { normalize } from '#actors/codec/codec.js'
 import { digest } from '#actors/codec/digest.js'
 import { anyValue } from '#test/support/any-value.js'
 import { runs } from '#test/support/effort.js'
 
 describe('a digest', () => {
-  it('is the same for a value and its stored form, whatever the order of keys', () => {
-    fc.assert(
+  it('is the same for a value and its stored form, whatever the order of keys', async () => {
+    await fc.assert(
       fc.property(anyValue, value => {
         assert.match(digest(value), /^[0-9a-f]{32}$/)
         assert.equal(digest(normalize(value)), digest(value))
       }),
       { numRuns: runs(100) },
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.dictionary(fc.string(), fc.jsonValue(), { noNullPrototype: true }), value => {
         const turned = Object.fromEntries(Object.entries(value).toReversed())
         assert.equal(digest({ a: turned }), digest({ a: value }))

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { Socket } from 'node:net'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { decode, encode, toErrorValue, toJson } from '#actors/codec/codec.js'
 import { ERROR_BYTES_MAX } from '#actors/codec/error-value.js'
 import { withLegacyValues } from '#actors/codec/legacy.js'
@@ -269,10 +269,10 @@ suite('no secret is stored of an error in the shape of', () => {
     })
 })
 
-test('with any fields, an error is bounded, and stays the same when it is thrown again', () => {
+test('with any fields, an error is bounded, and stays the same when it is thrown again', async () => {
   const values = fc.anything({ withBigInt: true, withDate: true, withMap: true, withNullPrototype: true })
   const names = fc.oneof(fc.string(), fc.constantFrom('toString', '__proto__', 'classInstance', 'className'))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.dictionary(names, values), fields => {
       const error = Object.defineProperties(new Error('no'), Object.getOwnPropertyDescriptors(fields))
       const stored = toErrorValue(error)

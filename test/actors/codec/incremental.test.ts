@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { runInNewContext } from 'node:vm'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { decode, encode, toJson } from '#actors/codec/codec.js'
 import { type Encoding, encodeAfter } from '#actors/codec/incremental.js'
 import { decodeLazily } from '#actors/codec/lazy-context.js'
@@ -156,7 +156,7 @@ function outcomeOf(task: () => Uint8Array): string {
   }
 }
 
-test('a state has the bytes of `encode` and the copy of `decode`, however it is changed', () => {
+test('a state has the bytes of `encode` and the copy of `decode`, however it is changed', async () => {
   const counts = { states: 0, inParts: 0, lazy: 0 }
   const property = fc.property(fc.noBias(fc.nat()), fc.boolean(), (seed, isStore) => {
     const changes = new Changes(seed)
@@ -182,7 +182,7 @@ test('a state has the bytes of `encode` and the copy of `decode`, however it is 
       if (encoding.root !== undefined) counts.inParts++
     }
   })
-  fc.assert(property, { numRuns: fewRuns(4_000), ...(!isSoak && { seed: 1 }) })
+  await fc.assert(property, { numRuns: fewRuns(4_000), ...(!isSoak && { seed: 1 }) })
   assert.ok(counts.inParts > 0.8 * counts.states && counts.lazy > 0.1 * counts.states, JSON.stringify(counts))
 })
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { encode } from '#actors/codec/codec.js'
 import { keptUpTo, keptWith } from '#actors/codec/kept-list.js'
 import { runs } from '#test/support/effort.js'
 
-test('a kept list has the bytes of its copy, whichever lists were encoded before it', () => {
+test('a kept list has the bytes of its copy, whichever lists were encoded before it', async () => {
   const item = fc.oneof({ arbitrary: fc.jsonValue({ maxDepth: 1 }), weight: 40 }, fc.constant(new Date(0)))
   const change = fc.record({ back: fc.nat(2), at: fc.nat(), cut: fc.constantFrom(0, 0, 1, 64), item })
   const property = fc.property(fc.array(change, { minLength: 20, maxLength: 30 }), changes => {
@@ -18,7 +18,7 @@ test('a kept list has the bytes of its copy, whichever lists were encoded before
       if (at % 3 > 0) assert.equal(Buffer.compare(encode({ list }), encode({ list: [...list] })), 0)
     }
   })
-  fc.assert(property, { seed: 1, numRuns: runs(20) })
+  await fc.assert(property, { seed: 1, numRuns: runs(20) })
 })
 
 test('only the items near a change are encoded again', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Packr } from 'msgpackr'
 import { decode, decodeReceived, encode, encodePayload } from '#actors/codec/codec.js'
 import { limits } from '#actors/limits/limits.js'
@@ -9,9 +9,9 @@ import { runs } from '#test/support/effort.js'
 
 const cloning = new Packr({ structuredClone: true })
 
-test('whatever Perdure encodes is received as it is decoded', () => {
+test('whatever Perdure encodes is received as it is decoded', async () => {
   const isSame = (value: unknown) => assert.deepEqual(encode(decodeReceived(encode(value))), encode(value))
-  fc.assert(fc.property(anyValue, isSame), { numRuns: runs(2_000) })
+  await fc.assert(fc.property(anyValue, isSame), { numRuns: runs(2_000) })
   let deepest: unknown = 1n
   for (let level = 0; level < limits.payloadDepthMax; level++) deepest = { '\0': deepest }
   assert.deepEqual(encode(decodeReceived(encodePayload(deepest))), encode(deepest))

@@ -1,7 +1,7 @@
 /** Generated errors arrive with all that the manual promises, on every path. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { assign, createMachine, setup } from 'xstate'
 import { decode, decodeReceived, encode, toErrorValue } from '#actors/codec/codec.js'
 import { errorOf, fromWireError, stepFailed, storedError, toWireError } from '#actors/errors/wire-error.js'
@@ -11,7 +11,7 @@ import { assertReplays, engineFixture } from '#test/support/engine-fixture.js'
 import { fieldsIn, type Generated, generatedError } from '#test/support/generated-errors.js'
 import { until } from '#test/support/until.js'
 
-test('an error is the same after it was stored, sent, kept as a value, and thrown again', () => {
+test('an error is the same after it was stored, sent, kept as a value, and thrown again', async () => {
   const property = fc.property(generatedError, ({ thrown, kept }) => {
     const stored = storedError(thrown).error
     const caught = errorOf(decode(encode(stored)) as typeof stored)
@@ -20,7 +20,7 @@ test('an error is the same after it was stored, sent, kept as a value, and throw
       assert.deepEqual(fieldsIn(arrived), kept)
     assert.deepEqual(toErrorValue(stored), stored)
   })
-  fc.assert(property, { seed: 1, numRuns: fewRuns(1_500) })
+  await fc.assert(property, { seed: 1, numRuns: fewRuns(1_500) })
 })
 
 /** Each actor's input is the index of its error. */
@@ -112,7 +112,7 @@ function actorsOf(errors: readonly Generated[], tokens: Map<number, string>) {
 }
 
 test('an error arrives at a workflow, a machine, a parent, a caller and a client, also after a crash', async () => {
-  const errors = fc.sample(generatedError, { seed: 2, numRuns: fewRuns(100) })
+  const errors = await fc.sample(generatedError, { seed: 2, numRuns: fewRuns(100) })
   const tokens = new Map<number, string>()
   const actors = actorsOf(errors, tokens)
   const { child, server, parent, catching, unhandling, throwing } = actors

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { InvalidKeyError } from '#actors/errors/errors.js'
 import { addressOf } from '#actors/model/address.js'
 import { attemptToken, readAttemptToken } from '#actors/model/attempt-token.js'
 
-test('an attempt token is a single NATS subject token and round-trips', () => {
-  fc.assert(
+test('an attempt token is a single NATS subject token and round-trips', async () => {
+  await fc.assert(
     fc.property(
       fc.string({ minLength: 1, maxLength: 20, unit: 'grapheme' }),
       fc.string({ minLength: 1 }),
@@ -21,10 +21,10 @@ test('an attempt token is a single NATS subject token and round-trips', () => {
   )
 })
 
-test('a token names the key of its call, also for a worker that derives the key from its fields', () => {
+test('a token names the key of its call, also for a worker that derives the key from its fields', async () => {
   const numbers = fc.array(fc.maxSafeNat(), { minLength: 3, maxLength: 3 })
   const ids = fc.oneof(fc.string(), fc.constantFrom('a~at~1.2.3', 'a\nb'))
-  fc.assert(
+  await fc.assert(
     fc.property(ids, numbers, numbers, (id, [incarnation = 0, epoch = 0, task = 0], ofKey) => {
       const token = { actor: 'order/a:b', incarnation, id, epoch, task, attempt: 2 }
       const key = `${token.actor}:${ofKey.join('.')}`

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { KeyedListeners } from '#actors/util/listeners.js'
 
-test('listeners of a key stay in the order of adding, whichever are removed and however often', () => {
+test('listeners of a key stay in the order of adding, whichever are removed and however often', async () => {
   const keys = ['a', 'b']
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.oneof(fc.constantFrom(...keys), fc.nat(10)), { maxLength: 30 }), changes => {
       const listeners = new KeyedListeners<number>()
       const added: { key: string; remove(): void; isRemoved: boolean }[] = []

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ListenerList } from '#actors/util/listeners.js'
 import { runs } from '#test/support/effort.js'
 
 const moves = fc.array(fc.record({ adds: fc.boolean(), which: fc.nat() }), { maxLength: 60 })
 
-test('holds exactly the listeners not yet removed, in any order; removing twice is harmless', () => {
-  fc.assert(
+test('holds exactly the listeners not yet removed, in any order; removing twice is harmless', async () => {
+  await fc.assert(
     fc.property(moves, given => {
       const listenerList = new ListenerList<number>()
       const there = new Set<number>()

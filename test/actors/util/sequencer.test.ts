@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Sequencer } from '#actors/util/sequencer.js'
 
 test('a call has its turn exactly when all earlier calls with its key have left, in whichever order', async () => {
   // A key enters a call; a number chooses the call that leaves.
   const moves = fc.array(fc.oneof(fc.constantFrom('a', 'b'), fc.constant('a'), fc.nat()), { minLength: 30 })
-  const property = fc.asyncProperty(moves, async plan => {
+  const property = fc.property(moves, async plan => {
     const sequencer = new Sequencer()
     const calls: { key: string; hasTurn: boolean; leave(): void }[] = []
     for (const move of plan) {

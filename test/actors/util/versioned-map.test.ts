@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { VersionedMap } from '#actors/util/versioned-map.js'
 import { runs } from '#test/support/effort.js'
 
-test('every version keeps its entries and their order, whichever version is changed afterwards', () => {
+test('every version keeps its entries and their order, whichever version is changed afterwards', async () => {
   const change = fc.record({
     back: fc.oneof({ arbitrary: fc.constant(0), weight: 30 }, fc.nat(5)),
     key: fc.nat(12),
@@ -25,7 +25,7 @@ test('every version keeps its entries and their order, whichever version is chan
         [expected.size, [...expected.keys()], [...expected.values()], expected.has(0), expected.get(1)],
       )
   })
-  fc.assert(property, { seed: 1, numRuns: runs(20) })
+  await fc.assert(property, { seed: 1, numRuns: runs(20) })
 })
 
 test('the differences to an earlier version, and the mapped groups, take time only for what has changed', () => {

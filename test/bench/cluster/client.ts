@@ -53,6 +53,6 @@ answering({
     clients.end()
     await driven
     await client[Symbol.asyncDispose]()
-    process.nextTick(() => process.disconnect())
+    process.nextTick(() => process.disconnect?.())
   },
 })

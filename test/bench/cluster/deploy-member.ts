@@ -23,6 +23,6 @@ answering({
   },
   end: async () => {
     await member.stop()
-    process.nextTick(() => process.disconnect())
+    process.nextTick(() => process.disconnect?.())
   },
 })

@@ -45,7 +45,7 @@ answering({
   end: async () => {
     isEnding = true
     await nc.close()
-    process.nextTick(() => process.disconnect())
+    process.nextTick(() => process.disconnect?.())
   },
 })
 

@@ -42,7 +42,7 @@ answering({
   end: async () => {
     for (const session of sessions) session.close()
     await nc.close()
-    process.nextTick(() => process.disconnect())
+    process.nextTick(() => process.disconnect?.())
   },
 })
 

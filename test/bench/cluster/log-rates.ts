@@ -36,7 +36,7 @@ export class LogRates {
     })
     const batches = new Set<string>()
     let commits = 0
-    for (let left = 1; left > 0; ) {
+    for (let left = 1; left > 0;) {
       for await (const message of await consumer.fetch({ max_messages: 1_000, expires: 1_000 })) {
         // The load goes on meanwhile, so there may always be more.
         left = message.seq < last_seq ? message.info.pending : 0

@@ -36,6 +36,6 @@ answering({
   },
   end: async () => {
     await member.stop()
-    process.nextTick(() => process.disconnect())
+    process.nextTick(() => process.disconnect?.())
   },
 })

@@ -1,7 +1,7 @@
 /** Checkpoint manifests round-trip, and nothing else is accepted as a manifest. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   type CheckpointManifest,
   checkpointId,
@@ -33,8 +33,8 @@ const manifest: fc.Arbitrary<CheckpointManifest> = fc.record(
   PLAIN,
 )
 
-test('a manifest is read as it was written, with its stream sequence', () => {
-  fc.assert(
+test('a manifest is read as it was written, with its stream sequence', async () => {
+  await fc.assert(
     fc.property(manifest, count, (written, sequence) => {
       const read = readManifest(Buffer.from(JSON.stringify(written)), sequence)
       assert.deepEqual(read, { ...written, sequence })
@@ -42,8 +42,8 @@ test('a manifest is read as it was written, with its stream sequence', () => {
   )
 })
 
-test('a manifest with a missing or mistyped field is rejected', () => {
-  fc.assert(
+test('a manifest with a missing or mistyped field is rejected', async () => {
+  await fc.assert(
     fc.property(
       manifest,
       fc.constantFrom<keyof CheckpointManifest>(
@@ -66,8 +66,8 @@ test('a manifest with a missing or mistyped field is rejected', () => {
     assert.equal(readManifest(Buffer.from(text), 1), undefined)
 })
 
-test('a checkpoint id holds the sequence of the manifest that preceded the checkpoint', () => {
-  fc.assert(
+test('a checkpoint id holds the sequence of the manifest that preceded the checkpoint', async () => {
+  await fc.assert(
     fc.property(count, word, (before, unique) =>
       assert.equal(predecessorOf(checkpointId(before, unique)), before),
     ),

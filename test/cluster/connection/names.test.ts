@@ -1,7 +1,7 @@
 /** Names of NATS streams, buckets and subjects. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { SetupError } from '#actors/errors/errors.js'
 import { addressOf, childAddress } from '#actors/model/address.js'
 import { journalSubject, namesOf } from '#cluster/connection/names.js'
@@ -38,9 +38,9 @@ test('commands, events and requests of a child use the subjects of its root', ()
   assert.equal(names.request('ask', child), 'perdure.ask.order.%C3%B6%201')
 })
 
-test('any event type becomes a single subject token', () => {
+test('any event type becomes a single subject token', async () => {
   const names = namesOf()
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit: 'grapheme', maxLength: 400 }), type => {
       const tokens = names.published(1, 2, 'order/o-1', type).split('.')
       assert.equal(tokens.length, 8)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { InvalidEventError, type PerdureError } from '#actors/errors/errors.js'
 import type { Delivery } from '#actors/ports/inbox.js'
 import { Arrivals } from '#cluster/inbox/stream-inbox.js'
@@ -29,7 +29,7 @@ suite('Arrivals', () => {
     // undefined: the check is synchronous. A number: its rank in the order in which the asynchronous checks finish.
     const plan = fc.array(fc.oneof(fc.constant(undefined), fc.nat(100)), { minLength: 1, maxLength: 60 })
     await fc.assert(
-      fc.asyncProperty(plan, fc.integer({ min: 1, max: 7 }), async (waits, max) => {
+      fc.property(plan, fc.integer({ min: 1, max: 7 }), async (waits, max) => {
         const arrivals = new Arrivals(() => {})
         const slow: { number: number; wait: number; decide: (verdict: undefined) => void }[] = []
         const taken: number[] = []

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { encode } from '#actors/codec/codec.js'
 import type { Command } from '#actors/model/command.js'
 import { readSentCommands } from '#cluster/inbox/stream-inbox.js'
@@ -17,8 +17,8 @@ const result: Command = {
 }
 
 suite('commands sent by another shard', () => {
-  test('round-trip in order, whatever their kind', () => {
-    fc.assert(
+  test('round-trip in order, whatever their kind', async () => {
+    await fc.assert(
       fc.property(fc.array(anyPublicCommand(), { maxLength: 5 }), commands => {
         const sent = [...commands, result]
         assert.deepStrictEqual(readSentCommands(encode(sent)), { commands: sent })
@@ -27,12 +27,12 @@ suite('commands sent by another shard', () => {
     )
   })
 
-  test('that are malformed are reported with what was found', () => {
+  test('that are malformed are reported with what was found', async () => {
     assert.deepStrictEqual(readSentCommands(encode([])), { found: 'no list' })
     assert.deepStrictEqual(readSentCommands(encode([result, { kind: 'message' }])), {
       found: 'a list whose item 1 is not a command',
     })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), bytes => assert.ok('found' in readSentCommands(bytes))),
       { numRuns: runs(5_000) },
     )

@@ -1,7 +1,7 @@
 /** Commits are assembled from log messages, and every link of their chain is checked. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { LogMismatchError } from '#actors/errors/errors.js'
 import { CommitAssembly, type ReadCommit } from '#cluster/log/commit-reader.js'
 import type { StoredLogMessage } from '#cluster/log/log-message.js'
@@ -46,8 +46,8 @@ function readAll(into: CommitAssembly, messages: readonly StoredLogMessage[]): R
 const chunkCounts = fc.array(fc.integer({ min: 0, max: 4 }), { minLength: 2, maxLength: 8 })
 const gaps = fc.array(fc.integer({ min: 0, max: 5 }), { maxLength: 8 })
 
-test('chunked commits are reassembled, and reading can start after any commit', () => {
-  fc.assert(
+test('chunked commits are reassembled, and reading can start after any commit', async () => {
+  await fc.assert(
     fc.property(chunkCounts, gaps, fc.nat(), (counts, between, pick) => {
       const messages = messagesOf(counts, between)
       const all = readAll(assembly(), messages)
@@ -70,8 +70,8 @@ test('chunked commits are reassembled, and reading can start after any commit', 
   )
 })
 
-test('a missing message is detected, wherever it was', () => {
-  fc.assert(
+test('a missing message is detected, wherever it was', async () => {
+  await fc.assert(
     fc.property(chunkCounts, gaps, fc.nat(), (counts, between, pick) => {
       const messages = messagesOf(counts, between)
       const missing = pick % (messages.length - 1)
@@ -93,8 +93,8 @@ test('a newer incarnation of the log starts a new chain; an older one is refused
   )
 })
 
-test('startAnywhere() reads a purged log from its first remaining commit, and still detects gaps', () => {
-  fc.assert(
+test('startAnywhere() reads a purged log from its first remaining commit, and still detects gaps', async () => {
+  await fc.assert(
     fc.property(chunkCounts, gaps, fc.nat(7), (counts, gaps, nth) => {
       const first = nth % counts.length
       const messages = messagesOf(counts, gaps)

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { assign, type Candidate, successorOf } from '#cluster/members/assignment.js'
 
 const SHARDS = 256
@@ -11,8 +11,8 @@ const idsArb = (minLength: number): fc.Arbitrary<string[]> =>
   fc.uniqueArray(idArb, { minLength, maxLength: 9 })
 const named = (ids: readonly string[]): Candidate[] => ids.map(id => ({ id }))
 
-test('each shard has an owner and a different standby, if there are enough members', () => {
-  fc.assert(
+test('each shard has an owner and a different standby, if there are enough members', async () => {
+  await fc.assert(
     fc.property(idsArb(0), ids => {
       for (const { owner, standby } of assign(named(ids), 64)) {
         assert.equal(owner !== undefined, ids.length >= 1)
@@ -24,8 +24,8 @@ test('each shard has an owner and a different standby, if there are enough membe
   )
 })
 
-test('the order of the members does not matter', () => {
-  fc.assert(
+test('the order of the members does not matter', async () => {
+  await fc.assert(
     fc.property(
       idsArb(1).chain(ids => fc.tuple(fc.constant(ids), fc.shuffledSubarray(ids, { minLength: ids.length }))),
       ([ids, shuffled]) => assert.deepEqual(assign(named(shuffled), 64), assign(named(ids), 64)),
@@ -33,9 +33,9 @@ test('the order of the members does not matter', () => {
   )
 })
 
-test("each member's shard count is within six standard deviations of its weighted share", () => {
+test("each member's shard count is within six standard deviations of its weighted share", async () => {
   const weightArb = fc.constantFrom(1, 1, 2, 3)
-  fc.assert(
+  await fc.assert(
     fc.property(
       idsArb(1).chain(ids =>
         fc.tuple(fc.constant(ids), fc.array(weightArb, { minLength: ids.length, maxLength: ids.length })),
@@ -64,8 +64,8 @@ test('a member with weight 0 gets no shards', () => {
   )
 })
 
-test('members are within one shard of each other', () => {
-  fc.assert(
+test('members are within one shard of each other', async () => {
+  await fc.assert(
     fc.property(idsArb(1), fc.integer({ min: 1, max: 40 }), (ids, shards) => {
       const assignments = assign(named(ids), shards)
       const counts = ids.map(id => assignments.filter(({ owner }) => owner === id).length)
@@ -74,8 +74,8 @@ test('members are within one shard of each other', () => {
   )
 })
 
-test('the standby succeeds an owner that fails, and stays assigned to the shard', () => {
-  fc.assert(
+test('the standby succeeds an owner that fails, and stays assigned to the shard', async () => {
+  await fc.assert(
     fc.property(idsArb(2), ids => {
       const before = assign(named(ids), 16)
       for (const [shard, after] of assign(named(ids.slice(1)), 16).entries()) {
@@ -112,8 +112,8 @@ function modelStandby(members: readonly Candidate[], owner: Candidate, shard: nu
   return choices.reduce((best, member) => (hashOf(member) > hashOf(best) ? member : best)).id
 }
 
-test('locations change no owner, and the standby is that of the model', () => {
-  fc.assert(
+test('locations change no owner, and the standby is that of the model', async () => {
+  await fc.assert(
     fc.property(placedArb, members => {
       const expected = pairsOf(members.map(({ id }) => ({ id }))).map(([owner], shard) => [
         owner,
@@ -126,8 +126,8 @@ test('locations change no owner, and the standby is that of the model', () => {
   )
 })
 
-test('on one host, locations change nothing', () => {
-  fc.assert(
+test('on one host, locations change nothing', async () => {
+  await fc.assert(
     fc.property(placedArb, members => {
       const plain = members.map(({ id }) => ({ id }))
       assert.deepEqual(pairsOf(members.map(({ id }) => ({ id, host: 'h1' }))), pairsOf(plain))
@@ -136,8 +136,8 @@ test('on one host, locations change nothing', () => {
   )
 })
 
-test('a standby that lives is the successor, whichever members die with the owner', () => {
-  fc.assert(
+test('a standby that lives is the successor, whichever members die with the owner', async () => {
+  await fc.assert(
     fc.property(placedArb, fc.integer({ min: 1, max: 4 }), (members, deaths) => {
       const dead = new Map<unknown, Candidate>(members.slice(0, deaths).map(member => [member.id, member]))
       const after = assign(members.slice(deaths), 16)

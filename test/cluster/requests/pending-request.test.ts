@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { packReplies, replyBytes, unpackReplies } from '#cluster/requests/pending-request.js'
 import { runs } from '#test/support/effort.js'
 
@@ -16,8 +16,8 @@ function unpacked(bytes: Uint8Array): { token: string; body: number[] }[] {
 }
 
 suite('a group of replies', () => {
-  test('round-trips its replies in order, and has the predicted length', () => {
-    fc.assert(
+  test('round-trips its replies in order, and has the predicted length', async () => {
+    await fc.assert(
       fc.property(fc.array(answer, { maxLength: 30 }), answers => {
         const bytes = packReplies(answers)
         assert.equal(
@@ -33,8 +33,8 @@ suite('a group of replies', () => {
     )
   })
 
-  test('that is truncated yields only its complete replies', () => {
-    fc.assert(
+  test('that is truncated yields only its complete replies', async () => {
+    await fc.assert(
       fc.property(fc.array(answer, { minLength: 1, maxLength: 5 }), fc.nat(), (answers, at) => {
         const bytes = packReplies(answers)
         const whole = unpacked(bytes)
@@ -46,8 +46,8 @@ suite('a group of replies', () => {
     )
   })
 
-  test('of arbitrary bytes is read without throwing', () => {
-    fc.assert(
+  test('of arbitrary bytes is read without throwing', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array(), bytes => {
         unpacked(bytes)
       }),

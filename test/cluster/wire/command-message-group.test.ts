@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { limits } from '#actors/limits/limits.js'
 import { addressOf, rootOf } from '#actors/model/address.js'
 import type { Command } from '#actors/model/command.js'
@@ -27,8 +27,8 @@ function itemOf(command: Command) {
 }
 
 suite('a group of commands', () => {
-  test('round-trips its commands, each with its reply subject', () => {
-    fc.assert(
+  test('round-trips its commands, each with its reply subject', async () => {
+    await fc.assert(
       fc.property(fc.array(anyPublicCommand(), { minLength: 1, maxLength: 5 }), commands => {
         const items = commands.map(itemOf)
         const bytes = packCommands(items)
@@ -57,7 +57,7 @@ suite('a group of commands', () => {
     )
   })
 
-  test('is rejected if empty or cut within a command, and reading never throws', () => {
+  test('is rejected if empty or cut within a command, and reading never throws', async () => {
     const event = (index: number): Command => ({
       kind: 'message',
       commandId: `${index}`,
@@ -72,7 +72,7 @@ suite('a group of commands', () => {
         end === first ? 1 : undefined,
         `${end} bytes`,
       )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array(), given => {
         unpackCommands(given)
       }),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { encode } from '#actors/codec/codec.js'
 import { limits } from '#actors/limits/limits.js'
 import type { Command } from '#actors/model/command.js'
@@ -52,8 +52,8 @@ function assertRefused({ command, refusal }: ReadCommand, expected: RegExp): voi
 }
 
 suite('a command on the wire', () => {
-  test('round-trips with any payload', () => {
-    fc.assert(
+  test('round-trips with any payload', async () => {
+    await fc.assert(
       fc.property(anyPublicCommand(), command => {
         assert.deepStrictEqual(readCommand(stored(commandMessage(command, names)), deps), { command })
       }),
@@ -61,9 +61,9 @@ suite('a command on the wire', () => {
     )
   })
 
-  test('round-trips as JSON too, for JSON payloads', () => {
+  test('round-trips as JSON too, for JSON payloads', async () => {
     const json = fc.jsonValue({ maxDepth: 3 }).map(value => JSON.parse(JSON.stringify(value)) as unknown)
-    fc.assert(
+    await fc.assert(
       fc.property(anyPublicCommand(json), command => {
         const message = stored(commandMessage(command, names))
         const body = Buffer.from(JSON.stringify(bodyOf(command)))
@@ -254,9 +254,9 @@ suite('a command from a third-party publisher', () => {
     assert.equal(replyTo, 'perdure.r.client.1')
   })
 
-  test('is read without throwing, whatever its bytes are', () => {
+  test('is read without throwing, whatever its bytes are', async () => {
     const subject = fc.oneof(fc.constant('order.o-1'), fc.string({ maxLength: 20 }))
-    fc.assert(
+    await fc.assert(
       fc.property(anyBytes, anyHeaders, anyContent, subject, (body, given, contentType, address) => {
         const { command, refusal } = published(body, { ...given, 'content-type': contentType }, address)
         encode(command)

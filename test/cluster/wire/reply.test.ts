@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { encode } from '#actors/codec/codec.js'
 import { TimeoutError } from '#actors/errors/errors.js'
 import type { AppliedCommand, CommandOutcome } from '#actors/ports/inbox.js'
@@ -83,8 +83,8 @@ suite('a reply on the wire', () => {
     assert.match(read.error.message, /context\.call is a function/)
   })
 
-  test('that is malformed is read as an Unavailable error', () => {
-    fc.assert(
+  test('that is malformed is read as an Unavailable error', async () => {
+    await fc.assert(
       fc.property(fc.oneof(fc.uint8Array(), fc.jsonValue().map(encode)), bytes => {
         const read = readReply(bytes)
         assert.ok(!read.ok)

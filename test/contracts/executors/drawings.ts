@@ -2,7 +2,7 @@
  * Arbitraries for statecharts, as plain data that fast-check can shrink. Numbers select an option, modulo the number of
  * options.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 export type GuardDrawing = { readonly kind: number; readonly n: number; readonly of: readonly GuardDrawing[] }
 export type ActionDrawing = {

@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { runs } from '#test/support/effort.js'
 import { statecharts } from './drawings.js'
 import { newTally, walk } from './random-walks.js'
@@ -13,9 +13,9 @@ import { newTally, walk } from './random-walks.js'
 const numRuns = Number(process.env.PERDURE_WALKS ?? runs(500))
 const seed = Number(process.env.PERDURE_WALKS_SEED ?? 1)
 
-test(`${numRuns} walks over random statecharts: compiled and reference agree`, t => {
+test(`${numRuns} walks over random statecharts: compiled and reference agree`, async t => {
   const tally = newTally()
-  fc.assert(
+  await fc.assert(
     fc.property(statecharts, chart => walk(chart, tally)),
     { numRuns, seed },
   )

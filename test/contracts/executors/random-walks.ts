@@ -1,7 +1,7 @@
 /**
  * Random walks over random statecharts, both executors side by side.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Effect, Stimulus } from '#actors/model/logic.js'
 import { chosenLogic } from '#machines/statechart/machine-logic.js'
 import type { Statechart } from './drawings.js'

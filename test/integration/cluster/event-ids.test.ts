@@ -18,7 +18,7 @@ const raffle = defineWorkflow({
   version: '1',
   types: { events: {} as { type: 'DRAW' }, emitted: {} as { type: 'drawn'; tokens: string[] } },
   *run({ emit, receive }) {
-    for (const tokens: string[] = []; ; ) {
+    for (const tokens: string[] = []; ;) {
       // biome-ignore lint/nursery/noJsRestrictedProperties: an actor's code gets recorded values
       tokens.push(crypto.randomUUID())
       emit({ type: 'drawn', tokens: [...tokens] })

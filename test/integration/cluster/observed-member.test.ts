@@ -10,7 +10,7 @@ import { after, before, type TestContext, test } from 'node:test'
 import { headers } from '@nats-io/transport-node'
 import { context } from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
-import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base'
+import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace'
 import { shardOf } from '#cluster/connection/names.js'
 import type { Message } from '#runtime/addons/inspector/protocol.js'
 import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
@@ -30,7 +30,7 @@ const SHARDS = 4
 const TRACE = '4bf92f3577b34da6a3ce929d0e0e4736'
 
 const exporter = new InMemorySpanExporter()
-const provider = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] })
+const provider = new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] })
 context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())
 after(() => context.disable())
 

@@ -101,7 +101,7 @@ test('a worker with a plain NATS connection gets answers that fit a message', as
     (await ask('poll.mail', { max: 'all' })).error.message,
     /'max': expected a non-negative integer/,
   )
-  for (let done = 0; done < 3; ) {
+  for (let done = 0; done < 3;) {
     const { tasks } = (await ask('poll.mail.eu%20west', { max: 3 })) as { tasks: LeasedTask[] }
     for (const { token, attempt } of tasks) await ask(`done.${token}`, { output: attempt })
     done += tasks.length

@@ -42,7 +42,7 @@ const bill = defineWorkflow({
   input: z.object({ fee: price }),
   events: { ADD: z.object({ price }), CLOSE: z.object({ tip: price.refine(async tip => tip.gt(0)) }) },
   *run({ tax, receive }, { fee }) {
-    for (let total = fee; ; ) {
+    for (let total = fee; ;) {
       const event = yield* receive(['ADD', 'CLOSE'])
       if (event.type === 'CLOSE') return yield* tax(total.plus(event.tip))
       total = total.plus(event.price)

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DeliverPolicy } from '@nats-io/jetstream'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { rootOf } from '#actors/model/address.js'
 import { shardOf } from '#cluster/connection/names.js'
 import { prepareStreams } from '#cluster/streams/setup.js'
@@ -20,7 +20,7 @@ for (const shards of [64, 7])
     const connection = await connectionFor(t, url)
     const { names } = await prepareStreams(connection, undefined, { shards })
     const seed = 4_711 + shards
-    const samples = fc.sample(anyAddress, { numRuns: 2 * ADDRESSES, seed }).map(rootOf)
+    const samples = (await fc.sample(anyAddress, { numRuns: 2 * ADDRESSES, seed })).map(rootOf)
     const addresses = [...new Set(samples)].slice(0, ADDRESSES)
     assert.equal(addresses.length, ADDRESSES, `seed ${seed}: too few of them differ`)
     for (let from = 0; from < ADDRESSES; from += AT_ONCE) {

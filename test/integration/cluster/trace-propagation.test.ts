@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { after, type TestContext, test } from 'node:test'
 import { context, propagation, trace } from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
-import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base'
+import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace'
 import { activity, connect, createWorker, defineWorkflow } from '#runtime/index.js'
 import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
 import { listeningLogger } from '#test/support/engine-fixture.js'
@@ -16,7 +16,7 @@ import { memberLimits, TIMEOUT_MS } from '#test/support/timeouts.js'
 const server = await startNatsServer()
 after(() => server.stop())
 const exporter = new InMemorySpanExporter()
-const tracer = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).getTracer(
+const tracer = new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] }).getTracer(
   'test',
 )
 context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())

@@ -24,7 +24,7 @@ const auction = defineWorkflow({
   type: 'auction',
   types,
   *run({ receive }, deadline: number) {
-    for (const bids: number[] = []; ; ) {
+    for (const bids: number[] = []; ;) {
       const bid = yield* receive('PAID', { until: new Date(deadline) })
       if (bid === undefined) return bids
       bids.push(bid.n)

@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { after, before, type TestContext, test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type Client, connect, type Runtime } from '#runtime/index.js'
 import { createTestRuntime } from '#runtime/tools/testing/index.js'
 import { emptyDatabase } from '#test/ledger/database.js'
@@ -109,10 +109,10 @@ async function fixture(t: TestContext) {
 }
 
 /** Deadlines lie within `SPAN_MS` after `from`. Payments before `from` are made while the runtime still runs. */
-function draw(seed: number, inputs: readonly Input[], from: number) {
+async function draw(seed: number, inputs: readonly Input[], from: number) {
   const offset = (min: number, max: number) => fc.noBias(fc.integer({ min, max }))
   const times = fc.array(offset(-SPAN_MS / 5, SPAN_MS * 1.2), { minLength: 1, maxLength: 4 })
-  const drawn = fc.sample(fc.tuple(offset(1, SPAN_MS), times), { seed, numRuns: ORDERS })
+  const drawn = await fc.sample(fc.tuple(offset(1, SPAN_MS), times), { seed, numRuns: ORDERS })
   const orders = drawn.map(([ms], index): Order => {
     const input = inputs[Math.floor(index / actors.length) % inputs.length]!
     return { kind: index % actors.length, key: `${input}-${index}-${from}`, input, deadline: from + ms }
@@ -155,11 +155,11 @@ async function compare(t: TestContext, isCluster: boolean, absence: Absence, see
   /** Starts orders, and takes the runtime away before their first deadline. If that takes too long, it tries with later deadlines. */
   async function leave(
     leadMs: number,
-  ): Promise<ReturnType<typeof draw> & { client: Client; stored: Payment[] }> {
+  ): Promise<Awaited<ReturnType<typeof draw>> & { client: Client; stored: Payment[] }> {
     const [client, end] = await run(setting, absence === 'killed')
     await sourceIs(client, { lag: 0 })
     const from = Date.now() + leadMs
-    const { orders, payments } = draw(seed, inputs, from)
+    const { orders, payments } = await draw(seed, inputs, from)
     await Promise.all(orders.map(order => handleOf(client, order).start(order.deadline)))
     // A child starts after its parent's reply. If a kill came between, its `after` would begin only after the downtime.
     for (const { kind, key } of orders) {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { headers } from '@nats-io/transport-node'
-import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base'
+import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace'
 import { encodedLength } from '#actors/codec/codec.js'
 import { sourceOptions, streamSource } from '#runtime/addons/source/definition.js'
 import { type RoutedCommand, Router } from '#runtime/addons/source/router.js'
@@ -32,7 +32,7 @@ async function setUp(t: TestContext, members = 0) {
   const { url: servers } = await serverFor(t)
   const { js } = await rawStream(t, servers)
   const exporter = new InMemorySpanExporter()
-  const provider = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] })
+  const provider = new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] })
   const source = streamSource({
     name: 'orders',
     stream: 'ORDERS',

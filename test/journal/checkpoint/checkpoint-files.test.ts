@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, it } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { CheckpointMetadata } from '#actors/ports/checkpoint.js'
 import type { Journal } from '#actors/ports/journal.js'
 import { CheckpointFiles } from '#journal/index.js'
@@ -125,7 +125,7 @@ describe('a checkpoint', () => {
   it('restores to a journal that behaves like the original, at any position', async () => {
     let run = 0
     await fc.assert(
-      fc.asyncProperty(steps, async steps => {
+      fc.property(steps, async steps => {
         const directory = temporaryDirectory()
         root = directory.path
         const instance = new ActorInstance()

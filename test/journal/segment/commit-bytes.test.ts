@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { LogMismatchError } from '#actors/errors/errors.js'
 import { limits } from '#actors/limits/limits.js'
 import type { Command } from '#actors/model/command.js'
@@ -193,7 +193,7 @@ suite('large states in the log', () => {
       { weight: 1, arbitrary: fc.constant('claim' as const) },
     )
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { maxLength: 25 }), async steps => {
+      fc.property(fc.array(step, { maxLength: 25 }), async steps => {
         const pair = new Pair()
         const states = new Map<string, Buffer>()
         for (const one of steps) {

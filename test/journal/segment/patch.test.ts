@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { hash } from 'node:crypto'
 import { describe, it } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { joined, NO_HEAD, SplitBytes, type StateBytes } from '#actors/codec/split-bytes.js'
 import { patched, patchedState, patchOf } from '#journal/segment/patch.js'
 import { runs } from '#test/support/effort.js'
@@ -17,8 +17,8 @@ const edit = fc.record({
 })
 
 describe('a patch', () => {
-  it('reproduces the new bytes, for any number and position of edits', () => {
-    fc.assert(
+  it('reproduces the new bytes, for any number and position of edits', async () => {
+    await fc.assert(
       fc.property(
         fc.constantFrom(text(40_000), Buffer.alloc(40_000, 'n'), Buffer.alloc(10), Buffer.alloc(0)),
         fc.array(edit, { maxLength: 12 }),
@@ -60,7 +60,7 @@ describe('a patch', () => {
     assert.deepEqual(patched(before, patch), after)
   })
 
-  it('between split states gives the same bytes from a split and from a whole base, also after a discarded step', () => {
+  it('between split states gives the same bytes from a split and from a whole base, also after a discarded step', async () => {
     const step = fc.record({ appended: fc.uint8Array({ maxLength: 300 }), edit, isDiscarded: fc.boolean() })
     const property = fc.property(fc.array(step, { minLength: 5 }), steps => {
       let before = new SplitBytes(NO_HEAD.with(text(8_000)), text(600))
@@ -82,7 +82,7 @@ describe('a patch', () => {
         if (!isDiscarded) [before, copy] = [after, made]
       }
     })
-    fc.assert(property, { seed: 1, numRuns: runs(50) })
+    await fc.assert(property, { seed: 1, numRuns: runs(50) })
   })
 
   it('is not made when the bytes have little in common', () => {

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { LogMismatchError } from '#actors/errors/errors.js'
 import type { Commit } from '#actors/model/commit.js'
 import {
@@ -95,7 +95,7 @@ function directoryFor(t: TestContext): string {
 
 test('a replica, its tables and its files after a crash have the same record after any changes', async t => {
   const steps = fc.array(fc.array(anyChange, { maxLength: 6 }), { minLength: 25, maxLength: 30 })
-  const property = fc.asyncProperty(steps, async steps => {
+  const property = fc.property(steps, async steps => {
     const path = directoryFor(t)
     const [job, owner, writer] = [new Job(), new MemoryJournal(), commitForm.writer()]
     const replica = openForTest(join(path, 'replica'), { limits: { backlogSegmentsMax: 7 } })

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { plainWriter } from '#actors/codec/codec.js'
 import type { PlainWriter } from '#actors/codec/plain-writer.js'
 import { limits } from '#actors/limits/limits.js'
@@ -59,7 +59,7 @@ suite('cached windows of recent commands', () => {
     assert.equal(seen.written, 1)
   })
 
-  test('the bytes are correct after removals at the front or middle, and discarded batches', () => {
+  test('the bytes are correct after removals at the front or middle, and discarded batches', async () => {
     const move = fc.record({
       goes: fc.nat(12),
       without: fc.option(fc.nat(30), { nil: undefined }),
@@ -67,7 +67,7 @@ suite('cached windows of recent commands', () => {
       isThrownAway: fc.boolean(),
       actor: fc.constantFrom('order/a', 'order/b'),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(move, { maxLength: 60 }), moves => {
         const { kept } = windows()
         const held = new Map<string, readonly RecentCommand[]>()

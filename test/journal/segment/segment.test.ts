@@ -1,7 +1,7 @@
 /** The contents read from a segment without fully decoding it match the commit it was made from. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Commit } from '#actors/model/commit.js'
 import { contentsOf, packSegment } from '#journal/segment/segment.js'
 import { anyCharacter } from '#test/support/any-value.js'
@@ -39,8 +39,8 @@ const written: fc.Arbitrary<Written> = fc.record({
 })
 
 describe('the contents of a segment', () => {
-  it('are those of its commit', () => {
-    fc.assert(
+  it('are those of its commit', async () => {
+    await fc.assert(
       fc.property(fc.uniqueArray(written, { selector: one => one.address, maxLength: 40 }), all => {
         const commit = new CommitMaker().make(
           all.map(({ address, version, at, seq, value, persistSnapshot }) => ({

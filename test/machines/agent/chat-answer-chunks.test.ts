@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { UIMessageChunk } from 'ai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { AnswerChunks } from '#machines/agent/answer-chunks.js'
 import { type Block, LIVE_TEXT } from '#machines/agent/live-text.js'
 import { StreamReader } from '#test/support/agent-fixture.js'
@@ -19,7 +19,7 @@ const deltas = fc.array(
 
 test('the message is that of the last attempt, whichever live events are lost or read late', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(deltas, { minLength: 1, maxLength: 3 }), async attempts => {
+    fc.property(fc.array(deltas, { minLength: 1, maxLength: 3 }), async attempts => {
       const answer = new AnswerChunks('a', { sendReasoning: true, privateTools: undefined })
       const chunks: UIMessageChunk[] = []
       let blocks: Block[] = []

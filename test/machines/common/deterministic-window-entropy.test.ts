@@ -51,7 +51,7 @@ const workflowWith = (options: object) =>
     types: { events: {} as { type: 'DRAW' } | { type: 'NOTE' } },
     context: { tokens: [] as string[] },
     *run({ receive, context }) {
-      for (context.tokens = draw(); ; )
+      for (context.tokens = draw(); ;)
         if ((yield* receive(['DRAW', 'NOTE'])).type === 'DRAW') context.tokens.push(...draw())
     },
   })

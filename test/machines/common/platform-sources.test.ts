@@ -9,7 +9,6 @@ import { assertReplays, engineFixture } from '#test/support/engine-fixture.js'
 
 const context = { at: 1_700_000_000_123, seed: 42 }
 const inside = <Result>(task: () => Result) => runDeterministically(context, task)
-const { Temporal } = globalThis as { Temporal?: { Now: Record<string, (zone?: string) => object> } }
 
 const draw = () => [
   randomUUID(),
@@ -19,7 +18,7 @@ const draw = () => [
   String(randomFillSync(new Uint32Array(4))),
   String(crypto.getRandomValues(new Uint32Array(4))),
 ]
-const clocks = () => [String(Temporal?.Now.instant?.()), String(process.hrtime.bigint())]
+const clocks = () => [String(Temporal.Now.instant()), String(process.hrtime.bigint())]
 
 test('a workflow has the same values after a crash and in a fork, and its activities have real ones', async () => {
   const drawn = new Set<string>()

@@ -46,7 +46,7 @@ for (const [name, fill] of Object.entries(FILLS))
     assert.notEqual(first?.after, second?.after)
   })
 
-function fillBuffer(buffer: Buffer): void {
+function fillBuffer(buffer: Buffer<ArrayBuffer>): void {
   crypto.getRandomValues(buffer.subarray(0))
 }
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { inspect } from 'node:util'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { decode, encode, normalize } from '#actors/codec/codec.js'
 import { Reference } from '#actors/model/address.js'
 import { callInputHash, inputHash, invokeHash } from '#machines/workflow/input-hash.js'
@@ -75,12 +75,12 @@ test('the shortest stack frame does not count', () => {
   assert.equal(inputHash('at .js:1:1'), inputHash(''))
 })
 
-test('the hash of an invocation is that of its effect, whatever was hashed or changed before', () => {
+test('the hash of an invocation is that of its effect, whatever was hashed or changed before', async () => {
   const name = fc.oneof(
     fc.constantFrom('charge', 'charge#2', 'at a.js:1:2'),
     fc.string({ unit: anyCharacter }),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(name, name, anyValue, anyValue, (id, src, value, other) => {
       const check = (input: unknown) =>
         assert.equal(invokeHash(id, src, input), inputHash([{ type: 'invoke', id, src, input }]))

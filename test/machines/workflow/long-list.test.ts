@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { LongList } from '#machines/workflow/long-list.js'
 import { runs } from '#test/support/effort.js'
 
-test('a list of few entries behaves as a map', () => {
+test('a list of few entries behaves as a map', async () => {
   const changes = fc.array(fc.tuple(fc.constantFrom('set', 'delete'), fc.nat(2), fc.nat()))
-  fc.assert(
+  await fc.assert(
     fc.property(changes, changes => {
       const list = new LongList<number, number>(() => 1)
       const map = new Map<number, number>()

@@ -37,7 +37,7 @@ test('a generator that takes steps between its items may be read item by item, a
 
 test('a generator of the host that a workflow has read from is unchanged', () => {
   function* echoing(): Generator<unknown, void, unknown> {
-    for (let value: unknown = 'first'; ; ) value = yield value
+    for (let value: unknown = 'first'; ;) value = yield value
   }
   const echo = echoing()
   const reading = defineWorkflow({

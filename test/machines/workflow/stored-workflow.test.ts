@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { ActorEvent } from '#actors/model/command.js'
 import { patchOf } from '#journal/segment/patch.js'
 import type { StoredCall } from '#machines/workflow/calls.js'
@@ -33,7 +33,7 @@ class Lists {
   }
 }
 
-test('a state has the same bytes and calls, whichever states were encoded before it', () => {
+test('a state has the same bytes and calls, whichever states were encoded before it', async () => {
   const change = fc.record({
     at: fc.nat(300),
     removed: fc.oneof(fc.nat(2), fc.nat(200)),
@@ -55,7 +55,7 @@ test('a state has the same bytes and calls, whichever states were encoded before
       assert.deepEqual([...callsIn(bytes)], [...callsIn(expected)])
     }
   })
-  fc.assert(property, { seed: 1, numRuns: 3 })
+  await fc.assert(property, { seed: 1, numRuns: 3 })
 })
 
 test('when an event leaves a long mailbox, few of the others are encoded again, and the patch is short', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { ActorLogic, Effect, Step, Stimulus } from '#actors/model/logic.js'
 import type { StepRequest } from '#machines/workflow/types.js'
 import type { WorkflowState } from '#machines/workflow/workflow-data.js'
@@ -103,10 +103,10 @@ class Running {
   }
 }
 
-test('a body that is replayed for each step behaves like one that stays in memory', () => {
+test('a body that is replayed for each step behaves like one that stays in memory', async () => {
   const context = (seq: number) => ({ self: 'w/1', parent: undefined, seq, at: seq * 7, seed: seq * 31 })
   const source = { kind: 'activity', policy: {} } as never
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(part, { maxLength: 6 }),
       fc.array(fc.nat({ max: 999 }), { maxLength: 40 }),

@@ -1,7 +1,7 @@
 /** Limits, turns, priorities and queues that are functions of an activity's input, on a virtual clock. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { behavior } from '#actors/model/definition.js'
 import type { ShardQueues } from '#runtime/features/queues/shard-queues.js'
 import { type ActivityOptions, activity, defineWorkflow } from '#runtime/index.js'
@@ -161,7 +161,7 @@ test('lower priorities go first, over keys and activities; equal ones take turns
 test('with any backlog and memory, every job runs once and each key in the order of priority and age', async () => {
   const jobs = fc.array(fc.tuple(fc.nat(7), fc.nat(2)), { minLength: 1, maxLength: 30, size: 'max' })
   await fc.assert(
-    fc.asyncProperty(jobs, fc.constantFrom(1, 4, 12), fc.boolean(), async (list, queueOffersMax, crashes) => {
+    fc.property(jobs, fc.constantFrom(1, 4, 12), fc.boolean(), async (list, queueOffersMax, crashes) => {
       const job = queuedJob({ queue: 'mail', limitKey: n => list[n]![0], priority: n => list[n]![1] })
       const { rt, work, keys } = fixture(
         { after() {} },

@@ -64,7 +64,7 @@ async function startPrograms(): Promise<void> {
 /** Applies the modifiers. That may move a shard, and then they must be applied to another host. */
 async function prepareHosts(): Promise<Record<Role, number>> {
   const { role } = plan.strikes[0]!
-  for (let hosts = await findRoles(); ; ) {
+  for (let hosts = await findRoles(); ;) {
     const target = hosts[role]
     if (has('leads') || has('follows')) await moveLeaders(has('leads') ? [target] : othersThan(target))
     if (has('attached') || has('apart')) await moveClients(has('attached') ? [target] : othersThan(target))

@@ -27,7 +27,7 @@ async function settingsFor(providers: Providers): Promise<NodeJS.ProcessEnv> {
 /** Repeats a purchase until it is stored, and returns how often it was refused. Only a killed member may not answer. */
 async function buy(services: readonly OrderService[], orderId: string, turn: number): Promise<number> {
   const body = JSON.stringify({ orderId, customer: orderId, amount: 20 })
-  for (let refusals = 0; ; ) {
+  for (let refusals = 0; ;) {
     const running = services.filter(({ url }) => url)
     const service = running[turn % running.length]!
     const response = await fetch(`${service.url}/orders`, {

@@ -28,7 +28,7 @@ export class Lane {
     this.#from = from
     this.#to = to
     this.#count = count
-    from.on('data', chunk => this.#take(chunk))
+    from.on('data', (chunk: Buffer) => this.#take(chunk))
     from.on('end', () => this.#finish('end'))
     from.on('close', broken => this.#finish(broken ? 'reset' : 'end'))
     to.on('drain', () => this.#give())

@@ -17,7 +17,7 @@ const recentMs = recentDays * dayMs
 /** Runs until the process ends. */
 export async function checkPaymentsDaily(targets: EventTargets): Promise<never> {
   // `day` counts the checks that have succeeded. On day 0, 30, 60 and so on, the age of the orders has no limit.
-  for (let day = 0; ; ) {
+  for (let day = 0; ;) {
     const isDone = await checkPayments(targets, day % recentDays === 0 ? undefined : recentMs).then(
       () => true,
       error => console.warn(`The daily check of payments is repeated in a minute: ${error}`),

@@ -28,9 +28,9 @@ const requestMsMax = 120_000
  * retry.
  */
 const retries = retry(
-  handleWhen(({ cause }) => /ECONNRESET|EPIPE|other side closed/.test(String(cause))).orWhenResult(
-    reply => reply instanceof Response && [502, 503, 504].includes(reply.status),
-  ),
+  handleWhen(
+    error => error instanceof Error && /ECONNRESET|EPIPE|other side closed/.test(String(error.cause)),
+  ).orWhenResult(reply => reply instanceof Response && [502, 503, 504].includes(reply.status)),
   { maxAttempts: 10, backoff: new ConstantBackoff(2_000) },
 )
 

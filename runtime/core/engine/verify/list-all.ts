@@ -7,7 +7,7 @@ export function* listAll(
   journal: Journal,
   query: Parameters<Journal['list']>[0] & { readonly limit: number },
 ): Generator<ListedActor> {
-  for (let page = journal.list(query); ; ) {
+  for (let page = journal.list(query); ;) {
     yield* page
     const last = page[query.limit - 1]
     if (last === undefined) return

@@ -182,7 +182,7 @@ export async function fetchJournal(
     for (const file of Object.keys(FILES) as (keyof typeof FILES)[]) {
       const handle = await open(FILES[file](to), 'wx')
       try {
-        for (let offset = 0, isEnd = false; !isEnd; ) {
+        for (let offset = 0, isEnd = false; !isEnd;) {
           deps.signal?.throwIfAborted()
           const chunk = await request({ file, offset })
           if (chunk === undefined) continue

@@ -15,7 +15,7 @@ import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
 import { printError, printJson, printLine, printTable } from '../output/output.js'
 import { formatState, formatTime } from '../output/text.js'
-import { all, pagesOf, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+import { pagesOf, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
 /** Default number of rows. */
 const defaultRows = 100
@@ -121,7 +121,7 @@ async function printRows(
   { limit = defaultRows, why = false }: Flags,
 ): Promise<void> {
   // One row beyond the limit shows whether there are more.
-  const rows = await all(listed(api, asked, { limit: limit + 1, why }))
+  const rows = await Array.fromAsync(listed(api, asked, { limit: limit + 1, why }))
   if (rows.length === 0) return printNone(api, asked)
   const shown = rows.slice(0, limit)
   // A column that is `false` below is left out. The start time is shown only if a time sorts or filters the list.

@@ -36,7 +36,7 @@ import {
   printText,
 } from '../output/output.js'
 import { formatTime } from '../output/text.js'
-import { all, pagesOf, withApi, withSourceOptions } from '../sources/source.js'
+import { pagesOf, withApi, withSourceOptions } from '../sources/source.js'
 import { runBatch, withIdOption } from './batch.js'
 import { notePause } from './pause.js'
 import { harmlessOption, printRetrySummary, type RetryFlags, retryOperation } from './retry.js'
@@ -198,7 +198,7 @@ async function showProblem(id: string, flags: Flags): Promise<void> {
     const problem = (await api.problems({ type })).problems.find(problem => problem.id === id)
     if (problem !== undefined) printText(`${problemText(problem)}\n`)
     const limit = flags.limit ?? defaultRows
-    const rows = await all(members(limit + 1))
+    const rows = await Array.fromAsync(members(limit + 1))
     if (kindOfProblem(id) === 'inDoubt') printCallsInDoubt(rows.slice(0, limit))
     else
       printTable(rows.slice(0, limit), {

@@ -8,13 +8,12 @@ import { type Files, pack } from './own-package.js'
 export interface Manifest {
   version?: string
   packageManager?: string
+  engines?: Record<string, string>
   scripts: Record<string, string>
   dependencies: Record<string, string>
   /**
-   * With a lock file, npm runs node-gyp even for the prebuilt better-sqlite3 13, which needs Python and make. So the
-   * template denies that package's scripts. npm cannot deny a range of versions, so the template's script
-   * `dependencies` runs the install script of version 12. That script is inline, so that it also works after a
-   * downgrade.
+   * With a lock file, npm runs node-gyp even for the prebuilt better-sqlite3, which needs Python and make. So the
+   * template denies that package's scripts.
    */
   allowScripts?: Record<string, boolean>
 }

@@ -177,20 +177,13 @@ export async function* pagesOf<Item>(
   limit = Number.POSITIVE_INFINITY,
 ): AsyncGenerator<Item> {
   let left = limit
-  for (let last: Item | undefined; left > 0; ) {
+  for (let last: Item | undefined; left > 0;) {
     const page = await next(last)
     for (const item of page.slice(0, left)) yield item
     left -= page.length
     if (page.length === 0) return
     last = page.at(-1)
   }
-}
-
-/** As `Array.fromAsync`, which Node.js 20 lacks. */
-export async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
-  const found: Item[] = []
-  for await (const item of items) found.push(item)
-  return found
 }
 
 /**

@@ -48,7 +48,7 @@ test('pages have each match once and in order, with ties and unmaterialized comm
         )
       const query = { type: 'order', orderBy, where, limit: 45 }
       const found: string[] = []
-      for (let page = journal.list(query); page.length > 0; ) {
+      for (let page = journal.list(query); page.length > 0;) {
         found.push(...page.map(({ address }) => address))
         page = journal.list({ ...query, after: positionOf(page.at(-1)!, { orderBy }) })
       }

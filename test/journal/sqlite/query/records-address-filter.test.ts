@@ -1,7 +1,7 @@
 /** The address filter never reports a stored actor as absent, and rules out most absent ones without a query. */
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, describe, it } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { openJournal, type SqliteJournal } from '#journal/index.js'
 import { ADDRESS_FILTER_BYTES_MAX, AddressFilter } from '#journal/sqlite/query/records.js'
 import { runs } from '#test/support/effort.js'
@@ -49,7 +49,7 @@ const orders = (count: number) => Array.from({ length: count }, (_, n) => order(
 
 /** Reports misses until the filter reads no more rows. */
 function fill(filter: AddressFilter, { read }: Actors): void {
-  for (let before = -1; before < read.length; ) {
+  for (let before = -1; before < read.length;) {
     before = read.length
     filter.missed()
   }
@@ -135,7 +135,7 @@ describe('an address filter', () => {
     assert.equal(tries, 1)
   })
 
-  it('has no false negatives under random adds, materializations, removals and lookups', () => {
+  it('has no false negatives under random adds, materializations, removals and lookups', async () => {
     type Step = ['born' | 'ask', number] | ['settle'] | ['forget', number]
     const n = fc.nat(400)
     const step: fc.Arbitrary<Step> = fc.oneof(
@@ -144,7 +144,7 @@ describe('an address filter', () => {
       { weight: 1, arbitrary: fc.tuple(fc.constant('settle' as const)) },
       { weight: 1, arbitrary: fc.tuple(fc.constant('forget' as const), n) },
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(400), fc.array(step, { maxLength: 200 }), (first, steps) => {
         const actors = new Actors()
         actors.rows = orders(first).sort()

@@ -4,7 +4,7 @@ import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import Database from 'better-sqlite3'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Commit } from '#actors/model/commit.js'
 import { CheckpointFiles, openJournal } from '#journal/index.js'
 import { OLDEST_WRITTEN_SCHEMA } from '#journal/sqlite/tables/schema.js'
@@ -48,7 +48,7 @@ test('ids are found alike before and after removals, materializations and crashe
     { weight: 2, arbitrary: fc.constantFrom(...(['remove', 'materialize', 'crash'] as const)) },
   )
   let copies = 0
-  const property = fc.asyncProperty(fc.array(action, { minLength: 8, maxLength: 20 }), async actions => {
+  const property = fc.property(fc.array(action, { minLength: 8, maxLength: 20 }), async actions => {
     const [maker, model] = [new CommitMaker(), new MemoryJournal()]
     const options = {
       durability: 'normal',

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { encodedLength, plainWriter, toJson } from '#actors/codec/codec.js'
 import { commandAsEvent } from '#actors/contract/command-as-event.js'
 import type { Command } from '#actors/model/command.js'
@@ -179,7 +179,7 @@ suite('a page of history is the JSON of its entries, each on a line', () => {
   })
 })
 
-test('the view of histories shows the short form as it shows the long one', t => {
+test('the view of histories shows the short form as it shows the long one', async t => {
   const { path, remove } = temporaryDirectory()
   const db = connect(join(path, 'journal.db'), { readOnly: false, durability: 'normal', bytesMax: undefined })
   t.after(() => {
@@ -192,7 +192,7 @@ test('the view of histories shows the short form as it shows the long one', t =>
   const write = db.prepare('INSERT OR REPLACE INTO page VALUES (1, 1, 1, CAST(? AS TEXT))')
   const read = db.prepare('SELECT * FROM history')
   let saved = 0
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(anyEntry(plainValue), { minLength: 1, maxLength: 4 }), entries => {
       const bytes = entries.map(stored)
       const long = Buffer.from(`[${bytes.map(shown).join(',\n')}]`)
@@ -208,9 +208,9 @@ test('the view of histories shows the short form as it shows the long one', t =>
   assert.ok(saved > 0)
 })
 
-test('a large result is omitted with its size, wherever its entry has special values', () => {
+test('a large result is omitted with its size, wherever its entry has special values', async () => {
   const token = { actor: target, incarnation: 1, id: 'query', epoch: 0, task: 0, attempt: 1 }
-  fc.assert(
+  await fc.assert(
     fc.property(anyEntry(anyValue), fc.oneof(anyValue, fc.date()), (around, value) => {
       const output = { value, change: -1, text: 'x'.repeat(5_000) }
       const command: Command = {

@@ -55,9 +55,7 @@ export class Knowledge {
   check(prompt: string, data: AgentData): void {
     if (this.#troubledAnswers.has(data.answer?.id)) return
     const sent = found(prompt, /\b[SU]\d+\b|job_refund_\d+/g)
-    for (const mark of this.#dueReplies(data).filter(
-      mark => !sent.includes(mark),
-    )) {
+    for (const mark of this.#dueReplies(data).filter(mark => !sent.includes(mark))) {
       if (!this.#mayBeMasked(prompt)) this.#fail('knows', 'a harmless reply is missing')
       this.#harmlessReplies.delete(mark)
     }

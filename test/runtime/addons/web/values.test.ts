@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { decode, encode, toJson } from '#actors/codec/codec.js'
 import { fromTaggedJson } from '#actors/codec/tagged-json.js'
 import { revived, tagged } from '#runtime/addons/web/values.js'
 import { anyValue } from '#test/support/any-value.js'
 import { runs } from '#test/support/effort.js'
 
-test('every storable value reaches the client as it was stored, and comes back the same', () => {
-  fc.assert(
+test('every storable value reaches the client as it was stored, and comes back the same', async () => {
+  await fc.assert(
     fc.property(anyValue, value => {
       const stored = decode(encode(value))
       const received = revived(JSON.parse(toJson(value)), () => assert.fail('there are no blobs'))

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createParser } from 'eventsource-parser'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { serverEvents } from '#runtime/api/control/control-api.js'
 
 async function* cut(text: string, sizes: readonly number[]): AsyncGenerator<Uint8Array> {
@@ -30,7 +30,7 @@ test('events parse as with eventsource-parser, however the stream is split', asy
   })
   const sizes = fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1, maxLength: 5 })
   await fc.assert(
-    fc.asyncProperty(fc.array(event), sizes, async (events, cuts) => {
+    fc.property(fc.array(event), sizes, async (events, cuts) => {
       const text = events
         .map(({ id, event: name, data, comment, end }) =>
           [

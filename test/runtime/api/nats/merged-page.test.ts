@@ -1,7 +1,7 @@
 /** A page from shares is the page that a merge of all rows gives. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { shardOf } from '#cluster/connection/names.js'
 import { mergedPage } from '#runtime/api/nats/merged-page.js'
 import { runs } from '#test/support/effort.js'
@@ -46,7 +46,7 @@ const options = { seed: 1, numRuns: runs(5_000) }
 
 test('however the rows are spread, two rounds give the page of the plain merge', () =>
   fc.assert(
-    fc.asyncProperty(skewed, async ({ shards, limit, rows }) => {
+    fc.property(skewed, async ({ shards, limit, rows }) => {
       const { page, rounds } = await merge(shards, limit, () => rows)
       assert.deepEqual(page, rows.slice(0, limit))
       assert.ok(rounds <= 2, `${rounds} rounds`)
@@ -56,7 +56,7 @@ test('however the rows are spread, two rounds give the page of the plain merge',
 
 test('rows that leave between the rounds cause no gap', () =>
   fc.assert(
-    fc.asyncProperty(skewed, fc.nat(60), async ({ shards, limit, rows }, leaving) => {
+    fc.property(skewed, fc.nat(60), async ({ shards, limit, rows }, leaving) => {
       const { page, seen } = await merge(shards, limit, nth => rows.slice(nth * leaving))
       assert.deepEqual(page, seen.slice(0, limit))
     }),

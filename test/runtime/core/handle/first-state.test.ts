@@ -112,7 +112,7 @@ suite('waiting for a state of a remote actor', () => {
     await using rt = await engineFixture([counter], { readAheadEntriesMax: 2 })
     const near = rt.actor(counter, 'c')
     for (let n = 0; n < 5; n++) await near.send({ type: 'ADD', n: 1 })
-    const tick = () => new Promise<void>(setImmediate)
+    const tick = () => new Promise<void>(resolve => setImmediate(resolve))
     const far = new BaseClient(farFrom(rt, tick)).actor(counter, 'c')
     const adding = (async () => {
       for (let n = 0; n < 40; n++) {

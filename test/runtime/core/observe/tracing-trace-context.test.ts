@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { formatTrace, parseTrace } from '#runtime/core/observe/tracing.js'
 
 const hex = (length: number) =>
@@ -17,8 +17,8 @@ const tracestate = fc
   })
   .map(pairs => [...new Map(pairs)].map(([key, value]) => `${key}=${value}`).join(','))
 
-test('a trace context survives parsing and formatting, including tracestate', () => {
-  fc.assert(
+test('a trace context survives parsing and formatting, including tracestate', async () => {
+  await fc.assert(
     fc.property(traceparent, fc.option(tracestate, { nil: undefined }), (parent, state) => {
       const carried = state === undefined ? parent : `${parent} ${state}`
       const context = parseTrace(carried)
@@ -29,7 +29,7 @@ test('a trace context survives parsing and formatting, including tracestate', ()
   )
 })
 
-test('an invalid trace context gives undefined', () => {
+test('an invalid trace context gives undefined', async () => {
   const zero = '0'.repeat(32)
   const some = '4bf92f3577b34da6a3ce929d0e0e4736'
   for (const carried of [
@@ -44,7 +44,7 @@ test('an invalid trace context gives undefined', () => {
   ])
     assert.equal(parseTrace(carried), undefined, carried)
   assert.equal(formatTrace({ traceId: zero, spanId: '0'.repeat(16), traceFlags: 0 }), undefined)
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string(), junk => {
       assert.equal(parseTrace(junk), undefined)
     }),

@@ -6,11 +6,11 @@ import { after, beforeEach, type TestContext, test } from 'node:test'
 import { context, SpanStatusCode, type Tracer, trace } from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
 import {
-  BasicTracerProvider,
   InMemorySpanExporter,
   type ReadableSpan,
   SimpleSpanProcessor,
-} from '@opentelemetry/sdk-trace-base'
+  TracerProvider,
+} from '@opentelemetry/sdk-trace'
 import { SetupError } from '#actors/errors/errors.js'
 import { limits } from '#actors/limits/limits.js'
 import type { Commit } from '#actors/model/commit.js'
@@ -27,7 +27,7 @@ import { MemoryJournal } from '#test/support/memory-journal.js'
 import { createRuntime } from '#test/support/runtime-here.js'
 
 const exporter = new InMemorySpanExporter()
-const provider = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] })
+const provider = new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] })
 const contexts = new AsyncLocalStorageContextManager().enable()
 const tracer = provider.getTracer('test')
 context.setGlobalContextManager(contexts)

@@ -2,12 +2,6 @@ import assert from 'node:assert/strict'
 import { mock, test } from 'node:test'
 import { SystemClock } from '#runtime/core/util/system-clock.js'
 
-// Node 20 warns that mock timers are experimental. Later versions have the same API without the warning.
-const { emitWarning } = process
-mock.method(process, 'emitWarning', (warning: string | Error, ...rest: never[]) => {
-  if (!String(warning).startsWith('The MockTimers API')) emitWarning.call(process, warning, ...rest)
-})
-
 /** Not by `mock.method`, which leaves the inherited method behind as an own property. */
 function elapseWithDate(): () => void {
   performance.now = () => Date.now()

@@ -1,7 +1,7 @@
 /** Untrusted text in a terminal: control and invisible characters are escaped, and JSON keeps its meaning. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { visible, visibleLines } from '#runtime/core/util/visible-text.js'
 
 test('control and invisible characters are escaped', () => {
@@ -22,13 +22,13 @@ test('readable text in any script, and emoji, stay unchanged', () => {
     assert.equal(visible(text), text)
 })
 
-test('escaped JSON parses to the same value, and nothing is escaped twice', () => {
+test('escaped JSON parses to the same value, and nothing is escaped twice', async () => {
   const unit = fc.oneof(
     fc.string({ unit: 'binary-ascii' }),
     fc.constantFrom('\u009b', '\u202e', '\u200d', '\u{e0041}', '\u{e0100}', '\ufeff', '葛', '👩'),
   )
   const texts = fc.array(unit).map(parts => parts.join(''))
-  fc.assert(
+  await fc.assert(
     fc.property(texts, text => {
       const json = visible(JSON.stringify(text))
       assert.equal(JSON.parse(json), text)

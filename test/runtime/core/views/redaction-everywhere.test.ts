@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { hash } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
-import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base'
+import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace'
 import { pino } from 'pino'
 import { WebSocket } from 'ws'
 import { verbOf } from '#actors/contract/contract.js'
@@ -111,7 +111,9 @@ async function shownEverywhere(t: TestContext, redact: string[]): Promise<Record
     logger: logs.runtime.logger,
     queues: 'elsewhere',
     inspect: { actors: ['payment/p'], port: 0 },
-    tracing: new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(spans)] }).getTracer('shop'),
+    tracing: new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter: spans })] }).getTracer(
+      'shop',
+    ),
   })
   const page = new Running(path, ['console', '--port', '0'])
   t.after(() => page.stop('SIGKILL'))

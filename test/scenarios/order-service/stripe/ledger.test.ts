@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { mapInChunks } from '#apps/orders/service/staff/marks.js'
 import { isSoak } from '#test/support/effort.js'
 import { untilCostly } from '#test/support/until.js'
@@ -37,18 +37,20 @@ function dispute({ intent }: Checkout, stripe: StandIn, result: 'won' | 'lost'):
 }
 
 const refundSteps: Step[] = ['refundPart', 'refundRest', 'failRefund', 'deliverEvents']
-const stories = fc.sample(
-  fc.record({
-    capture: fc.constantFrom('automatic', 'automatic', 'automatic', 'manual'),
-    inReview: fc.array(fc.constantFrom(...refundSteps), { maxLength: 2 }),
-    answer: fc.constantFrom('APPROVE', 'REFUSE', 'REFUSE', 'CANCEL'),
-    failsFirst: fc.boolean(),
-    later: fc.array(fc.constantFrom(...refundSteps, ...(Object.keys(steps) as Step[])), {
-      minLength: 2,
-      maxLength: 6,
+const stories = await fc.sample(
+  fc.noBias(
+    fc.record({
+      capture: fc.constantFrom('automatic', 'automatic', 'automatic', 'manual'),
+      inReview: fc.array(fc.constantFrom(...refundSteps), { maxLength: 2 }),
+      answer: fc.constantFrom('APPROVE', 'REFUSE', 'REFUSE', 'CANCEL'),
+      failsFirst: fc.boolean(),
+      later: fc.array(fc.constantFrom(...refundSteps, ...(Object.keys(steps) as Step[])), {
+        minLength: 2,
+        maxLength: 6,
+      }),
     }),
-  }),
-  { seed, numRuns: STORIES, unbiased: true },
+  ),
+  { seed, numRuns: STORIES },
 )
 
 type Story = (typeof stories)[number]

@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import { EventEmitter, once } from 'node:events'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { isSoak } from '#test/support/effort.js'
 import type { Fault } from '#test/support/stripe-stand-in.js'
 import { until, untilCostly } from '#test/support/until.js'
@@ -53,29 +53,31 @@ const steps = {
   },
 } satisfies Record<string, (order: Checkout, stripe: StandIn, n: number) => unknown>
 
-const plans = fc.sample(
-  fc.record({
-    start: fc.constantFrom(
-      'paid',
-      'paid',
-      'paid',
-      'paid',
-      'paid',
-      'untroubled',
-      'refused',
-      'canceled at once',
-      'paid too late',
-      'refunded in review',
-    ),
-    method: fc.constantFrom('hold', 'hold', 'captured', 'debit'),
-    hasCoupon: fc.boolean(),
-    isReviewed: fc.constantFrom(false, false, true),
-    later: fc.array(fc.constantFrom('refund', ...(Object.keys(steps) as (keyof typeof steps)[])), {
-      minLength: 2,
-      maxLength: 5,
+const plans = await fc.sample(
+  fc.noBias(
+    fc.record({
+      start: fc.constantFrom(
+        'paid',
+        'paid',
+        'paid',
+        'paid',
+        'paid',
+        'untroubled',
+        'refused',
+        'canceled at once',
+        'paid too late',
+        'refunded in review',
+      ),
+      method: fc.constantFrom('hold', 'hold', 'captured', 'debit'),
+      hasCoupon: fc.boolean(),
+      isReviewed: fc.constantFrom(false, false, true),
+      later: fc.array(fc.constantFrom('refund', ...(Object.keys(steps) as (keyof typeof steps)[])), {
+        minLength: 2,
+        maxLength: 5,
+      }),
     }),
-  }),
-  { seed, numRuns: ORDERS, unbiased: true },
+  ),
+  { seed, numRuns: ORDERS },
 )
 
 type Plan = (typeof plans)[number]

@@ -11,8 +11,7 @@ import { ChildProgram } from '#test/support/child-program.js'
 import { until } from '#test/support/until.js'
 
 const listenOn = (port: number) => listen(new Hono(), readSettings({ PORT: String(port) }))
-const hasReusePort =
-  process.platform === 'linux' && process.versions.node.localeCompare('22.12', 'en', { numeric: true }) >= 0
+const hasReusePort = process.platform === 'linux'
 
 test('a second service cannot share the port', async t => {
   const server = await listenOn(0)

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { hash } from 'node:crypto'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { readMessage } from '#apps/orders/service/intake/intake.js'
 import type { IntakeOptions } from '#apps/orders/service/intake/options.js'
 import { isSoak, runs } from '#test/support/effort.js'
@@ -127,7 +127,7 @@ test('a purchase keeps its currency, and a shop with one currency refuses others
     })
 })
 
-test('a purchase that 0.7 accepted has the digest that 0.7 gave it', () => {
+test('a purchase that 0.7 accepted has the digest that 0.7 gave it', async () => {
   // Two digests that 0.7 computed, which tie the model below to it.
   const withSeller = {
     ...clean,
@@ -167,7 +167,7 @@ test('a purchase that 0.7 accepted has the digest that 0.7 gave it', () => {
     { requiredKeys: ['orderId', 'customer', 'amount', 'items'] },
   )
   const text = (id: string | number) => String(id).trim()
-  fc.assert(
+  await fc.assert(
     fc.property(message, given => {
       const type = given.payments ? 'PURCHASED' : 'OrderCreated'
       const items = given.items.map(({ sku, seller = 'shop', price, quantity = 1, freight = 0 }) => ({

@@ -6,7 +6,7 @@
 
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { setup } from 'xstate'
 import { joined } from '#actors/codec/split-bytes.js'
 import { limitsWith } from '#actors/limits/limits.js'
@@ -250,8 +250,8 @@ const process = fc.record({ turns: fc.array(turn, { maxLength: 12 }), wasStopped
 const processes = fc.array(process, { minLength: 1, maxLength: 7 })
 
 suite('lost attempts that are counted lazily', () => {
-  test('give the same result as an immediate operation on each actor, whenever processes crash', () => {
-    fc.assert(
+  test('give the same result as an immediate operation on each actor, whenever processes crash', async () => {
+    await fc.assert(
       fc.property(processes, instances => {
         const [lazy, eager] = [new Shard(), new Shard()]
         let kept: readonly Loss[] = []

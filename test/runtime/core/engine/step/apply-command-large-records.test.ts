@@ -1,7 +1,7 @@
 /** Steps that share long lists and states with the step before: a discarded one leaves no trace, and each equals one from bytes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type AnyStateMachine, createMachine, enqueueActions, setup } from 'xstate'
 import { digest } from '#actors/codec/digest.js'
 import { behavior } from '#actors/model/definition.js'
@@ -24,7 +24,7 @@ const contextAt = (seq: number): StepContext => ({
 })
 
 /** Steps `warm` from its own states, and `cold` from their bytes. */
-function assertSameSteps(warm: ActorLogic, cold: ActorLogic, stimulus: fc.Arbitrary<Stimulus>): void {
+async function assertSameSteps(warm: ActorLogic, cold: ActorLogic, stimulus: fc.Arbitrary<Stimulus>) {
   const steps = fc.array(fc.tuple(stimulus, fc.nat(5)), { minLength: 120, maxLength: 120 })
   const property = fc.property(steps, all => {
     let { state } = warm.initial(undefined, contextAt(1))
@@ -49,10 +49,10 @@ function assertSameSteps(warm: ActorLogic, cold: ActorLogic, stimulus: fc.Arbitr
     assert.ok(unread.length > 0)
     for (const check of unread) check()
   })
-  fc.assert(property, { seed: 1, numRuns: isSoak ? 20 : runs(4) })
+  await fc.assert(property, { seed: 1, numRuns: isSoak ? 20 : runs(4) })
 }
 
-test('a machine with many children', () => {
+test('a machine with many children', async () => {
   const idOf = (index: number) => (index % 7 === 3 ? `${200 - index}` : `c${index}`)
   const machine: AnyStateMachine = setup({
     types: { events: {} as { type: 'CHANGE'; indexes: number[] } },
@@ -75,10 +75,10 @@ test('a machine with many children', () => {
     .uniqueArray(fc.integer({ min: -90, max: 110 }), { maxLength: 4 })
     .map(indexes => indexes.flatMap(index => (index > 0 ? [-index, index] : index < 0 ? [index] : [])))
     .map((indexes): Stimulus => ({ type: 'event', event: { type: 'CHANGE', indexes } }))
-  assertSameSteps(machineLogic(machine), referenceLogic(machine), change)
+  await assertSameSteps(machineLogic(machine), referenceLogic(machine), change)
 })
 
-test('a workflow with many pending steps, events and calls', () => {
+test('a workflow with many pending steps, events and calls', async () => {
   const work = activity(async (_: { input: number }) => '')
   const { logic } = defineWorkflow({
     type: 'large',
@@ -102,5 +102,5 @@ test('a workflow with many pending steps, events and calls', () => {
     .map(
       ([type, id]): Stimulus => ({ type: 'event', event: { type }, ...(id && { call: { id, hash: 'h' } }) }),
     )
-  assertSameSteps(logic, logic, fc.oneof(done, event))
+  await assertSameSteps(logic, logic, fc.oneof(done, event))
 })

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { limits } from '#actors/limits/limits.js'
 import { FORMAT_OF } from '#actors/model/formats.js'
 import type { Invocation } from '#actors/model/record.js'
@@ -167,10 +167,10 @@ test('a call that began before format 6 has the key of its position, also in a r
   assert.equal(keyAfter(replay(undefined, live.entry, paying(1), limits)), 'order/o:7.1.0')
 })
 
-test('a key has the plain hash of its store, name and input, also of an input that changes in place', () => {
+test('a key has the plain hash of its store, name and input, also of an input that changes in place', async () => {
   const name = fc.oneof(fc.constantFrom('a', 'b', 'é'.repeat(3_000)), fc.string({ unit: anyCharacter }))
   const input: { value?: unknown } = {}
-  fc.assert(
+  await fc.assert(
     fc.property(name, name, fc.array(anyValue, { minLength: 1, maxLength: 3 }), (storeId, src, values) => {
       const invocation = { src, tasks: values.map(() => ({ input })) } as unknown as Invocation
       for (const value of [...values, 0]) {

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import Database from 'better-sqlite3'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { assign, enqueueActions, setup } from 'xstate'
 import { QuarantinedError } from '#actors/errors/errors.js'
 import { limits } from '#actors/limits/limits.js'
@@ -270,7 +270,7 @@ test('a sample of entries carries digests, even for short-lived actors', async (
 
 test('replay reproduces every actor after any sequence of commands and crashes', async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(deeds, { minLength: 5, maxLength: 40 }),
       fc.constantFrom(1, 3, 512),
       async (plan, commitCommandsMax) => {

@@ -1,7 +1,7 @@
 /** The parsers of command-line arguments: accepted and refused values. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { addressOf } from '#actors/model/address.js'
 import {
   address,
@@ -47,11 +47,11 @@ describe('arguments', () => {
     refuses(address, '', 'order', 'order/', '/o-1', 'order/o-1/', 'order//x', `order/${'k'.repeat(300)}`)
   })
 
-  it('every address that a list prints is accepted unchanged', () => {
+  it('every address that a list prints is accepted unchanged', async () => {
     const token = fc
       .string({ unit: 'grapheme', minLength: 1, maxLength: 20 })
       .filter(text => text.isWellFormed())
-    fc.assert(
+    await fc.assert(
       fc.property(token, token, (type, key) => {
         const written = addressOf(type, key)
         assert.equal(address(written), written)
