@@ -63,9 +63,9 @@ export class Crashes {
       // and the earlier states are rebuilt from the journal.
       const isLast = last === undefined || last.record.seq === seq
       const instance = isLast ? last : instanceAt(address, seq, journal, bindings, service.limits)
-      if (instance !== undefined)
-        host.followers.dispatch({ entries: [entry], stepped: [instance], published: [] })
+      if (instance === undefined) continue
+      const ofEntry = published.filter(({ position }) => position === entry.position)
+      host.followers.dispatch({ entries: [entry], stepped: [instance], published: ofEntry })
     }
-    host.followers.dispatch({ entries: [], stepped: [], published })
   }
 }
