@@ -44,7 +44,7 @@ export function agentChart(id: string): AnyStateMachine {
           onError: 'idle',
         },
         on: { STOP: 'stopping' },
-        after: { totalMs: 'idle' },
+        after: { totalMs: [when('may have text', 'stopping'), { target: 'idle' }] },
       },
       tool: {
         invoke: { id: 'tool', src: 'tool', onDone: CALL_ENDED, onError: CALL_ENDED },
