@@ -91,7 +91,7 @@ export const ProblemView = object(
      * invocation that failed, if one did. Four values stand for actors that still run:
      * - `(task)`: workflows in which a background task has failed
      * - `(undo)`: workflows in which a compensation has failed
-     * - `(ticks)`: schedules that keep skipping their ticks
+     * - `(ticks)`: schedules that keep skipping or queuing their ticks
      * - `(unbegun)`: actors with a timer or an `invoke` that an edit or an import has not begun
      */
     activity: string,

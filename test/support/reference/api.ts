@@ -55,7 +55,8 @@ export class ApiReference {
     if (declarations === undefined)
       throw new Error(`the package does not export '${name}': correct the marker in docs/reference/api.md`)
     const { name: original, source, node } = declarations[0]!
-    if (original.split('$')[0] !== name) return `Another name for ${link(original)}.`
+    const isAlias = original.split('$')[0] !== name && this.#all.exports.has(original)
+    if (isAlias) return `Another name for ${link(original)}.`
     if (node.type === 'TSDeclareFunction') return this.#function(name, declarations)
     const about = aboutOf(declarations)
     if (OPAQUE.test(name)) return about

@@ -4,7 +4,7 @@ import { argumentsOf, type Declarations, referenceOf, stringsIn, typeOf } from '
 
 /** How computed types are shown, each with the names that it replaces. `$1` is the first type argument. */
 const SHOWN_AS: Readonly<Record<string, string>> = {
-  $1: 'NoInfer Readonly Sendable StartArgument Extract',
+  $1: 'NoInfer Readonly Sendable StartArgument Extract IfInputIsKnown',
   '': 'NotAsync Searchable ChangesOption AttributesOption WithTools',
   Options: 'MachineDefinition StoreDefinition WorkflowOptions',
   Input: 'InputFrom SchemaType',
@@ -20,6 +20,7 @@ const SHOWN_AS: Readonly<Record<string, string>> = {
   boolean: 'Changes',
   string: 'Type K T Name Selector StatePath',
   Command: 'Command',
+  Problem: 'ProblemView',
   ErrorClass: 'ErrorClass',
   ErrorValue: 'TracedErrorValue',
   EventObject: 'ActorEvent',
