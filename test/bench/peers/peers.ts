@@ -28,7 +28,7 @@ const PACKAGES = {
   '@restatedev/restate-sdk': '1.17.2',
   '@restatedev/restate-sdk-clients': '1.17.2',
   '@restatedev/xstate': '0.5.2',
-  xstate: '5.33.3',
+  xstate: '5.33.5',
   bullmq: '6.9.0',
   ioredis: '6.2.0',
 }

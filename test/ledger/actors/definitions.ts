@@ -80,6 +80,15 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
   const agent = payingAgent(outside)
   const schemas = { events: { NOTE: schemaAdding({}) } }
   const kept = settings.hasRetention
+  const unversioned = {
+    echo: echoAgent(),
+    thinker: echoMachine(),
+    helpdesk: helpdeskAgent(outside),
+    refunder: refundingAgent(outside),
+    rewarder: voucherAgent(outside),
+    auction: auctionWorkflow(),
+    errand: errandWorkflow(outside),
+  }
 
   function ofVersion(version: string, old?: Definitions): Definitions {
     const after = (type: keyof Definitions) => ({
@@ -112,13 +121,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
         events: { NOTE: schemaAdding(old ? { currency: 'EUR' } : {}) },
         run: (steps: unknown, input: Input) => serve(steps as Steps, input, code, old !== undefined),
       }),
-      echo: old?.echo ?? echoAgent(),
-      thinker: old?.thinker ?? echoMachine(),
-      helpdesk: old?.helpdesk ?? helpdeskAgent(outside),
-      refunder: old?.refunder ?? refundingAgent(outside),
-      rewarder: old?.rewarder ?? voucherAgent(outside),
-      auction: old?.auction ?? auctionWorkflow(),
-      errand: old?.errand ?? errandWorkflow(outside),
+      ...unversioned,
       teller: defineWorkflow({
         ...shared,
         ...after('teller'),

@@ -59,8 +59,8 @@ function transition(machine: AnyStateMachine, type: string, listed: Listed[] = [
 const child = standIn() as AnyActorLogic
 
 test('XState and its store have the versions that these tests were written for', () => {
-  assert.equal(installedVersion('xstate'), '5.33.3')
-  assert.equal(installedVersion('@xstate/store'), '4.2.3')
+  assert.equal(installedVersion('xstate'), '5.33.5')
+  assert.equal(installedVersion('@xstate/store'), '4.3.0')
 })
 
 test('transition runs with a custom scope, lists actions and executes none', () => {

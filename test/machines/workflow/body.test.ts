@@ -9,6 +9,7 @@ import {
   activity,
   type BackgroundTask,
   defineMachine,
+  defineStore,
   defineWorkflow,
   each,
   starts,
@@ -258,10 +259,10 @@ test('a stopped each of an each waits for the clean-up of the innermost workflow
   assertReplays(rt)
 })
 
-test('cancel gives an actor its cancelEvent, ends any other at once, and counts once for an id', async t => {
+test('cancel gives a machine its cancelEvent, ends a store at once, and counts once for an id', async t => {
   const machine = createMachine({ initial: 'on', states: { on: { on: { QUIT: 'off' } }, off: {} } })
   const polite = defineMachine({ type: 'polite', machine, cancelEvent: { type: 'QUIT' } })
-  const plain = defineMachine({ type: 'plain', machine })
+  const plain = defineStore({ type: 'plain', store: { context: {}, on: {} } })
   const { rt } = await fixture(t, [polite, plain])
   const [first, second] = [rt.actor(polite, 'a'), rt.actor(plain, 'a')]
   await assert.rejects(first.cancel('too early'), { code: 'NotFound' })

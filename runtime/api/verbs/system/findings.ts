@@ -204,42 +204,49 @@ export function actorFindings(figures: ActorFigures): Finding[] {
       STORED_NAME.warning,
       "'perdure problems' groups them by cause; 'perdure get' shows the last error",
     ),
-    ...problemFindings(
-      'paused calls',
-      figures.problems.filter(({ kind }) => kind === 'paused'),
-      "each waits for an operator: 'perdure why' prints the command",
-    ),
-    ...problemFindings(
-      'calls in doubt',
-      figures.problems.filter(({ kind }) => kind === 'inDoubt'),
-      "each was stopped, and may have taken effect: 'perdure problems' lists them until they are closed",
-    ),
-    ...problemFindings(
-      'failed tasks',
-      figures.problems.filter(isOfTasks),
-      "these workflows still run, and have not seen the error: 'perdure problems' shows it",
-    ),
-    ...problemFindings(
-      'failed compensations',
-      figures.problems.filter(({ activity }) => activity === SAGA_COMPENSATION),
-      "these workflows still run: 'perdure problems' shows the error, and 'perdure retry' repeats the compensation",
-    ),
-    ...problemFindings(
-      'blocked schedules',
-      figures.problems.filter(({ activity }) => activity === SCHEDULE_TICKS),
-      "each skips or queues its ticks until an earlier actor ends: 'perdure problems show' names it",
-    ),
-    ...problemFindings(
-      'unbegun work',
-      figures.problems.filter(({ activity }) => activity === UNBEGUN_WORK),
-      "these actors lack a timer or an invoke: 'perdure problems show' names it, and 'perdure upgrade' takes --begin or --dismiss",
-    ),
+    ...workFindings(figures.problems),
     ...batchFindings(figures.batches),
     actors(
       'failed actors',
       failed,
       'note',
       "'perdure list --status error' lists them; 'perdure history' shows the error",
+    ),
+  ]
+}
+
+/** The findings about calls and other work that wait for an operator, although their actors may still run. */
+function workFindings(problems: ActorFigures['problems']): Finding[] {
+  return [
+    ...problemFindings(
+      'paused calls',
+      problems.filter(({ kind }) => kind === 'paused'),
+      "each waits for an operator: 'perdure why' prints the command",
+    ),
+    ...problemFindings(
+      'calls in doubt',
+      problems.filter(({ kind }) => kind === 'inDoubt'),
+      "each was stopped, and may have taken effect: 'perdure problems' lists them until they are closed",
+    ),
+    ...problemFindings(
+      'failed tasks',
+      problems.filter(isOfTasks),
+      "these workflows still run, and have not seen the error: 'perdure problems' shows it",
+    ),
+    ...problemFindings(
+      'failed compensations',
+      problems.filter(({ activity }) => activity === SAGA_COMPENSATION),
+      "these workflows still run: 'perdure problems' shows the error, and 'perdure retry' repeats the compensation",
+    ),
+    ...problemFindings(
+      'blocked schedules',
+      problems.filter(({ activity }) => activity === SCHEDULE_TICKS),
+      "each skips or queues its ticks until an earlier actor ends: 'perdure problems show' names it",
+    ),
+    ...problemFindings(
+      'unbegun work',
+      problems.filter(({ activity }) => activity === UNBEGUN_WORK),
+      "these actors lack a timer or an invoke: 'perdure problems show' names it, and 'perdure upgrade' takes --begin or --dismiss",
     ),
   ]
 }
