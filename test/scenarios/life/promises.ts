@@ -83,8 +83,8 @@ export async function operate(life: Life): Promise<void> {
     }
     const seq = seqs[1]!
     const context = contextIn(await actor.getSnapshot({ atSeq: seq }))
-    await actor.fork(`${address.split('/')[1]}-copy`, { atSeq: seq })
-    await actor.reset({ toSeq: seq, reason: 'a mistake' })
+    await actor.fork(`${address.split('/')[1]}-copy`, { atSeq: seq, rerun: true })
+    await actor.reset({ toSeq: seq, reason: 'a mistake', rerun: true })
     assert.deepEqual(contextIn(await actor.getSnapshot()), context, `${address} after a reset`)
     await actor.erase()
     assert.equal(await actor.getSnapshot(), undefined, `${address} after its erasure`)

@@ -51,7 +51,7 @@ export const WEEKS: Readonly<Record<string, Week>> = {
     await life.poke(address)
     const toSeq = life.lastSeqOf(address)
     await life.poke(address)
-    await life.actor(address).reset({ toSeq, reason: 'a mistake' })
+    await life.actor(address).reset({ toSeq, reason: 'a mistake', rerun: true })
   },
 }
 
