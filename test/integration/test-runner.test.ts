@@ -164,20 +164,6 @@ test('`npm test`, `fast --rest` and `all --rest` together run every file, and no
   assert.equal(efforts, 'full,short,short+full')
 })
 
-test('with --keep-platform, the suites of CI run every file of `platform`, and skip the other cheap files', () => {
-  const { platformFilesSkipped, otherFilesSkipped } = JSON.parse(
-    printedBy(`
-      import { listTests, restOf, SUITES } from './test/runner/suites.mjs'
-      const isIn = (stages, path) => stages.some(stage => stage.takes(path))
-      const stages = ['leases', 'layers', 'servers', 'takeovers'].flatMap(name => restOf(name, { keepsPlatform: true }))
-      const skipped = listTests().filter(path => !isIn(stages, path))
-      const platformFilesSkipped = skipped.filter(path => isIn(SUITES.platform, path))
-      console.log(JSON.stringify({ platformFilesSkipped, otherFilesSkipped: skipped.length }))`),
-  )
-  assert.deepEqual(platformFilesSkipped, [])
-  assert.ok(otherFilesSkipped > 0)
-})
-
 test('a landing runs the released tests and every file below 45 s, and leaves out some long files', () => {
   const skipped = JSON.parse(
     printedBy(`

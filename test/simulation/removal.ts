@@ -7,6 +7,7 @@
  */
 import assert from 'node:assert/strict'
 import { PerdureError, SetupError } from '#actors/errors/errors.js'
+import { rootOf } from '#actors/model/address.js'
 import type { Commit } from '#actors/model/commit.js'
 import type { Journal } from '#actors/ports/journal.js'
 import type { SqliteJournal } from '#journal/index.js'
@@ -202,6 +203,7 @@ class RemovalSimulation {
       const record = recordOf(root)
       if (record === undefined || record.status === 'active' || record.at > now - retainMs)
         fail(`${root} was removed early`)
+      if (this.#model.rootsWithLetters([root]).size > 0) fail(`${root} was removed with a dead letter`)
       count('expired')
     }
     for (const { address, seq, at } of commit.removals?.bases ?? []) {
@@ -229,7 +231,8 @@ class RemovalSimulation {
     journal.materialize()
     const { actors } = contentsOf(journal)
     for (const { address, status, entries } of actors) {
-      assert.equal(status, 'active', `${address} has outlived its retention`)
+      const mayStay = status === 'active' || journal.rootsWithLetters([rootOf(address)]).size > 0
+      assert.ok(mayStay, `${address} has outlived its retention`)
       assert.ok(entries.length <= this.#policy.keep.entries, `${address} has ${entries.length} entries`)
     }
     const stored = [...journal.commits(0)].flatMap(commit => commit.entries)
