@@ -64,7 +64,7 @@ test('the short way, for messages with ids, a machine that defers them, and no d
 
   let ended: string[] = []
   await followPage('The short way', {
-    'Restore paused': () => hotel.restorePaused().then(() => hotel.deploy(OLD_CODE)),
+    Restore: () => hotel.restorePaused().then(() => hotel.deploy(OLD_CODE)),
     'Find the actors that ended without a message'() {
       const hasCanceled = (guest: string) =>
         lost.some(fact => fact.kind === 'message' && fact.guest === guest && fact.type === 'CANCEL')
@@ -126,7 +126,7 @@ test('the long way, without ids or defer, and with a deploy that has changed the
   }
   let [before, after]: [Fact[], Fact[]] = [[], []]
   await followPage('The long way', {
-    'Restore paused, on the code of the backup': () =>
+    'Restore, and start the code of the backup': () =>
       hotel.restorePaused().then(() => hotel.deploy(OLD_CODE)),
     'List what has happened since the backup'() {
       before = withoutLateEvents(lost)
