@@ -10,6 +10,8 @@ export interface CaseDetails
   readonly title?: string
   /** The cause, and the next step. */
   readonly text: string
+  /** For a refund that was not paid: what the shop still holds of the order, in the purchase's currency. */
+  readonly held?: number
 }
 
 /** How much of an order the carriers have delivered. */
@@ -97,7 +99,7 @@ const disputedPayment: CaseDetails = {
 }
 
 function describeUnpaidRefund(id: string, context: AfterSale): CaseDetails {
-  const { currency, intake } = context.sale?.purchase ?? {}
+  const { intake } = context.sale?.purchase ?? {}
   // The id of a case that has opened again ends with a number, as in `unpaidRefund:r-1:2`. A refund's own id may end
   // like that too, so both readings are tried.
   const ids = [id, id.replace(/:\d+$/, '')]
@@ -108,13 +110,7 @@ function describeUnpaidRefund(id: string, context: AfterSale): CaseDetails {
     failure && !context.refunds.some(one => one.id === failure.refundId && !one.isReplacement)
   const atGateway = isOfEnding ? refundAtGateway : caseKinds.unpaidRefund
   const advice = intake?.isPaidElsewhere ? refundAtPlatform : atGateway
-  const amount = amountHeld(context)
-  if (amount === undefined) return { text: advice, reference: failure?.reference }
-  const held =
-    amount > 0
-      ? 'The amount is what the shop still holds of this order.'
-      : 'The shop holds nothing of this order.'
-  return { text: `${advice} ${held}`, reference: failure?.reference, amount, currency }
+  return { text: advice, reference: failure?.reference, held: amountHeld(context) }
 }
 
 /** Returns the text of a case for the staff, with the payment, the amount and the deadline where it has them. */

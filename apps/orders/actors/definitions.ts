@@ -2,7 +2,7 @@
 import { defineMachine, defineStore } from 'perdure'
 import { afterSaleMachine } from './after-sale/after-sale.js'
 import { type AfterSale, firstRefund, openCases } from './after-sale/context.js'
-import { caseAttributes } from './common/cases.js'
+import { caseAttributes, kindAttributes } from './common/cases.js'
 import { fields } from './common/fields.js'
 import { earlierOrders, riskProfileV1 } from './earlier/versions.js'
 import { markSchemas } from './fraud/marks.js'
@@ -70,6 +70,7 @@ export const currentAfterSale = {
     isRefunding: (firstRefund(context, 'waiting') ?? firstRefund(context, 'paying')) !== undefined,
     hasUnmarkedPayment: context.notices?.some(({ cause }) => cause === 'unmarkedPayment'),
     ...caseAttributes(openCases(context)),
+    ...kindAttributes(openCases(context)),
   }),
 }
 

@@ -82,3 +82,8 @@ export function minorUnitsOf(currency: string): number {
 
 export const hasFractions = (currency: string): boolean =>
   !zeroDecimal.test(currency) && !wholeOnly.test(currency)
+
+/** The number of decimals with which people write an amount, such as 2 for euros, 0 for yen and 3 for dinars. */
+export function decimalsOf(currency: string): number {
+  return hasFractions(currency) ? Math.log10(minorUnitsOf(currency)) : 0
+}

@@ -74,20 +74,23 @@ function* findSaleCauses(sale: Sale, context: AfterSale): Generator<CaseId> {
   if (sale.isRefundUnclear) yield 'unclearRefund'
   // `sale.refunded` is what the order's cancellation has refunded.
   if (isChargedBack(context) && sale.refunded > 0) yield 'refundedTwice'
-  const debtCause = findCancellationDebtCause(sale, context, refunded)
+  const debtCause = findCancellationDebtCause(sale, context)
   if (debtCause !== undefined) yield debtCause
 }
 
-/**
- * The cause for money that a cancellation has not refunded, either because a chargeback stood or because the gateway
- * had less. `refunded` is the sum of this actor's own refunds.
- */
-function findCancellationDebtCause(sale: Sale, context: AfterSale, refunded: number): CaseId | undefined {
+/** What a cancellation has not refunded, either because a chargeback stood or because the gateway had less. */
+export function owedByCancellation(sale: Sale, context: AfterSale): number {
   // `withheld` is the amount held back for a chargeback, and `unpaid` the amount that the gateway no longer had.
   const notPaid = sale.withheld + (sale.unpaid ?? 0)
+  if (notPaid === 0) return 0
   // The cancellation has allowed for the refunds that the order had noted. Only further refunds reduce the debt.
-  const owed = roundToCents(notPaid + (sale.noted?.refunded ?? 0) - refunded)
-  if (notPaid === 0 || owed <= 0) return undefined
+  return roundToCents(notPaid + (sale.noted?.refunded ?? 0) - sumAmounts(countedParts(context.refunds)))
+}
+
+/** The cause for money that a cancellation still owes. */
+function findCancellationDebtCause(sale: Sale, context: AfterSale): CaseId | undefined {
+  const owed = owedByCancellation(sale, context)
+  if (owed <= 0) return undefined
 
   // The shop has won every chargeback, so it has the money of a cancelled order again.
   if (!isChargedBack(context) && context.reversals.length > 0) return `reversal:${context.reversals.at(-1)}`

@@ -56,3 +56,21 @@ export function caseAttributes(open: readonly Case[]) {
   const [oldest] = open.toSorted((a, b) => a.since - b.since)
   return { needsStaff: oldest !== undefined, case: oldest?.kind, caseSince: oldest?.since }
 }
+
+/** The attribute `since_chargeback` has the time of the actor's oldest open chargeback, and so on for each kind. */
+export const sincePrefix = 'since_'
+
+/** The attribute `more_chargeback` counts the actor's open chargebacks besides the oldest. It is absent for none. */
+export const morePrefix = 'more_'
+
+export type KindAttributes = Partial<Record<`${typeof sincePrefix | typeof morePrefix}${CaseKind}`, number>>
+
+/** The attributes by which each kind of case is listed and counted. */
+export function kindAttributes(open: readonly Case[]): KindAttributes {
+  const attributes: KindAttributes = {}
+  for (const [kind, cases] of Map.groupBy(open, one => one.kind)) {
+    attributes[`${sincePrefix}${kind}`] = Math.min(...cases.map(({ since }) => since))
+    if (cases.length > 1) attributes[`${morePrefix}${kind}`] = cases.length - 1
+  }
+  return attributes
+}

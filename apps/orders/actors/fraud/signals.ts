@@ -46,7 +46,7 @@ function between(low: number, value: number, high: number): number {
 }
 
 /** `amountScale` is the number of units of the order's currency that are worth about a euro. */
-function inEuros(amount: number, { intake }: Purchase): number {
+export function inEuros(amount: number, { intake }: Purchase): number {
   return amount / (intake?.amountScale ?? 1)
 }
 

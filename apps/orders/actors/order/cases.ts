@@ -18,7 +18,10 @@ export function casesOfOrder(snapshot: TaggedOrder): Case[] {
   if (status !== 'active') return []
   if (snapshot.hasTag('unresolved')) return [{ id: 'unresolved', kind: 'unresolved', since: context.at }]
   const cases = snapshot.matches('open') ? closableCases(context) : []
-  if (snapshot.hasTag('review')) cases.push({ id: 'review', kind: 'review', since: context.review!.askedAt })
+  // An order keeps the tag until its request for a review is sent, even if it has an answer or a cancellation by then.
+  const isDecided = context.review?.answer !== undefined || context.facts.CANCEL !== undefined
+  if (snapshot.hasTag('review') && !isDecided)
+    cases.push({ id: 'review', kind: 'review', since: context.review!.askedAt })
   return cases
 }
 

@@ -1,6 +1,7 @@
 /** What all versions of the order share. An order is created by the first event that is sent to it. */
 import type { Duration } from 'perdure'
-import { caseAttributes } from '../common/cases.js'
+import { caseAttributes, kindAttributes } from '../common/cases.js'
+import { inEuros } from '../fraud/signals.js'
 import { casesOfOrder, type TaggedOrder } from './cases.js'
 import { saleOf } from './sale.js'
 import { orderSchemas } from './schemas.js'
@@ -21,11 +22,16 @@ export const signalPrefix = 'signal_'
 export function orderAttributes(snapshot: TaggedOrder) {
   const { purchase, verdict } = snapshot.context
   const signals = Object.entries(purchase?.intake?.signals ?? {})
+  const cases = casesOfOrder(snapshot)
+  const isInReview = cases.some(({ kind }) => kind === 'review')
   return {
     customer: purchase?.customer,
     amount: purchase?.amount,
     risk: verdict?.probability,
-    ...caseAttributes(casesOfOrder(snapshot)),
+    // Reviews are sorted by this value, since amounts in different currencies cannot be compared.
+    reviewEuros: isInReview ? inEuros(purchase!.amount, purchase!) : undefined,
+    ...caseAttributes(cases),
+    ...kindAttributes(cases),
     ...Object.fromEntries(signals.map(([name, hash]) => [signalPrefix + name, hash])),
   }
 }

@@ -52,4 +52,5 @@ const decisions: Partial<Record<CaseKind, readonly Answer[]>> = {
   ],
 }
 
-export const answersTo = (kind: CaseKind): readonly Answer[] => decisions[kind] ?? [close]
+export const answersTo = (kind: CaseKind): readonly Answer[] =>
+  Object.hasOwn(decisions, kind) ? decisions[kind]! : [close]

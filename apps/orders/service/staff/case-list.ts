@@ -1,15 +1,15 @@
 /** Reads one page of the list of open cases, in the view that the reviewer has chosen. */
 import type { Client } from 'perdure'
 import { type CaseKind, caseKinds } from '../../actors/common/cases.js'
-import { readCaseQueue } from './case-queue.js'
+import { readCaseQueue, sinceOf } from './case-queue.js'
 import { type OpenCase, type OrderFile, readOrderFile } from './open-cases.js'
-import { cursorAfter, readCursor } from './paging.js'
+import { cursorAfter, type OrderBy, readCursor } from './paging.js'
 
 const pageSize = 100
 
-const orderByOf = { oldest: 'caseSince', newest: '-caseSince', largest: '-amount' } as const
+const sortings = ['oldest', 'newest', 'largest'] as const
 
-export type Sorting = keyof typeof orderByOf
+export type Sorting = (typeof sortings)[number]
 
 export interface CaseView {
   /** Undefined shows all kinds. */
@@ -34,7 +34,7 @@ export function canSort(kind: CaseKind | undefined, sort: Sorting): boolean {
 
 export function readCaseView(query: Record<string, string | undefined>): CaseView {
   const kind = (Object.keys(caseKinds) as CaseKind[]).find(one => one === query.kind)
-  const sort = (Object.keys(orderByOf) as Sorting[]).find(one => one === query.sort && canSort(kind, one))
+  const sort = sortings.find(one => one === query.sort && canSort(kind, one))
   return { kind, sort: sort ?? 'oldest', after: readCursor(query.after) }
 }
 
@@ -47,9 +47,14 @@ export function caseListPath({ kind, sort, after }: CaseView): string {
   return query.size > 0 ? `/reviews?${query}` : '/reviews'
 }
 
+function orderByOf({ kind, sort }: CaseView): OrderBy {
+  if (sort === 'largest') return '-reviewEuros'
+  return sort === 'newest' ? `-${sinceOf(kind)}` : sinceOf(kind)
+}
+
 export async function readCaseList(client: Client, view: CaseView): Promise<CaseList> {
   const { counts, find } = await readCaseQueue(client)
-  const orderBy = orderByOf[view.sort]
+  const orderBy = orderByOf(view)
   // The extra row tells whether there is a next page.
   const found = await find(pageSize + 1, { kind: view.kind, orderBy, after: view.after })
   const rows = found.slice(0, pageSize)
@@ -57,7 +62,8 @@ export async function readCaseList(client: Client, view: CaseView): Promise<Case
     rows.map(async ({ id, key }) => {
       const file = await readOrderFile(client, key)
       // An order and its after-sale actor each have a row, which may be on another page.
-      return file.cases.filter(({ heldBy }) => id.startsWith(`${heldBy}/`)).map(open => ({ open, file }))
+      const ofRow = file.cases.filter(({ heldBy }) => id.startsWith(`${heldBy}/`))
+      return ofRow.filter(({ kind }) => kind === (view.kind ?? kind)).map(open => ({ open, file }))
     }),
   )
   const next = found.length > pageSize ? cursorAfter(rows.at(-1)!, orderBy) : undefined

@@ -25,7 +25,15 @@ export async function formOf(c: Context, bytesMax?: number): Promise<Form> {
   return Object.assign(read, { names: [...new Set(fields.keys())] })
 }
 
-/** A `textarea`, since Enter in an `input` would press a button. */
+/**
+ * A form that changes something. Enter in a field or on a checkbox presses a form's first submit button, so that button
+ * has the method `dialog`, which sends nothing. A disabled button would not do, since on a checkbox Chromium then
+ * presses the next one.
+ */
+export function actionForm(path: string, fields: Html, className = 'stack'): Html {
+  return html`<form class="${className}" method="post" action="${path}"><input type="submit" formmethod="dialog" formnovalidate hidden>${fields}</form>`
+}
+
 export function noteField(label: string, note = ''): Html {
   return html`<label>${label} <textarea name="note" rows="3" required maxlength="${noteLengthMax}">${note}</textarea></label>`
 }

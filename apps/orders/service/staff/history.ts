@@ -1,6 +1,7 @@
 /**
  * Reads what only the history of an order has: its items, late reports, its profiles' answers and the staff's notes.
  */
+import { isDeepStrictEqual } from 'node:util'
 import { html } from 'hono/html'
 import type { Client, HistoryEntry } from 'perdure'
 import { describeCase } from '../../actors/case-details.js'
@@ -84,6 +85,15 @@ export async function addHistory(client: Client, file: OrderFile): Promise<FullF
     decisions.push({ ...closed, what: closed.by ? what : `${what} by itself` })
   }
   return { ...file, ...history, decisions: decisions.sort((a, b) => a.at - b.at), facts }
+}
+
+/** Whether the order has this very decision: the same answer by the same reviewer, with the same note. */
+export function hasDecision({ decisions, afterSale }: FullFile, event: OrderEvent): boolean {
+  if (event.type === 'CLOSE_CASE') {
+    const closed = afterSale?.cases.find(({ id }) => id === event.case)?.closed
+    if (closed) return closed.by === event.by && closed.note === event.note
+  }
+  return decisions.some(({ at: _, ...decision }) => isDeepStrictEqual(decision, decisionIn(event)))
 }
 
 /** Such as `mug and 2 more`. Coupons do not count. Undefined if the shop has listed no items. */

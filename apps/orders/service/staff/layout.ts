@@ -2,6 +2,7 @@
 import { hash } from 'node:crypto'
 import { html, raw } from 'hono/html'
 import type { CaseKind } from '../../actors/common/cases.js'
+import { decimalsOf } from '../../input/currencies.js'
 import { style } from './style.js'
 
 export type Html = ReturnType<typeof html>
@@ -13,6 +14,8 @@ export interface Visit {
   /** Whether the visitor may use the pages. */
   readonly isAdmitted?: boolean
   readonly notice?: string | undefined
+  /** The note of a refused form, if the page no longer has that form to show it in. */
+  readonly unsavedNote?: string | undefined
 }
 
 export const pageHeaders = {
@@ -52,7 +55,7 @@ export function page(title: string, visit: Visit, body: Html): Html {
   return html`${pageStart(title, visit)}${body}${pageEnd}`
 }
 
-export function pageStart(title: string, { signedIn, isAdmitted, notice }: Visit): Html {
+export function pageStart(title: string, { signedIn, isAdmitted, notice, unsavedNote }: Visit): Html {
   return html`<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
@@ -67,6 +70,7 @@ export function pageStart(title: string, { signedIn, isAdmitted, notice }: Visit
 <main>
   <h1>${title}</h1>
   ${notice && html`<p role="alert">${notice}</p>`}
+  ${unsavedNote && html`<p>The note that you had typed: <q>${unsavedNote}</q></p>`}
 `
 }
 
@@ -95,10 +99,13 @@ export const orderPath = (orderId: string): string => `/reviews/order?${new URLS
 
 export const orderLink = (orderId: string): Html => html`<a href="${orderPath(orderId)}">${orderId}</a>`
 
-const amounts = new Intl.NumberFormat('en', { minimumFractionDigits: 2, signDisplay: 'negative' })
+/** By the least number of decimals. A fraction that an amount has is shown even if its currency has none. */
+const amountFormats = [0, 1, 2, 3].map(
+  minimumFractionDigits => new Intl.NumberFormat('en', { minimumFractionDigits, signDisplay: 'negative' }),
+)
 
 export const amountText = (amount: number | undefined, currency = ''): string =>
-  amount === undefined ? '' : `${amounts.format(amount)} ${currency}`.trim()
+  amount === undefined ? '' : `${amountFormats[decimalsOf(currency)]!.format(amount)} ${currency}`.trim()
 
 export const countText = (count: number): string => count.toLocaleString('en')
 

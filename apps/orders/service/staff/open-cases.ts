@@ -8,6 +8,7 @@ import { casesOfOrder } from '../../actors/order/cases.js'
 import { reviewTimerId } from '../../actors/order/review-deadline.js'
 import { afterSale, order } from '../definitions.js'
 import { callApi } from '../http/api.js'
+import { stakeAfterSale, stakeOfOrder } from './case-amounts.js'
 import { isGuestPurchase } from './marks.js'
 
 export type Order = DurableSnapshot<typeof order.machine>
@@ -39,20 +40,32 @@ export async function readOrderFile(client: Client, orderId: string): Promise<Or
     client.actor(afterSale, orderId).getSnapshot(),
   ])
   const reviewDueAt = orderSnapshot?.hasTag('review') ? await readReviewDeadline(client, orderId) : undefined
-  const heldBy = (type: string) => (one: Case) => ({
-    ...one,
-    ...describeCase(one, afterSaleSnapshot?.context),
-    ...(one.kind === 'review' && { dueAt: reviewDueAt }),
-    orderId,
-    heldBy: type,
-  })
+  const purchase = orderSnapshot?.context.purchase ?? afterSaleSnapshot?.context.sale?.purchase
+  const heldBy =
+    (type: string) =>
+    (one: Case): OpenCase => {
+      const details = describeCase(one, afterSaleSnapshot?.context)
+      const ownStake =
+        type === order.type
+          ? stakeOfOrder(one, orderSnapshot!.context)
+          : stakeAfterSale(one, afterSaleSnapshot!.context)
+      const stake = details.amount === undefined ? ownStake : details
+      return {
+        ...one,
+        ...details,
+        ...(one.kind === 'review' && { dueAt: reviewDueAt }),
+        amount: stake?.amount,
+        currency: stake?.currency ?? purchase?.currency,
+        orderId,
+        heldBy: type,
+      }
+    }
   const cases = [
     ...(orderSnapshot ? casesOfOrder(orderSnapshot) : []).map(heldBy(order.type)),
     ...(afterSaleSnapshot?.status === 'active' ? openCases(afterSaleSnapshot.context) : []).map(
       heldBy(afterSale.type),
     ),
   ]
-  const purchase = orderSnapshot?.context.purchase ?? afterSaleSnapshot?.context.sale?.purchase
   return {
     orderId,
     order: orderSnapshot,

@@ -2,6 +2,7 @@
 import { HTTPException } from 'hono/http-exception'
 import type { Client } from 'perdure'
 import { totalRefunded } from '../../actors/after-sale/context.js'
+import type { CaseKind } from '../../actors/common/cases.js'
 import { roundToCents } from '../../actors/common/money.js'
 import type { OrderEvent } from '../../actors/order/events.js'
 import { handedOverShipments } from '../../actors/order/sale.js'
@@ -9,17 +10,30 @@ import { order } from '../definitions.js'
 import { callApi } from '../http/api.js'
 import { answersTo } from './answers.js'
 import { readBlockChoices } from './block-choices.js'
+import { digestOfCase } from './case-facts.js'
 import { type Form, readDays, readNote } from './forms.js'
+import { addHistory, type FullFile, hasDecision } from './history.js'
 import { orderPath } from './layout.js'
-import { changeMark, fieldOf, isOfOnePerson, readMarks, type Subject, subjectsOf } from './marks.js'
-import type { OrderFile } from './open-cases.js'
+import {
+  changeMark,
+  fieldOf,
+  isOfOnePerson,
+  type ListedMark,
+  readMarks,
+  type Subject,
+  subjectsOf,
+} from './marks.js'
+import { type OpenCase, type OrderFile, readOrderFile } from './open-cases.js'
+import { readUnseenMarks } from './shown-marks.js'
 
 interface Submission {
   readonly client: Client
   readonly reviewer: string
-  readonly file: OrderFile
+  readonly file: FullFile
   readonly form: Form
 }
+
+export const markHasChanged = 'Nothing was saved, since a mark has changed. Read it, and decide again.'
 
 /** Carries out a form, and returns the path of the next page. The name of the pressed button tells which form it is. */
 export function submitForm(submission: Submission): Promise<string> {
@@ -31,16 +45,16 @@ export function submitForm(submission: Submission): Promise<string> {
 
 async function answerCase(submission: Submission): Promise<string> {
   const { client, reviewer, file, form } = submission
+  const noLongerOpen = 'Your answer was not saved: the case is no longer open.'
   const open = file.cases.find(({ id }) => id === form('case'))
-  const answer = open && answersTo(open.kind).find(({ label }) => label === form('answer'))
-  if (!open || !answer) refuse(409, 'Your answer was not saved: the case is no longer open.')
-  const note = readNote(form, answer.needsNote)
+  // A case's id begins with its kind, as in `chargeback:cb-1`.
+  const kind = open?.kind ?? (form('case').split(':')[0] as CaseKind)
+  const answer = answersTo(kind).find(({ label }) => label === form('answer')) ?? refuse(409, noLongerOpen)
+  const note = readNote(form, answer.needsNote && open !== undefined)
+  const event = answer.event(reviewer, note, form('case'))
   const blocked = answer.blocks ? await readSubjectsToBlock(submission) : []
-  if (!(await send(submission, open.heldBy, answer.event(reviewer, note, open.id))))
-    refuse(
-      409,
-      'Your answer had no effect. Somebody else has answered first, or an operator must upgrade or repair the order.',
-    )
+  const problem = open ? await sendAnswer(submission, open, event) : noLongerOpen
+  if (problem) await refuseUnlessSaved(submission, event, problem)
   if (!answer.blocks) return `/reviews?${new URLSearchParams({ answered: file.orderId })}`
   // The blocks are set only after the refusal has counted, so that nobody is blocked whom another reviewer has just
   // approved.
@@ -51,8 +65,47 @@ async function answerCase(submission: Submission): Promise<string> {
   return orderPath(file.orderId)
 }
 
+/** Sends the answer if the case is still as the page has shown it. If the answer does not count, returns why. */
+async function sendAnswer(
+  submission: Submission,
+  open: OpenCase,
+  event: OrderEvent,
+): Promise<string | undefined> {
+  const { client, file, form } = submission
+  // A program's form has no page, and so no digest.
+  if (form('shownCase') && form('shownCase') !== digestOfCase(open, file))
+    return 'Your answer was not saved, since the case has changed. Read it, and answer again.'
+  if (event.type === 'APPROVE') {
+    // A profile that cannot be read must not keep a reviewer from answering a case.
+    const unseen = await readUnseenMarks(client, form, subjectsOf(file.purchase)).catch(() => [])
+    if (unseen.some(({ kind }) => kind === 'block')) return markHasChanged
+  }
+  if (await send(submission, open.heldBy, event)) return undefined
+  return 'Your answer had no effect. Somebody else has answered first, or an operator must upgrade or repair the order.'
+}
+
+/** A browser shows the reply to the second request of a double click, although the first has saved the decision. */
+async function refuseUnlessSaved(
+  { client, file, form }: Submission,
+  event: OrderEvent,
+  problem: string,
+): Promise<void> {
+  const latest = await addHistory(client, await readOrderFile(client, file.orderId))
+  // A reviewer may have given the same answer before, as with “Try again”. The page has then shown that decision.
+  const decisions = latest.decisions.slice(Number(form('shownDecisions')))
+  if (!hasDecision({ ...latest, decisions }, event)) refuse(409, problem)
+}
+
+/** A block that somebody has set meanwhile stays as it is, as when a reviewer refuses several orders of one thief. */
+async function readSubjectsToBlock(submission: Submission): Promise<Subject[]> {
+  const selected = await readSelection(submission)
+  const unseen = await readUnseenMarks(submission.client, submission.form, selected).catch(() => [])
+  if (unseen.some(({ kind }) => kind === 'allow')) refuse(409, markHasChanged)
+  return selected.filter(subject => !unseen.some(mark => fieldOf(mark) === fieldOf(subject)))
+}
+
 /** A program's form has no checkboxes, and so no field `hasSelection`. It gets what the page would have selected. */
-async function readSubjectsToBlock({ client, file, form }: Submission): Promise<Subject[]> {
+async function readSelection({ client, file, form }: Submission): Promise<Subject[]> {
   if (!form('hasSelection'))
     return (await readBlockChoices(client, file)).flatMap(({ subject, isSelected }) =>
       isSelected ? subject : [],
@@ -74,6 +127,9 @@ async function setMarks({ client, reviewer, file, form }: Submission): Promise<s
     refuse(400, kind === 'allow' ? 'A guest cannot be allowed.' : 'Select what to block.')
   const days = readDays(form, kind)
   const request = { kind, by: reviewer, note: readNote(form), days } as const
+  // After a double click, the second request finds the marks that the first has set.
+  const isOwn = (mark: ListedMark) => mark.kind === kind && mark.by === reviewer && mark.note === request.note
+  if (!(await readUnseenMarks(client, form, subjects)).every(isOwn)) refuse(409, markHasChanged)
   await Promise.all(subjects.map(one => changeMark(client, reviewer, one, request)))
   return orderPath(file.orderId)
 }
@@ -108,13 +164,14 @@ export function refundOnCancel({ order, afterSale }: OrderFile): number | undefi
 async function cancelOrder(submission: Submission): Promise<string> {
   const { reviewer, file, form } = submission
   const tooLate = 'You cannot cancel this order: a carrier has it, or it is canceled or has ended.'
-  const refund = refundOnCancel(file) ?? refuse(409, tooLate)
+  const refund = refundOnCancel(file)
   // The field has the amount that the page showed, and that the reviewer has confirmed.
-  if (form('refund') !== String(refund))
+  if (refund !== undefined && form('refund') !== String(refund))
     refuse(409, 'The order was not canceled. Confirm the amount of its refund, which may have changed.')
   // The shop may show the reason to its customer, so the note stays out of it.
   const event = { type: 'CANCEL', reason: 'canceled by the staff', reviewer, note: readNote(form) } as const
-  if (!(await send(submission, order.type, event))) refuse(409, tooLate)
+  const isHandled = refund !== undefined && (await send(submission, order.type, event))
+  if (!isHandled) await refuseUnlessSaved(submission, event, tooLate)
   return orderPath(file.orderId)
 }
 

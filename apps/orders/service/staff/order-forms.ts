@@ -4,43 +4,69 @@ import { type MarkKind, markDays } from '../../actors/fraud/marks.js'
 import { isFullyCharged } from '../../actors/order/sale.js'
 import type { BlockChoice } from './block-choices.js'
 import { markTitle } from './findings.js'
-import { daysField, noteField } from './forms.js'
+import { actionForm, daysField, type Form, noteField } from './forms.js'
+import type { FullFile } from './history.js'
 import { amountText, type Html, orderPath, section, timeText } from './layout.js'
 import { fieldOf, isGuestPurchase, isOfOnePerson, type ListedMark, subjectInWords } from './marks.js'
 import type { OrderFile } from './open-cases.js'
 import { refundOnCancel } from './order-actions.js'
+import { shownMarksField } from './shown-marks.js'
 
-export function actionsSection(file: OrderFile, blockChoices: readonly BlockChoice[]): Html | undefined {
-  const forms = Object.entries({
-    'Cancel this order': cancelFields(file),
-    'Block further orders': blockFields(blockChoices),
-    'Allow this customer': allowFields(file),
-  }).flatMap(([title, fields]) =>
-    fields
-      ? html`<details><summary>${title}</summary>
-  <form class="stack" method="post" action="${orderPath(file.orderId)}">${fields}</form>
-</details>`
-      : [],
-  )
+/** What the forms of an order's page show. */
+export interface FormState {
+  readonly file: FullFile
+  readonly blockChoices: readonly BlockChoice[]
+  /** The marks of the order's customer and signals. */
+  readonly marks: readonly ListedMark[]
+  /** The form that the reviewer has just sent, if it was not carried out. */
+  readonly refused: Form | undefined
+}
+
+/** A form that also sends back which marks, and how many decisions, its page has shown. */
+export function orderForm({ file, marks }: FormState, fields: Html): Html {
+  const decisions = html`<input type="hidden" name="shownDecisions" value="${file.decisions.length}">`
+  return actionForm(orderPath(file.orderId), html`${shownMarksField(marks)}${decisions}${fields}`)
+}
+
+export function actionsSection(state: FormState): Html | undefined {
+  const { file, blockChoices, refused } = state
+  /** `button` and `value` are those of the form's button, and tell whether it is the refused form. */
+  function action(
+    title: string,
+    [button, value]: [string, string],
+    fieldsOf: (typed?: Form) => Html | undefined,
+  ) {
+    const typed = refused?.(button) === value ? refused : undefined
+    const fields = fieldsOf(typed)
+    return (
+      fields &&
+      html`<details ${typed && 'open'}><summary>${title}</summary>${orderForm(state, fields)}</details>`
+    )
+  }
+  const forms = [
+    action('Cancel this order', ['cancel', 'order'], typed => cancelFields(file, typed)),
+    action('Block further orders', ['mark', 'block'], typed => blockFields(blockChoices, typed)),
+    action('Allow this customer', ['mark', 'allow'], typed => allowFields(file, typed)),
+  ].filter(Boolean)
   return forms.length > 0 ? section('Actions', html`${forms}`) : undefined
 }
 
 /**
  * Lists the marks of an order's customer and signals. The value of a checkbox is the time at which its mark was set.
  */
-export function marksForm(orderId: string, marks: readonly ListedMark[]): Html | undefined {
+export function marksForm({ file, marks, refused }: FormState): Html | undefined {
   if (marks.length === 0) return undefined
+  const wasSelected = (mark: ListedMark) => refused?.(fieldOf(mark)) === String(mark.at)
   const boxes = marks.map(
-    mark => html`<label class="row mark"><input type="checkbox" name="${fieldOf(mark)}" value="${mark.at}">
+    mark => html`<label class="row mark"><input type="checkbox" name="${fieldOf(mark)}" value="${mark.at}"${wasSelected(mark) && ' checked'}>
   <span>${markTitle(mark)}<q>${mark.note}</q>
   <small>By <bdi>${mark.by}</bdi> on <time>${timeText(mark.at)}</time>, until <time>${timeText(mark.until)}</time></small></span></label>`,
   )
-  return html`<form class="stack" method="post" action="${orderPath(orderId)}">${boxes}
-  <div class="row"><button name="remove" value="marks">Remove the selected marks</button></div>
-</form>`
+  const button = html`<div class="row"><button name="remove" value="marks">Remove the selected marks</button></div>`
+  return actionForm(orderPath(file.orderId), html`${boxes}${button}`)
 }
 
-function cancelFields(file: OrderFile): Html | undefined {
+function cancelFields(file: OrderFile, typed: Form | undefined): Html | undefined {
   const refund = refundOnCancel(file)
   if (refund === undefined) return undefined
   const amount = amountText(refund, file.purchase?.currency)
@@ -51,43 +77,48 @@ function cancelFields(file: OrderFile): Html | undefined {
     ? `I will refund ${amount} at the shop’s platform`
     : byService
   return html`<p>No carrier has reported it yet. Make sure that its parcel does not leave.</p>
-${noteField('Why do you cancel?')}
-<label class="row"><input type="checkbox" name="refund" value="${refund}" required> ${confirmation}</label>
+${noteField('Why do you cancel?', typed?.('note'))}
+<label class="row"><input type="checkbox" name="refund" value="${refund}" required${typed?.('refund') === String(refund) && ' checked'}> ${confirmation}</label>
 <div class="row"><button name="cancel" value="order">Cancel the order</button></div>`
 }
 
-function blockFields(choices: readonly BlockChoice[]): Html | undefined {
+function blockFields(choices: readonly BlockChoice[], typed: Form | undefined): Html | undefined {
   if (choices.length === 0) return undefined
   const boxes = choices.map(choice => {
     const effect = isOfOnePerson(choice.subject) ? 'Reject' : 'Review'
-    return blockCheckbox(choice, `${effect} orders with this ${subjectInWords(choice.subject)}`)
+    return blockCheckbox(choice, `${effect} orders with this ${subjectInWords(choice.subject)}`, typed)
   })
-  return html`${boxes}${markFields('block', 'Block')}`
+  return html`${boxes}${markFields('block', 'Block', typed)}`
 }
 
 /** The checkboxes of the answer “Refuse and block”. */
-export function refusalBlockFields(choices: readonly BlockChoice[]): Html {
-  const boxes = choices.map(choice => blockCheckbox(choice, `This ${subjectInWords(choice.subject)}`))
+export function refusalBlockFields(choices: readonly BlockChoice[], typed: Form | undefined): Html {
+  const boxes = choices.map(choice => blockCheckbox(choice, `This ${subjectInWords(choice.subject)}`, typed))
   return html`<fieldset class="stack">
   <legend>“Refuse and block” rejects further orders for ${markDays.block.usual} days if they have:</legend>
   <input type="hidden" name="hasSelection" value="yes">${boxes}
 </fieldset>`
 }
 
-function blockCheckbox({ subject, hitsOthers, isSelected }: BlockChoice, label: string): Html {
+function blockCheckbox(
+  { subject, hitsOthers, isSelected }: BlockChoice,
+  label: string,
+  typed: Form | undefined,
+): Html {
+  const isChecked = typed ? typed(fieldOf(subject)) !== '' : isSelected
   const warning = html`<small class="warning">A block may also reject other customers, who have bought with this ${subjectInWords(subject)}.</small>`
-  return html`<label class="row mark"><input type="checkbox" name="${fieldOf(subject)}" ${isSelected && 'checked'}>
+  return html`<label class="row mark"><input type="checkbox" name="${fieldOf(subject)}" ${isChecked && 'checked'}>
   <span>${label}${hitsOthers && warning}</span></label>`
 }
 
-function allowFields({ purchase }: OrderFile): Html | undefined {
+function allowFields({ purchase }: OrderFile, typed: Form | undefined): Html | undefined {
   if (!purchase || isGuestPurchase(purchase)) return undefined
   return html`<p>Their further orders are accepted instead of reviewed, and reviewed instead of rejected. This does not
-apply to large amounts, or if a signal such as their email address has a block or a chargeback.</p>${markFields('allow', 'Allow')}`
+apply to large amounts, or if a signal such as their email address has a block or a chargeback.</p>${markFields('allow', 'Allow', typed)}`
 }
 
-function markFields(kind: MarkKind, button: string): Html {
-  return html`${noteField(`Why do you ${kind}?`)}
-${daysField(kind, 'Days')}
+function markFields(kind: MarkKind, button: string, typed: Form | undefined): Html {
+  return html`${noteField(`Why do you ${kind}?`, typed?.('note'))}
+${daysField(kind, 'Days', typed?.('days'))}
 <div class="row"><button name="mark" value="${kind}">${button}</button></div>`
 }

@@ -4,16 +4,19 @@
  */
 import { HTTPException } from 'hono/http-exception'
 import type { Client } from 'perdure'
+import type { CaseKind, sincePrefix } from '../../actors/common/cases.js'
 import { requestApi } from '../http/api.js'
 
 /** With `-` in front, the largest value comes first. */
-export type OrderBy = 'caseSince' | '-caseSince' | '-amount'
+export type OrderBy = `${'' | '-'}${SortKey}`
+
+type SortKey = 'caseSince' | 'reviewEuros' | `${typeof sincePrefix}${CaseKind}`
 
 export interface Row {
   /** The actor's address, such as `order/o-1`. */
   readonly id: string
   readonly key: string
-  readonly attributes: { readonly caseSince?: number; readonly amount?: number }
+  readonly attributes: { readonly [Key in SortKey]?: number }
 }
 
 interface RowQuery {
@@ -41,7 +44,7 @@ export async function listRows<Found extends Row>(client: Client, query: RowQuer
 }
 
 function sortValueOf({ attributes }: Row, orderBy: OrderBy): number {
-  return orderBy === '-amount' ? attributes.amount! : attributes.caseSince!
+  return attributes[orderBy.replace('-', '') as SortKey]!
 }
 
 /**

@@ -1,6 +1,11 @@
 /** The table of an order's payments, refunds and chargebacks. */
 import { html } from 'hono/html'
-import { type AfterSale, failedCancellationAmount, isLost } from '../../actors/after-sale/context.js'
+import {
+  type AfterSale,
+  failedCancellationAmount,
+  isLost,
+  type Refund,
+} from '../../actors/after-sale/context.js'
 import { type Payment, roundToCents, sumAmounts } from '../../actors/common/money.js'
 import { paymentAt } from '../../actors/order/money.js'
 import { amountText, type Html, table } from './layout.js'
@@ -78,11 +83,22 @@ function cancellationRows({ order, afterSale }: OrderFile): Row[] {
   ].flatMap(part => (part.amount > 0 ? { what: 'Refund by the cancellation', ...part, reason } : []))
 }
 
-function refundRows({ refunds, failures = [] }: AfterSale): Row[] {
-  const known = refunds.map(({ id, isExternal, status, problem, paid, ...refund }) => ({
+function describeRefundStatus(
+  { status, problem, paid, currency }: Refund,
+  orderCurrency: string | undefined,
+): string {
+  const paidText = amountText(paid, currency ?? orderCurrency)
+  // The stored problem of a refund that the gateway has paid in part names the amount without its currency.
+  if (problem === `the gateway has paid only ${paid}`)
+    return `${status}: the gateway has paid only ${paidText}`
+  return `${status}${problem ? `: ${problem}` : ''}${paid ? ` (${paidText} of it was paid)` : ''}`
+}
+
+function refundRows({ refunds, failures = [], sale }: AfterSale): Row[] {
+  const known = refunds.map(refund => ({
     ...refund,
-    what: isExternal ? `Refund ${id}, made at the gateway` : `Refund ${id}`,
-    status: `${status}${problem ? `: ${problem}` : ''}${paid ? ` (${amountText(paid)} of it was paid)` : ''}`,
+    what: refund.isExternal ? `Refund ${refund.id}, made at the gateway` : `Refund ${refund.id}`,
+    status: describeRefundStatus(refund, sale?.purchase?.currency),
   }))
   // A failure that matches none of these refunds, such as that of the cancellation's refund, gets a row of its own.
   const others = failures.filter(({ refundId }) => !refunds.some(({ id }) => id === refundId))

@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isSoak } from '#test/support/effort.js'
-import { chargeback } from '../actors/shop-fixture.js'
+import { delivered, handedOver } from '../actors/order-life.js'
+import { bought, chargeback, refund } from '../actors/shop-fixture.js'
 import { openMarkedShop, shareVirtualClock } from './marked-shop.js'
 
 type Shop = Awaited<ReturnType<typeof openMarkedShop>>
@@ -78,4 +79,16 @@ test('the list reaches every case', async t => {
     assert.equal(status, 400)
     assert.match(text, /The link to this page is damaged/)
   })
+})
+
+test('each kind has all its cases, by the time of those cases', async t => {
+  const shop = await openMarkedShop(t)
+  for (const id of ['first', 'second']) await shop.send(id, ...bought(id), handedOver, delivered)
+  await shop.send('second', refund('r', 500))
+  await shop.send('first', chargeback)
+  await shop.send('second', chargeback, { ...chargeback, id: 'other' })
+  assert.match((await shop.open('')).text, /Chargeback \(3\).*Refund not paid \(1\)/)
+  assert.deepEqual(await readAllPages(shop, '?kind=chargeback'), ['first', 'second', 'second'])
+  assert.deepEqual(await readAllPages(shop, '?kind=chargeback&sort=newest'), ['second', 'second', 'first'])
+  assert.deepEqual(await readAllPages(shop, '?kind=unpaidRefund'), ['second'])
 })
