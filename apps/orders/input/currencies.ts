@@ -50,6 +50,13 @@ export function scaleOf(currency: string | undefined): number | undefined {
   return scale === 1 ? undefined : scale
 }
 
+/** Converts an amount by the scales of two currencies. If either currency is not named, the amount stays as it is. */
+export function convertAmount(amount: number, from: string | undefined, to: string | undefined): number {
+  if (from === undefined || to === undefined || scaleOf(from) === scaleOf(to)) return amount
+  // The rounding removes the errors of binary fractions.
+  return Number(((amount * (scaleOf(to) ?? 1)) / (scaleOf(from) ?? 1)).toPrecision(12))
+}
+
 /**
  * Returns a function like `scaleOf` that also warns once of each currency that the table lacks.
  * @param advice what the reader of the warning can do

@@ -1,6 +1,7 @@
 /** Reads past orders from a file, and computes their features as the service would have: in the order of time. */
 
 import { dayMs } from '../actors/common/time.js'
+import { unitOf } from '../actors/fraud/risk-features.js'
 import { afterPurchase, afterReport, emptyProfile, type RiskProfile } from '../actors/fraud/risk-profile.js'
 import {
   afterUse,
@@ -52,7 +53,9 @@ export async function* ordersOfFile(
     }
     const { features } = purchase.intake?.isGuest
       ? afterPurchase(emptyProfile, purchase)
-      : change(customers, purchase.customer, emptyProfile, profile => afterPurchase(profile, purchase))
+      : change(customers, purchase.customer, emptyProfile, profile =>
+          afterPurchase(profile, { ...purchase, unit: unitOf(purchase) }),
+        )
     const answers = profileKeysOf(purchase).map(key =>
       signalFeatures(change(profiles, key, emptySignal, profile => afterUse(profile, useBy(purchase)))),
     )

@@ -1,6 +1,8 @@
 /** What the shop's settings REVIEW_FROM_AMOUNT and REVIEW_IF would have made of a model's decision on a past order. */
 import type { Condition } from '../actors/common/purchase.js'
 import { conditionHolds } from '../actors/fraud/conditions.js'
+import { convertAmount } from '../input/currencies.js'
+import { convertCondition } from '../service/intake/currency.js'
 import type { Example, Score } from './examples.js'
 import type { Training } from './training.js'
 
@@ -27,10 +29,14 @@ export function applySettings(source: Source, example: Example, modelDecision: S
   // The service rejects an underpaid order by a fixed rule, whatever the model and the settings say.
   if (example.recorded?.rule === 'underpaid') return { decision: 'reject', isLarge: false, matches: [] }
 
-  const isLarge = example.amount >= (source.options.reviewFromAmount ?? Number.POSITIVE_INFINITY)
+  const { currencies, reviewFromAmount = Number.POSITIVE_INFINITY, reviewIf } = source.options
+  const isLarge = example.amount >= convertAmount(reviewFromAmount, currencies?.[0], example.currency)
+  const limitCurrency = reviewIf ? currencies?.[0] : source.examples.recordedCurrency
   const conditions = conditionsOf(source)
   const inputs = conditions.length > 0 ? source.examples.inputsOf(example) : {}
-  const matches = conditions.filter(condition => conditionHolds(condition, inputs))
+  const matches = conditions.filter(condition =>
+    conditionHolds(convertCondition(condition, limitCurrency, example.currency), inputs),
+  )
   // A large order goes to a person even if the model rejects it. A matching condition does not overrule a rejection.
   const needsPerson = isLarge || (matches.length > 0 && modelDecision !== 'reject')
   return { decision: needsPerson ? 'review' : modelDecision, isLarge, matches }

@@ -88,7 +88,7 @@ test('orders in every state, an open review and undelivered webhooks move to a c
   await using providers = new Providers()
   const dotEnv = {
     ...(await providers.listenWithShop()),
-    ...{ LLM_URL: '', LLM_MODEL: '', REVIEW_FROM_AMOUNT: '100' },
+    ...{ LLM_URL: '', LLM_MODEL: '', CURRENCY: 'EUR', REVIEW_FROM_AMOUNT: '100' },
     ...{ SHOP_TOKEN: 'shop', STAFF_TOKEN: 'staff', NATS_TOKEN: '12e4ab' },
   }
   const webhooksOf = (id: string) =>

@@ -73,7 +73,7 @@ test('a bot is stopped after a few orders, and the training counts what the serv
   // For the shadow run, the command finds the conditions in the orders.
   for (const [flags, env] of [
     ['data', {}],
-    ['orders.csv --signals card,email,ip --inputs risk,risklevel', { REVIEW_IF }],
+    ['orders.csv --signals card,email,ip --inputs risk,risklevel', { REVIEW_IF, CURRENCY: 'EUR' }],
   ] as const) {
     const output = train(flags, env)
     for (const label of [...REVIEW_IF.split(','), 'any condition']) {
@@ -100,6 +100,7 @@ test("the training does not take the decision of a rule for the model's", async 
   t.after(remove)
   await using service = await new OrderService({
     ...{ SHADOW: 'on', GATEWAY: 'off', MAIL: 'off', CARRIER: 'off', PERDURE_PATH: join(path, 'data') },
+    CURRENCY: 'EUR',
     REVIEW_FROM_AMOUNT: '100',
   }).start()
   const purchases = { large: {}, underpaid: { items: [{ sku: 'ring', price: 500 }] } }

@@ -28,13 +28,19 @@ export interface Intake extends TrialMode {
   /** A person must decide if the customer has an unreversed chargeback for fraud. */
   readonly reviewsAfterFraud?: boolean
   /**
-   * A person must decide if one of these conditions holds. They are the setting REVIEW_IF at the time of the purchase.
+   * A person must decide if one of these conditions holds. They are the setting REVIEW_IF at the time of the purchase,
+   * with limits on amounts in the purchase's currency.
    */
   readonly reviewIf?: readonly Condition[]
   /** The time for a review, if the shop has set one. */
   readonly reviewMs?: number
   /** For the bundled fraud model: how many units of the currency are worth about a euro. */
   readonly amountScale?: number
+  /**
+   * The scale of the currency without AMOUNT_SCALE, by which the customer's profile converts their purchases in other
+   * currencies. It is recorded only if the shop takes several.
+   */
+  readonly currencyScale?: number
   /** With Stripe: the metadata key that names the order in its PaymentIntents. 1.2 recorded none. */
   readonly stripeMark?: string
   /** A coupon for the whole order was spread over several shipments, so their values are estimates. */

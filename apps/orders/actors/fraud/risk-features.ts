@@ -6,6 +6,7 @@
  * Memory is bounded: at most `purchasesMax` purchases are kept, none older than the longest window plus the permitted
  * delay. Within these limits, the windows are exact for any order of arrival.
  */
+import type { Purchase } from '../common/purchase.js'
 
 const hourMs = 3600_000
 const dayMs = 24 * hourMs
@@ -20,10 +21,34 @@ export const latenessMsMax = 30 * dayMs
  */
 export const purchasesMax = 128
 
-/** The time and amount of a purchase. */
-export type KeptPurchase = readonly [at: number, amount: number]
+/** A currency, and how many of its units are worth about a euro. */
+export type Unit = readonly [currency: string, scale: number]
 
-/** A customer's features at a purchase. Counts and amounts include only the purchases that arrived before it. */
+/** The time and amount of a purchase. It has a unit only in a shop that takes several currencies. */
+export type KeptPurchase = readonly [at: number, amount: number, unit?: Unit]
+
+export function unitOf({ currency, intake }: Pick<Purchase, 'currency' | 'intake'>): Unit | undefined {
+  return currency === undefined || intake?.currencyScale === undefined
+    ? undefined
+    : [currency, intake.currencyScale]
+}
+
+/** Returns the purchases with their amounts in this unit. A purchase without a unit counts as having it already. */
+export function convertPurchases(
+  kept: readonly KeptPurchase[],
+  unit: Unit | undefined,
+): readonly KeptPurchase[] {
+  if (unit === undefined) return kept
+  return kept.map(([at, amount, own = unit]) => [
+    at,
+    own[0] === unit[0] ? amount : (amount * unit[1]) / own[1],
+  ])
+}
+
+/**
+ * A customer's features at a purchase, in its currency. Counts and amounts include only the purchases that arrived
+ * before it.
+ */
 export interface RiskFeatures {
   readonly ordersHour: number
   readonly ordersDay: number

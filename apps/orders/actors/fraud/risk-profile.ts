@@ -9,11 +9,13 @@ import { createStore } from '@xstate/store'
 import { addCounts, counted, type FadingCount, noCount, rounded } from './fading-count.js'
 import { addMark, createMark, type Marked, type MarkRequest, type ProfileAnswers } from './marks.js'
 import {
+  convertPurchases,
   featuresAt,
   filePurchase,
   type KeptPurchase,
   purchasesMax,
   type RiskFeatures,
+  type Unit,
 } from './risk-features.js'
 
 /** The actor type and the selector that orders use. */
@@ -60,12 +62,13 @@ export function mayBeErased({ imported, firstAt }: RiskProfile, { knownAt }: Cus
   return imported === undefined && knownAt !== undefined && (firstAt === undefined || firstAt > knownAt)
 }
 
-/** Adds a purchase. `amount` is in the shop's currency, `at` in milliseconds since 1970. */
+/** Adds a purchase. `amount` is in `unit`, or else in the shop's only currency. `at` is in milliseconds since 1970. */
 export interface RiskProfileEvent {
   readonly type: 'PURCHASE'
   readonly orderId: string
   readonly customer?: string
   readonly amount: number
+  readonly unit?: Unit
   readonly at: number
 }
 
@@ -80,14 +83,14 @@ export const emptyProfile: RiskProfile = { purchases: [], firstAt: undefined, fe
 
 export function afterPurchase(
   profile: RiskProfile,
-  { at, amount, customer }: { at: number; amount: number; customer?: string },
+  { at, amount, unit, customer }: Pick<RiskProfileEvent, 'at' | 'amount' | 'unit' | 'customer'>,
 ): RiskProfile {
   const { purchases, firstAt = at, chargebacks } = mergeImported(profile)
-  const features = featuresAt(purchases, at, firstAt)
+  const features = featuresAt(convertPurchases(purchases, unit), at, firstAt)
   return {
     ...profile,
     ...(customer !== undefined && { customer }),
-    purchases: filePurchase(profile.purchases, [at, amount]),
+    purchases: filePurchase(profile.purchases, unit ? [at, amount, unit] : [at, amount]),
     firstAt: Math.min(profile.firstAt ?? at, at),
     // Counting 0 events only fades the chargebacks to the time of this purchase.
     features: chargebacks

@@ -51,10 +51,10 @@ export const money = numeric(amount.min(0, 'expected an amount without a minus s
 export const signedMoney = numeric(amount.min(-1e9)).transform(roundToCents)
 
 /** The setting CURRENCY, which the training reads too. */
-export const currencyCode = z
+export const currencyCodes = z
   .string()
-  .regex(/^[a-z]{3}$/i, 'expected a code such as EUR')
-  .toUpperCase()
+  .regex(/^[a-z]{3}(\s*,\s*[a-z]{3})*$/i, 'expected a code such as EUR, or a list such as EUR,USD')
+  .transform(list => [...new Set(list.toUpperCase().split(/\s*,\s*/))])
 
 /** The setting AMOUNT_SCALE, which the training reads too. */
 export const amountScale = numeric(

@@ -3,6 +3,7 @@
 import { issuesOf } from '../common/issues.js'
 import { BadMessage } from './bad-message.js'
 import { type ClaimMessage, readClaim } from './claim.js'
+import { readThreeDecimals } from './currency.js'
 import { fieldsOf } from './decode.js'
 import type { IntakeOptions } from './options.js'
 import { type OrderMessage, readPurchase } from './purchase.js'
@@ -18,7 +19,7 @@ export function readMessage(
   receivedAt: number,
   options: IntakeOptions = {},
 ): OrderMessage | ClaimMessage {
-  const { data, error } = Message.safeParse(fieldsOf(bytes))
+  const { data, error } = Message.safeParse(readThreeDecimals(fieldsOf(bytes), options.currencies))
   if (error) throw new BadMessage(issuesOf(error))
   if (data.type === 'OrderCreated' || data.type === 'PURCHASED')
     return readPurchase(data, receivedAt, options)

@@ -34,7 +34,11 @@ export type ImportOutcome = 'written' | 'unchanged' | 'withheld'
 
 const number = z.number()
 const key = z.string().refine(isKey, 'expected the key of a profile')
-/** The `[time, amount]` of a customer's purchases, or the `[tag, time]` of a signal's latest customers. */
+/** The `[time, amount]` of a customer's purchases. In a shop with several currencies, each also has its unit. */
+const Purchases = z.array(
+  z.tuple([number, number, z.tuple([z.string().max(200), number.positive()]).optional()]),
+)
+/** The `[tag, time]` of a signal's latest customers. */
 const Pairs = z.array(z.tuple([number, number]))
 /** A count that fades over an hour, a day, a week and a month, as it stood at the time `at`. */
 const Count = z.object({ at: number, hour: number, day: number, week: number, month: number })
@@ -47,7 +51,7 @@ const Customers = z.array(
   z.object({
     customer: key,
     imported: z.object({
-      purchases: Pairs.max(purchasesMax),
+      purchases: Purchases.max(purchasesMax),
       firstAt: number.optional(),
       chargebacks: Count.optional(),
       frauds: z.int().min(0).optional(),

@@ -14,7 +14,7 @@ const callWords: Readonly<Record<string, string>> = {
   refund: 'The refund of the cancellation',
   refundParts: 'A refund',
   releaseAll: 'The release of the payment',
-  book: 'The booking with the carrier',
+  bookAll: 'The booking with the carrier',
   cancelBooking: 'The cancellation of the booking',
   notify: 'The mail to the customer',
   askReviewer: 'The mail to the reviewers',

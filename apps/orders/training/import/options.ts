@@ -15,7 +15,7 @@ It creates no order, and is safe to repeat. It needs the service's STAFF_TOKEN a
                    This also brings back the erased customers that the file still has
 
 As for npm run train: --signals, --columns, --fraud-label, --encoding, --decimal-mark, --label-delay and --as-of,
-and the settings CURRENCY and IGNORED_VALUES. --inputs has no effect.`
+and the settings CURRENCY, AMOUNT_SCALE and IGNORED_VALUES. --inputs has no effect.`
 
 const ImportFlags = Flags.pick({
   signals: true,

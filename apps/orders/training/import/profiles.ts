@@ -1,5 +1,5 @@
 /** Computes the imported part of each profile, with the functions that the service uses for its own orders. */
-import { filePurchase } from '../../actors/fraud/risk-features.js'
+import { filePurchase, unitOf } from '../../actors/fraud/risk-features.js'
 import { afterReport, type CustomerImport, noHistory } from '../../actors/fraud/risk-profile.js'
 import {
   afterUse,
@@ -48,6 +48,7 @@ export function computeProfiles(
       reportedAt === undefined ? profile : afterReport(profile, { at: reportedAt, count: 1 })
     for (const key of keys) signals.set(key, addChargeback(afterUse(signals.get(key)!, useBy(purchase))))
     if (intake?.isGuest) continue
+    const unit = unitOf(order.event)
     const { imported, knownAt } = customers.get(customer)!
     customers.set(customer, {
       customer,
@@ -55,7 +56,7 @@ export function computeProfiles(
         // The orders come oldest first, so a `firstAt` in `imported` is earlier, and replaces this one.
         firstAt: at,
         ...imported,
-        purchases: filePurchase(imported.purchases, [at, amount]),
+        purchases: filePurchase(imported.purchases, unit ? [at, amount, unit] : [at, amount]),
         ...(reportedAt !== undefined && { frauds: (imported.frauds ?? 0) + 1 }),
       }),
       knownAt: knownAt ?? (isKnown(at) ? at : undefined),

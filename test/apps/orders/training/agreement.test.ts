@@ -177,3 +177,13 @@ for (const seed of seeds)
     assert.ok(countStopped(decisions) > orderCount / 10 && countStopped(decisions) < orderCount / 3)
     assert.deepEqual(askTraining(orders, env), decisions)
   })
+
+test('train converts limits and profiles as the service does, if customers change their currency', async t => {
+  const inEuros = convert(generateShop(1), ['EUR'])
+  const inYen = convert(generateShop(1), ['JPY'])
+  const orders = inEuros.map((order, n) => (n % 2 === 0 ? order : inYen[n]!))
+  const env = { CURRENCY: 'EUR,JPY', REVIEW_FROM_AMOUNT: '900', REVIEW_IF: 'amountDay>=300' }
+  const decisions = await askService(t, orders, env)
+  assert.deepEqual(askTraining(orders, env), decisions)
+  assert.ok(countDifferences(decisions, askTraining(inEuros, env)) <= orderCount / 50)
+})

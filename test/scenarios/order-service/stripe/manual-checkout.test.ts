@@ -75,7 +75,7 @@ function createService(env: NodeJS.ProcessEnv, shopPort: number): OrderService {
     ...pageSettings,
     SIGNAL_KEY: pageSettings.SIGNAL_KEY?.replace('...', 'a secret of the test'),
     ...env,
-    CURRENCY: '',
+    CURRENCY: 'EUR,JPY,KWD,ISK',
     SHOP_TOKEN: 'shop',
     STAFF_TOKEN: 'staff',
     REVIEW_FROM_AMOUNT: '500',

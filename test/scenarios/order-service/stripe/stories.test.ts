@@ -455,7 +455,7 @@ describe('nothing changes', together, () => {
     for (const fields of [
       { reference: client_secret },
       { reference: 'cs_test_1' },
-      { currency: '' },
+      { currency: 'USD' },
       { currency: 'JPY', amount: 1.5 },
       { type: 'PURCHASED', items: [], payments: [half, half] },
     ])

@@ -3,6 +3,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { featuresAt } from '#apps/orders/actors/fraud/risk-features.js'
 import { purchaseOf } from '#apps/orders/actors/order/facts.js'
+import { riskProfile } from '#apps/orders/service/definitions.js'
+import { checkLimitsHaveCurrency } from '#apps/orders/service/intake-options.js'
+import { readSettings } from '#apps/orders/service/settings.js'
 import { Examples } from '#apps/orders/training/examples.js'
 import { openMarkedShop } from '../marked-shop.js'
 import { readPurchase } from '../read-purchase.js'
@@ -11,9 +14,10 @@ const intakeOf = (currency: string | undefined, env = {}) =>
   readPurchase({ amount: 500, currency }, env).intake!
 
 test("a purchase records its currency's scale, outside its digest", () => {
-  assert.deepEqual(intakeOf('jpy'), { ...intakeOf(undefined), amountScale: 160 })
+  assert.deepEqual(intakeOf('jpy'), { ...intakeOf(undefined), amountScale: 160, currencyScale: 160 })
   assert.equal(intakeOf(undefined, { CURRENCY: 'IDR' }).amountScale, 20_000)
-  for (const currency of ['EUR', 'USD', 'GBP']) assert.deepEqual(intakeOf(currency), intakeOf(undefined))
+  for (const currency of ['EUR', 'USD', 'GBP'])
+    assert.deepEqual(intakeOf(currency, { CURRENCY: currency }), intakeOf(undefined))
 })
 
 test('AMOUNT_SCALE decides alone', () => {
@@ -66,4 +70,59 @@ test('the training scales a stored order that has recorded no scale, and keeps i
   const [euros, yen] = examples.list
   assert.deepEqual(yen!.bundled, euros!.bundled)
   assert.equal(examples.inputsOf(yen!).amount, 144_000)
+})
+
+test('the first of several currencies is the default, and any other than those is refused', () => {
+  const env = { CURRENCY: 'jpy, EUR' }
+  assert.equal(readPurchase({ amount: 5 }, env).currency, 'JPY')
+  assert.equal(readPurchase({ amount: 5, currency: 'eur' }, env).currency, 'EUR')
+  assert.throws(() => intakeOf('USD', env), /currency: expected JPY or EUR, found "USD"/)
+  assert.throws(() => readSettings({ CURRENCY: 'EUR JPY' }), /CURRENCY: expected a code/)
+  assert.equal(intakeOf('EUR', { ...env, AMOUNT_SCALE: '320' }).amountScale, 2)
+})
+
+test('limits on amounts are in the first currency', async t => {
+  for (const limit of [{ REVIEW_FROM_AMOUNT: '100' }, { REVIEW_IF: 'amount>=100' }]) {
+    const shop = await openMarkedShop(t, { CURRENCY: 'EUR,JPY,KWD', ...limit })
+    const decisions: string[] = []
+    for (const [amount, currency] of [
+      [99, 'EUR'],
+      [100, 'EUR'],
+      [15_999, 'JPY'],
+      [16_000, 'JPY'],
+      [39, 'KWD'],
+      [40, 'KWD'],
+    ])
+      decisions.push((await shop.buy(`${amount}`, { amount, currency })).decision)
+    assert.deepEqual(decisions, ['accept', 'review', 'accept', 'review', 'accept', 'review'])
+    assert.throws(() => checkLimitsHaveCurrency(readSettings(limit)), /also set CURRENCY/)
+  }
+  checkLimitsHaveCurrency(readSettings({ REVIEW_IF: 'ordersDay>=3' }))
+})
+
+test("a profile's features are in the currency of the present purchase", async t => {
+  for (const env of [{}, { CURRENCY: 'EUR,JPY' }]) {
+    const shop = await openMarkedShop(t, env)
+    const spent: unknown[] = []
+    for (const [amount, currency] of [
+      [7_200, 'JPY'],
+      [10, 'EUR'],
+      [160, 'JPY'],
+    ]) {
+      await shop.buy(`${amount}`, { customer: 'ann', amount, currency })
+      spent.push((await shop.runtime.actor(riskProfile, 'ann').getSnapshot())!.context.features!.amountDay)
+    }
+    assert.deepEqual(spent, [0, 45, 8_800])
+  }
+})
+
+test('an amount with three decimals is read only in a currency that has them', () => {
+  const items = [{ sku: 'tea', unit_price: '12.250', freight: '0.250' }]
+  const inDinars = purchaseOf(readPurchase({ amount: '12.500', items }, { CURRENCY: 'KWD,EUR' }))
+  assert.deepEqual([inDinars.amount, inDinars.listed], [12.5, 12.5])
+  assert.throws(
+    () => readPurchase({ amount: '12.500', currency: 'EUR' }, { CURRENCY: 'KWD,EUR' }),
+    /thousands/,
+  )
+  assert.throws(() => readPurchase({ amount: '12.505', currency: 'KWD' }), /at most two decimals/)
 })

@@ -116,7 +116,7 @@ test('each guest is a customer of its own', () => {
 })
 
 test('a purchase keeps its currency, and a shop with one currency refuses others', () => {
-  const euros = { currency: 'EUR' }
+  const euros = { currencies: ['EUR'] }
   assert.equal(purchaseIn({ ...clean, currency: 'jpy' }).currency, 'JPY')
   assert.equal('currency' in purchaseIn(clean), false)
   for (const currency of ['eur', undefined])
