@@ -27,6 +27,8 @@ export interface DemoOptions {
   readonly seed: number
   /** A file of records instead of generated orders. */
   readonly input?: string
+  /** The encoding of `input`. The default is UTF-8. */
+  readonly encoding?: string
   readonly kills: number
   /** Whether to measure the speed without kills first. */
   readonly speedFirst?: boolean
@@ -95,7 +97,8 @@ export async function runDemo(options: DemoOptions, progress: DemoProgress): Pro
 
 async function runWithSpeed(options: DemoOptions, progress: DemoProgress): Promise<DemoResult> {
   const { input, orders, seed, kills } = options
-  const first = input === undefined ? new GeneratedSource(orders, seed) : new FileSource(input)
+  const first =
+    input === undefined ? new GeneratedSource(orders, seed) : new FileSource(input, options.encoding)
   if (options.speedFirst !== true) return await runOrders(first, options, progress, first.title)
   progress.begin(`${first.title}, first for some seconds without a kill`)
   const sample = input === undefined ? new GeneratedSource(Math.min(orders, speedOrdersMax), seed) : first

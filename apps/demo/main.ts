@@ -18,6 +18,7 @@ interface ProgramOptions {
   readonly orders: number
   readonly seed: number
   readonly input?: string
+  readonly encoding?: string
   readonly kills: number
   readonly latency?: boolean
   /** Number of cluster members to run on. */
@@ -68,6 +69,7 @@ async function demo(given: ProgramOptions): Promise<boolean> {
     const shown = await run(given, {
       ...{ orders, seed, kills, faults, directory: directory.path, signal: interruption.signal },
       input,
+      encoding: given.encoding,
       speedFirst: kills > 0 && !endsWithSummary(given),
       latency: given.latency,
     })

@@ -23,6 +23,7 @@ interface Flags {
   readonly orders?: number
   readonly seed: number
   readonly input?: string
+  readonly encoding?: string
   readonly kill?: number
   readonly latency?: boolean
   readonly cluster?: number
@@ -50,6 +51,7 @@ export function demoCommand(): Command {
       '--input <file>',
       'orders from a file instead (JSON Lines, a JSON array, CSV or TSV, also gzipped); - is standard input',
     )
+    .option('--encoding <name>', 'the encoding of that file, such as windows-1252 (UTF-8)')
     .option('--kill <n>', 'how many times to kill -9 the runtime process (0; on a cluster 1)', parseInteger)
     .addOption(
       new Option('--latency', 'also measure the time from purchase to fraud verdict').conflicts('cluster'),

@@ -41,6 +41,8 @@ for (const [why, content, flags, env, expected] of [
   ['the currency is the rupiah', withAmounts(['Rp 540.000'], 'IDR'), [], {}, [540_000]],
   ['the rupiah is written with a dot', withAmounts(['Rp. 540.000', 'Rp.500'], 'IDR'), [], {}, [540_000, 500]],
   ['the yen is in full-width digits', withAmounts(['４，９８０'], 'JPY'), [], {}, [4_980]],
+  ['they are rupees in lakhs', withAmounts(['₹1,28,000', '₹4,500'], 'INR'), [], {}, [128_000, 4_500]],
+  ['they end in the word for won', withAmounts(['45,000원'], 'KRW'), [], {}, [45_000]],
   ['CURRENCY is the won', withAmounts(['₩45,000']), [], { CURRENCY: 'krw' }, [45_000]],
   ['an amount has two separators', withAmounts(['4.980', '1.280.000']), [], {}, [4_980, 1_280_000]],
   ['an amount has four digits before its mark', withAmounts(['4.980', '1280.500']), [], {}, [4.98, 1_280.5]],
@@ -138,7 +140,7 @@ test('an amount and a currency may be in full-width characters', async t => {
   assert.deepEqual([amounts, orders[0]!.event.currency], [[4_980], 'JPY'])
 })
 
-test('a file in Shift_JIS is read with an option, and gets a warning without it', async t => {
+test('a file in Shift_JIS is read with an option, and is refused without it', async t => {
   const konbini = Buffer.from('835283938372836a', 'hex')
   const content = Buffer.concat([
     Buffer.from('id,customer,time,fraud,amount,pay\n1,ann,2026-05-01,0,10,'),
@@ -146,7 +148,7 @@ test('a file in Shift_JIS is read with an option, and gets a warning without it'
   ])
   const { orders, said } = await read(t, content, ['--inputs', 'pay', '--encoding', 'Shift_JIS'])
   assert.deepEqual([orders[0]!.event.intake?.riskInputs, said], [{ pay: 'コンビニ' }, ''])
-  assert.match((await read(t, content)).said, /likely cause is another encoding.*--encoding shift_jis/)
+  await assert.rejects(read(t, content), /name its encoding, as in --encoding/)
   await assert.rejects(
     read(t, content.subarray(0, -1), ['--encoding', 'sjis']),
     /expected text in the encoding sjis/,
