@@ -103,11 +103,12 @@ function timeoutMark({ id, types }: MissingTimeout): WorkMark {
 
 /**
  * Whether a workflow's missing timeout counts as added under 2.0. No outline shows its timeouts. So if an earlier
- * release has run the version, the first code that runs under 2.0 only marks the runs that lack a timeout, and any
+ * release has run the version, the first code that runs at format 13 only marks the runs that lack a timeout, and any
  * later code begins the timeouts that have no mark.
  */
 function isEditedUnder2({ type, version, sources }: Behavior, bindings: Bindings): boolean {
-  const { builds = [] } = bindings.stateOf(type, version) ?? {}
+  const { builds = [], isBeforeAddedWork } = bindings.stateOf(type, version) ?? {}
+  if (isBeforeAddedWork) return false
   const lastOld = lastBuildBefore2(builds)
   return lastOld === -1 || builds[lastOld + 1]?.sources !== sources
 }

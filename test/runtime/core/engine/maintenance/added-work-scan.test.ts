@@ -195,8 +195,29 @@ for (const { kind, without, withTimer, rewritten } of KINDS) {
   test(`${kind} that is added after the upgrade reaches an actor of 1.7`, async t => {
     const site = await editedUnder17(t, without())
     await site.deploy(without())
+    // The first commit gives the journal format 13.
+    await site.send('new')
     await site.deploy(rewritten())
     await assertExpiresInAnHour(site)
+  })
+}
+
+for (const nextCode of ['the same code', 'other code']) {
+  test(`a timeout that was added under 1.7 is listed after several deploys under a hold, and then ${nextCode}`, async t => {
+    const site = await editedUnder17(t, approval(), approval(HOUR))
+    site.format = 12
+    await site.deploy(approval(HOUR))
+    if (nextCode === 'the same code') {
+      await site.deploy(rewrittenApproval())
+      // The format rises while the shard runs, and the process stops before it has searched the runs.
+      site.format = 13
+      await site.send('new')
+    }
+    site.format = 13
+    await site.deploy(rewrittenApproval())
+    await site.runtime.advance('1d')
+    assert.equal(await hasExpired(site), false)
+    assert.match(await unbegun(site), /^approval\/old: .* has not begun/)
   })
 }
 
