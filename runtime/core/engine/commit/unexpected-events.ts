@@ -16,13 +16,13 @@
 
 import { toErrorValue } from '#actors/codec/codec.js'
 import { PerdureError } from '#actors/errors/errors.js'
-import { childAddress } from '#actors/model/address.js'
+import { childAddress, childIdOf, parentOf } from '#actors/model/address.js'
 import { type Command, isOfOtherTree } from '#actors/model/command.js'
 import { FORMAT_OF } from '#actors/model/formats.js'
 import type { ActorRecord, Task } from '#actors/model/record.js'
 import type { Delivery } from '#actors/ports/inbox.js'
 import { itemIn, itemsOf } from '#actors/util/shared-list.js'
-import { guardsFor, isStatechart, knowsEvent, namesEvent } from '#machines/index.js'
+import { type BusyMachine, guardsFor, isStatechart, knowsEvent, namesEvent } from '#machines/index.js'
 import { type ActorInstance, isDelayedEvent, snapshotOf } from '../step/actor-instance.js'
 import { deferrableEventOf, earlyFor } from '../step/busy-machine.js'
 import { clientLearnsOfRefusal } from '../step/command-origin.js'
@@ -52,11 +52,13 @@ export interface EventArrival {
 /**
  * Returns the result to record in place of `result`. It may add a dead letter to the commit.
  * @param actor before the step
+ * @param sent the command before its schema has parsed it, since the retry of a dead letter runs that schema
  */
 export function orUnexpected(
   open: OpenCommit,
   actor: ActorInstance,
   result: StepResult,
+  sent: Command,
   arrival: EventArrival,
 ): StepResult {
   if (result.kind !== 'applied' || result.entry.outcome !== 'unhandled' || result.isLost) return result
@@ -68,7 +70,11 @@ export function orUnexpected(
   const early = earlyFor(type, actor)
   // Until 2.1: beside a member of 1.7, an early event is not deferred, and a client gets `handled: false`.
   const treatsAsEarly = early !== undefined && open.format >= FORMAT_OF.earlyEvents
-  if (treatsAsEarly && !early.mayBeStale() && isLate(open, actor.record, early.running, command, arrival)) {
+  if (
+    treatsAsEarly &&
+    isMeantForLater(early, command) &&
+    isLate(open, actor.record, early.running, command, arrival)
+  ) {
     // What the machine forwards later keeps this time.
     const timed = command.kind === 'timer' ? command : { ...command, at: arrival.sentAt ?? result.entry.at }
     const deferred = deferIfRoom(actor, timed, type, open.stepDeps())
@@ -85,7 +91,7 @@ export function orUnexpected(
   if (clientWaits) return { kind: 'refused', error, isEarly: true }
   // A dead letter that is retried too soon stays as it is.
   if (command.redriven !== undefined) return { kind: 'refused', error }
-  addUnexpectedLetter(open, asSent(actor.record, command), error)
+  addUnexpectedLetter(open, asLetter(actor.record, sent), error)
   return counted
 }
 
@@ -95,6 +101,16 @@ function isExpected(open: OpenCommit, actor: ActorInstance, command: Command): b
   if (record.status !== 'active' || !isStatechart(binding.logic) || expectsIgnored(open, actor)) return true
   if (command.kind !== 'timer') return command.sender === command.target
   return !record.timers.some(timer => timer.number === command.timer && isDelayedEvent(timer))
+}
+
+/**
+ * Whether the early event can only be meant for a later state. That is not so if it comes from the invoked child that
+ * the machine is waiting for: without any trouble, the machine would have got that event in the same state.
+ */
+function isMeantForLater(early: BusyMachine, { sender, target }: Command): boolean {
+  const isOfChild = sender !== undefined && parentOf(sender) === target
+  if (isOfChild && early.mustFirstStop(childIdOf(sender))) return false
+  return !early.mayBeStale()
 }
 
 /** Whether the event has waited while the machine began its work, or that work is held up. */
@@ -172,7 +188,7 @@ function unexpectedError(actor: ActorInstance, type: string, isEarly: boolean): 
 }
 
 /** A timer is gone after its step, so its event is kept as a message from outside. */
-function asSent(record: ActorRecord, command: Command): Command {
+function asLetter(record: ActorRecord, command: Command): Command {
   if (command.kind !== 'timer') return command
   const { sender: _, ...message } = heldForm(record, command)
   return message

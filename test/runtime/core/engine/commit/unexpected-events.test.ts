@@ -1,9 +1,11 @@
 /** Events that a machine without options does not take in its present state. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { assign, forwardTo, sendParent, setup } from 'xstate'
+import { type AnyStateMachine, assign, createMachine, forwardTo, raise, sendParent, setup } from 'xstate'
+import { z } from 'zod'
 import type { Limits } from '#actors/limits/limits.js'
-import { activity, defineMachine } from '#runtime/index.js'
+import { openJournal } from '#journal/index.js'
+import { activity, asks, defineMachine, defineStore } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import {
   assertReplays,
@@ -40,10 +42,11 @@ async function charging(
           EXTRA: 'chargingExtra',
           CANCEL: 'closed',
           FREEZE: 'frozen',
+          TIDY: { actions: () => {} },
         },
       },
       chargingExtra: { invoke: { src: 'pay', onDone: 'open' } },
-      frozen: { on: { THAW: 'open', PING: {}, EXTRA: { guard: () => false } } },
+      frozen: { on: { THAW: 'open', PING: {}, TIDY: {}, EXTRA: { guard: () => false } } },
       closed: { type: 'final' },
     },
   })
@@ -117,6 +120,21 @@ test('an event from a backlog is deferred although no call is retried, and so is
   assert.deepEqual((await recover()).context.notes, [1, 2])
 })
 
+test('an event that a quarantine has held is deferred although no call is retried', async t => {
+  const { handle, publish, recover } = await charging(t, { isDown: false })
+  await handle.quarantine('a check')
+  await publish('NOTE', 1)
+  await handle.release()
+  assert.deepEqual((await recover()).context.notes, [1])
+})
+
+test("an event from the machine's own tree is no backlog, although its sender's step was earlier", async t => {
+  const { rt, recover } = await charging(t, { isDown: false })
+  const sent = { kind: 'message', commandId: 'sent', sender: 'booking/b/part', target: 'booking/b' } as const
+  rt.engine.shard.host.submit({ ...sent, at: rt.clock.now() - 1, event: { type: 'NOTE', n: 1 } })
+  assert.deepEqual((await recover()).context.notes, [])
+})
+
 test('an event that the state before the work takes is refused, even by a late machine', async t => {
   const { rt, world, handle, recover } = await charging(t)
   await recover()
@@ -130,6 +148,7 @@ test('a deferred event without an effect becomes a dead letter, unless an empty 
   const { rt, handle, recover, letters } = await charging(t, { options: { defer: ['CANCEL'] } })
   await handle.send({ type: 'NOTE', n: -1 })
   await handle.send({ type: 'FREEZE' })
+  assert.equal((await handle.send({ type: 'TIDY' })).held, true)
   await handle.send({ type: 'CANCEL' })
   await handle.cancel('too late')
   assert.equal((await recover()).value, 'frozen')
@@ -196,6 +215,18 @@ test('heartbeats get only their share of the letters, and the rest is counted in
   assert.deepEqual(letters(), notes(4))
 })
 
+test('a runtime that stops stores the count at once', async t => {
+  const { rt, handle, publish, recover } = await charging(t, { limits: { unexpectedLettersMax: 1 } })
+  await recover()
+  await handle.send({ type: 'FREEZE' })
+  for (const n of [1, 2, 3]) await publish('NOTE', n)
+  await rt.engine.stop()
+  const journal = openJournal({ path: rt.directory, readOnly: true })
+  const counts = journal.deadLetters(undefined, 10).map(({ error }) => Object(error.details).count)
+  journal.close()
+  assert.deepEqual(counts, [undefined, 2])
+})
+
 test('an erasure also removes an event that is only counted so far', async t => {
   const { rt, handle, publish, recover, letters } = await charging(t, { limits: { unexpectedLettersMax: 1 } })
   await recover()
@@ -217,6 +248,18 @@ test('a retried letter takes effect at the time of the retry', async t => {
   await rt.advance('1d')
   await rt.deadLetters.retry(deadLetters(rt)[0]!.id)
   assert.equal(rt.engine.shard.journal.read('booking/b')?.record.at, rt.clock.now())
+})
+
+test("the letter of an actor's event is parsed only once, at its retry", async t => {
+  const events = { NOTE: z.object({ n: z.number().transform(euros => euros * 100) }) }
+  const { rt, handle, recover } = await charging(t, { options: { events } })
+  await recover()
+  await handle.send({ type: 'FREEZE' })
+  const sent = { kind: 'message', commandId: 'sent', sender: 'other/o', target: 'booking/b' } as const
+  rt.engine.shard.host.submit({ ...sent, event: { type: 'NOTE', n: 1 } })
+  await handle.send({ type: 'THAW' })
+  await rt.deadLetters.retry(deadLetters(rt)[0]!.id)
+  assert.deepEqual((await recover()).context.notes, [100])
 })
 
 test("a parent is late if its child is, and a child's own events make no letters", async () => {
@@ -255,4 +298,114 @@ test("a parent is late if its child is, and a child's own events make no letters
   await rt.advance('1h')
   assert.deepEqual([(await handle.getSnapshot())?.value, deadLetters(rt)], ['shipped', []])
   assertReplays(rt)
+})
+
+const uploading = { invoke: { src: 'upload', onDone: 'sent' } }
+const waitsForReport = {
+  initial: 'uploading',
+  states: { uploading, sent: { on: { SLOW: 'warned' } }, warned: {} },
+}
+const reporting = { invoke: { src: 'reporter' } }
+
+for (const [child, config, value] of [
+  [
+    'that the machine waits for is ignored, as it is without trouble',
+    {
+      ...waitsForReport,
+      states: { ...waitsForReport.states, uploading: { invoke: [uploading.invoke, reporting.invoke] } },
+    },
+    'sent',
+  ],
+  [
+    'of a parent state is deferred',
+    { initial: 'job', states: { job: { ...reporting, ...waitsForReport } } },
+    { job: 'warned' },
+  ],
+  [
+    'of another region is deferred',
+    { type: 'parallel', states: { reporting, job: waitsForReport } },
+    { reporting: {}, job: 'warned' },
+  ],
+] as const)
+  test(`while a machine is late, the event of a child ${child}`, async () => {
+    let isDown = true
+    const upload = activity(async () => {
+      if (isDown) throw new Error('down')
+    })
+    const reporter = createMachine({ after: { 30000: { actions: sendParent({ type: 'SLOW' }) } } })
+    const machine: AnyStateMachine = createMachine({ id: 'job', ...config } as never, {
+      actors: { upload, reporter },
+    })
+    const job = defineMachine({ machine, version: '1' })
+    await using rt = await engineFixture([job])
+    await rt.actor(job, 'j').start(undefined)
+    await rt.advance('1m')
+    isDown = false
+    await rt.advance('1h')
+    assert.deepEqual([(await rt.actor(job, 'j').getSnapshot())?.value, deadLetters(rt)], [value, []])
+    assertReplays(rt)
+  })
+
+test("a second click is refused while only the call of its state's parent is retried", async () => {
+  const upload = activity(() => Promise.reject(new Error('down')))
+  const states = { first: { on: { APPROVE: 'approved' } }, approved: { on: { REOPEN: 'first' } } }
+  const machine = setup({ actors: { upload } }).createMachine({
+    id: 'job',
+    initial: 'uploading',
+    states: { uploading: { invoke: { src: 'upload' }, initial: 'first', states } },
+  })
+  const job = defineMachine({ machine, version: '1' })
+  await using rt = await engineFixture([job])
+  const handle = rt.actor(job, 'j')
+  await handle.start()
+  await handle.send({ type: 'APPROVE' })
+  await rt.advance('1m')
+  await assert.rejects(handle.send({ type: 'APPROVE' }), { code: 'NotHandled' })
+})
+
+/** A parcel that does the work, and then takes `SHIPPED`. */
+function parcelAfter(invoke: object, entry: object[] = []) {
+  const states = {
+    packing: { entry, invoke: { ...invoke, onDone: 'packed' } },
+    packed: { on: { SHIPPED: 'shipped' } },
+    shipped: {},
+  }
+  const machine: AnyStateMachine = createMachine({ id: 'parcel', initial: 'packing', states } as never)
+  return defineMachine({ machine, version: '1' })
+}
+
+test('a late machine ignores its own delayed event, as XState does', async () => {
+  const src = activity(async ({ attempt }) => {
+    if (attempt < 10) throw new Error('down')
+  })
+  const parcel = parcelAfter({ src }, [raise({ type: 'SHIPPED' }, { delay: 5_000 })])
+  await using rt = await engineFixture([parcel])
+  await rt.actor(parcel, 'p').start(undefined)
+  await rt.advance('2h')
+  assert.deepEqual([(await rt.actor(parcel, 'p').getSnapshot())?.value, deadLetters(rt)], ['packed', []])
+})
+
+test('a machine is late if its child waits for a fix', async () => {
+  const slip = assign(() => Object(undefined).fees.total)
+  const parcel = parcelAfter({ src: createMachine({ after: { 1000: { actions: slip } } }) })
+  await using rt = await engineFixture([parcel])
+  const handle = rt.actor(parcel, 'p')
+  await handle.start(undefined)
+  await assert.rejects(handle.send({ type: 'SHIPPED' }), { code: 'NotHandled' })
+  await rt.advance('1m')
+  assert.equal((await handle.send({ type: 'SHIPPED' })).held, true)
+})
+
+test('a machine is late once its ask is overdue', async () => {
+  const store = { context: {}, on: { take: () => ({}) } }
+  const shelf = defineStore({ type: 'shelf', version: '1', store, selectors: { isThere: () => true } })
+  const parcel = parcelAfter({ src: asks(shelf, 'isThere'), input: { key: 's', event: { type: 'take' } } })
+  await using rt = await engineFixture([parcel, shelf])
+  await rt.actor(shelf, 's').start()
+  await rt.actor(shelf, 's').quarantine('a check')
+  const handle = rt.actor(parcel, 'p')
+  await handle.start(undefined)
+  await assert.rejects(handle.send({ type: 'SHIPPED' }), { code: 'NotHandled' })
+  await rt.advance('5m')
+  assert.equal((await handle.send({ type: 'SHIPPED' })).held, true)
 })
