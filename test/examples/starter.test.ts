@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { explore } from 'perdure/testing'
+import { createTestRuntime, explore } from 'perdure/testing'
 import { actors } from '#examples/starter/src/actors.js'
 import { order } from '#examples/starter/src/order.js'
 import { blocksOf, quotesStarter, readPage, readTutorial, root } from '#test/support/manual.js'
@@ -73,4 +73,24 @@ test("the starter's order ends the same if its cancellation comes during an outa
     }),
     { outages: true, only: ({ kind }) => kind === 'outage', onProgress() {} },
   )
+})
+
+test('the starter gets no dead letter from orders that are paid, canceled, forgotten or sold out', async () => {
+  await using runtime = await createTestRuntime({
+    actors,
+    activities: { charge: async () => ({ receipt: 'r-1' }) },
+  })
+  const handles = Array.from({ length: 12 }, (_, n) => runtime.actor(order, `o-${n}`))
+  for (const handle of handles) await handle.start({ product: 'tea', cents: 900 })
+  await runtime.advance('1m')
+  await handles[0]!.send({ type: 'APPROVE', by: 'ann' })
+  await handles[1]!.send({ type: 'CANCEL' })
+  await handles[2]!.cancel('the customer has called')
+  await runtime.advance('2d')
+  const snapshots = await Promise.all(handles.map(handle => handle.getSnapshot()))
+  assert.deepEqual(
+    new Set(snapshots.map(snapshot => snapshot?.value)),
+    new Set(['paid', 'canceled', 'soldOut']),
+  )
+  assert.deepEqual(await runtime.problems(), [])
 })

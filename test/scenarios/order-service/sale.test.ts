@@ -82,6 +82,7 @@ test('embedded, each purchase of a sale is charged once, and all its webhooks ar
     PERDURE_PATH: join(path, 'alone'),
   })
   await holdSale(t, providers, [await service.start()])
+  assert.deepEqual((await service.get('/dead-letters')).deadLetters, [])
 })
 
 test('the same holds on two members, one of which is killed', async t => {

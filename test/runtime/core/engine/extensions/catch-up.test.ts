@@ -37,13 +37,14 @@ const forwarder = defineWorkflow({
   },
 })
 
-async function fixture(t: TestContext, more: AnyDefinition[] = [], limits = {}) {
+async function fixture(t: TestContext, more: AnyDefinition[] = [], limits = {}, format?: () => number) {
   const logger = listeningLogger()
   const rt = new VirtualTimeRuntime({
     actors: [auction, forwarder, ...more],
     limits,
     logger,
     inputs: ['outbox'],
+    format,
   })
   t.after(() => rt.stop())
   const began = rt.clock.now()
@@ -221,12 +222,16 @@ for (const { form, delayOf, executor } of DEADLINES)
 test('a delay of 0 does not wait if it has no date, or if its state takes no event', async t => {
   const machine = setup({
     types: { context: {} as { until: number } },
-    delays: { none: () => 0, pause: ({ context }) => Math.max(0, context.until - Date.now()) },
+    delays: {
+      none: ({ context }) => (Date.now() < context.until ? 1 : 0),
+      pause: ({ context }) => Math.max(0, context.until - Date.now()),
+    },
   }).createMachine({
     id: 'mailing',
     context: ({ input }) => ({ until: input as number }),
-    initial: 'draft',
+    initial: 'idle',
     states: {
+      idle: { on: { GO: 'draft' } },
       draft: { on: { PAID: 'sent' }, after: { none: 'pausing' } },
       pausing: { after: { pause: 'sent' } },
       sent: {},
@@ -234,12 +239,37 @@ test('a delay of 0 does not wait if it has no date, or if its state takes no eve
   })
   const mailing = defineMachine({ machine, version: '1' })
   const { rt } = await fixture(t, [mailing])
-  const until = rt.clock.now() + HOUR_MS
+  // The actor starts before its date. A date that had passed at the start would not wait in any case.
+  await rt.actor(mailing, 'm').start(rt.clock.now() + HOUR_MS)
   await crashFor(rt, 2 * HOUR_MS)
-  await rt.actor(mailing, 'm').start(until)
+  await rt.actor(mailing, 'm').send({ type: 'GO' })
   await rt.advance('1s')
   assert.equal((await rt.actor(mailing, 'm').getSnapshot())?.value, 'sent')
   assertReplays(rt)
+})
+
+test('at format 12 a clamped deadline fires at once, since a member of 1.7 must replay its step', async t => {
+  const machine = setup({
+    types: { context: {} as { payBy: number } },
+    delays: { deadline: ({ context }) => Math.max(0, context.payBy - Date.now()) },
+  }).createMachine({
+    id: 'bill',
+    context: ({ input }) => ({ payBy: input as number }),
+    initial: 'draft',
+    states: {
+      draft: { on: { GO: 'open' } },
+      open: { on: { PAID: 'paid' }, after: { deadline: 'expired' } },
+      paid: {},
+      expired: {},
+    },
+  })
+  const bill = defineMachine({ machine, version: '1' })
+  const { rt } = await fixture(t, [bill], {}, () => 12)
+  await rt.actor(bill, 'b').start(rt.clock.now() + HOUR_MS)
+  await crashFor(rt, 2 * HOUR_MS)
+  await rt.actor(bill, 'b').send({ type: 'GO' })
+  await rt.advance('1s')
+  assert.equal((await rt.actor(bill, 'b').getSnapshot())?.value, 'expired')
 })
 
 test('messages inherit the time of their cause, also in the journal', async t => {

@@ -1,10 +1,10 @@
 /** A client cancels a machine that has no `cancelEvent`. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { createMachine } from 'xstate'
+import { createMachine, fromPromise } from 'xstate'
 import { defineMachine, defineStore, defineWorkflow, starts } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertReplays } from '#test/support/engine-fixture.js'
+import { assertReplays, engineFixture } from '#test/support/engine-fixture.js'
 
 const order = defineMachine({
   version: '1',
@@ -64,4 +64,15 @@ test('under a hold the machine ends as on a member of 1.7, and that entry replay
   format = 13
   assert.equal((await handle.getSnapshot())?.status, 'stopped')
   assertReplays(runtime)
+})
+
+test('a machine that has failed refuses too, instead of holding the cancellation for its retry', async () => {
+  const invoke = { src: fromPromise(() => Promise.reject(new Error('declined'))) }
+  const failing = defineMachine({ version: '1', machine: createMachine({ id: 'failing', invoke }) })
+  await using runtime = await engineFixture([failing])
+  const handle = runtime.actor(failing, 'f')
+  await handle.start()
+  await runtime.advance(0)
+  assert.equal((await handle.getSnapshot())?.status, 'error')
+  await assert.rejects(handle.cancel('the customer asked'), REFUSED)
 })

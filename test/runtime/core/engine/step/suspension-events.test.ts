@@ -1,7 +1,7 @@
 /** Which events wait for the fix of a bug in a machine or store that has no `onBug`. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createMachine } from 'xstate'
+import { assign, createMachine } from 'xstate'
 import { z } from 'zod'
 import { asks, defineMachine, defineStore, defineWorkflow, sends } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
@@ -91,3 +91,16 @@ for (const executor of ['compiled', 'reference'] as const)
     assert.ok(rt.engine.shard.journal.read('account/a')?.record.quarantine?.suspension)
     assertReplays(rt)
   })
+
+test("the option schemas does not vouch for a child's event, since it has not checked that event", async () => {
+  const part = createMachine({ on: { book: { actions: assign(() => Object(undefined).fees.total) } } })
+  const machine = createMachine({ id: 'account', invoke: { id: 'part', src: part } })
+  const account = defineMachine({ machine, version: '1', schemas: { events: { book: Entry } } as never })
+  await using rt = await engineFixture([account])
+  await rt.actor(account, 'a').start()
+  await sendUnawaited(rt.engine, 'account/a/part', { type: 'book' })
+  assert.deepEqual(
+    deadLetters(rt).map(({ error }) => error.name),
+    ['TypeError'],
+  )
+})
