@@ -47,13 +47,17 @@ export function stopAtSigterm(
  * when the last of those is removed, in time for the repeated signal.
  */
 function listen(): () => void {
+  // A listener from `prependOnceListener` runs even earlier, and is already removed when this one counts the listeners.
+  let isJustRemoved = false
   const onSigterm = () => {
-    if (process.listenerCount('SIGTERM') === 1) return void stopAndExit()
-    process.off('SIGTERM', onSigterm)
+    if (process.listenerCount('SIGTERM') > 1) process.off('SIGTERM', onSigterm)
+    else if (!isJustRemoved) void stopAndExit()
   }
   const onRemoved = (event: string | symbol) => {
-    if (event === 'SIGTERM' && process.listenerCount('SIGTERM') === 0)
-      process.prependListener('SIGTERM', onSigterm)
+    if (event !== 'SIGTERM') return
+    isJustRemoved = true
+    void Promise.resolve().then(() => (isJustRemoved = false))
+    if (process.listenerCount('SIGTERM') === 0) process.prependListener('SIGTERM', onSigterm)
   }
   process.prependListener('SIGTERM', onSigterm)
   // This comes before Node's own listener, which would give the signal its default effect again.

@@ -85,7 +85,7 @@ for (const [name, bystander] of Object.entries(BYSTANDERS))
     assert.deepEqual(next.lines, ['done'])
   })
 
-for (const method of ['on', 'once'])
+for (const method of ['on', 'once', 'prependOnceListener'])
   test(`SIGTERM is left to a program that listens with '${method}'`, async t => {
     const program = `
       const runtime = await start()
@@ -144,6 +144,7 @@ for (const [name, program, NODE_ENV] of [
   ['a test runner that sets NODE_ENV', failing(), 'test'],
   ['a test runner that catches uncaught errors', `${CATCHES}\n${failing()}`, ''],
   ['a development server', failing(), 'development'],
+  ['a process with hot reloads', failing("{ ifHeld: 'take' }"), ''],
 ] as const)
   test(`a failed journal does not end ${name}`, async t => {
     const { lines, printed } = launch(t, directoryFor(t), program, NODE_ENV)
