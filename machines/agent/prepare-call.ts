@@ -6,11 +6,12 @@
  */
 import { asSchema, InvalidArgumentError, type ModelMessage } from 'ai'
 import { encode } from '#actors/codec/codec.js'
+import { digest } from '#actors/codec/digest.js'
 import type { ActivityCall } from '#actors/model/logic.js'
 import { isWorkflowState, readWorkflowState } from '../workflow/stored-workflow.js'
 import { callerOf } from './call-ids.js'
 import type { History } from './history.js'
-import { isAppendedReply, toolPart } from './messages.js'
+import { toolPart } from './messages.js'
 import { callSettings, refusalOf, type Settings } from './settings.js'
 import { type AgentData, actorOf } from './state.js'
 import { DEFAULT_STOP } from './stop-conditions.js'
@@ -24,19 +25,19 @@ const CACHED_MAX = 1_000
 
 export interface PreparedCall {
   readonly settings: Settings
-  /**
-   * The messages that `prepareCall` has put in place of the history. They are kept only until the first step is
-   * recorded.
-   */
+  /** The messages that `prepareCall` has put in place of the history. They are stored with the first step. */
   readonly messages?: ModelMessage[]
 }
 
-interface Cached extends PreparedCall {
-  readonly answerId: string
-  /** Identifies what the model is sent: the start of the window, and the queued replies. */
-  readonly historyKey: string
-  /** The answer's own call options. They are compared as bytes, because equal Blobs are different objects. */
-  readonly encodedOptions: Uint8Array
+/**
+ * An entry may outlast the erasure of its actor, so it has no messages. It has no id from the state either, because a
+ * decoded string can be a slice that keeps the texts around it in memory.
+ */
+interface Cached {
+  readonly settings: Settings
+  readonly replacesMessages: boolean
+  /** The digest of the answer's id and its own call options. */
+  readonly answerHash: string
 }
 
 /** In place of call options that the calling agent had, but no longer stores. */
@@ -66,28 +67,23 @@ export async function prepareCall(
   const cache = caches.get(given) ?? new Map<string, Cached>()
   caches.set(given, cache)
   const { id: answerId, steps, repeat } = history.answer
-  const replies = history.data.queued.filter(item => isAppendedReply(item.message))
-  const historyKey = `${history.window.first} ${replies.length}`
   const actor = actorOf(call)
   let cached = cache.get(actor)
-  // The cached messages were made from the history. If the window has moved or the staff have replied before the
-  // first step, they are out of date.
-  const isStale = steps.length === 0 && cached?.messages !== undefined && cached.historyKey !== historyKey
+  const lacksMessages = steps.length === 0 && cached?.replacesMessages === true
   // The first attempt of an answer's first model call runs `prepareCall` even if the cache has this answer's id.
   const isFirstCall = steps.length === 0 && call.attempt === 1 && repeat === undefined
   // A failed answer keeps its id when it is resumed, but the message that resumes it may bring other options.
-  const encodedOptions = encode(history.answer.options)
-  const isCached =
-    cached?.answerId === answerId && Buffer.compare(cached.encodedOptions, encodedOptions) === 0
-  const isMiss = !isCached || isStale || isFirstCall
+  const answerHash = digest([answerId, encode(history.answer.options)])
+  const isMiss = cached?.answerHash !== answerHash || lacksMessages || isFirstCall
+  let prepared: PreparedCall | undefined
   if (cached === undefined || isMiss) {
     const { options = inheritedOptions(call) } = history.answer
     await history.convert(given.tools)
-    cached = { ...(await run(given, call, history, options)), answerId, historyKey, encodedOptions }
+    prepared = await run(given, call, history, options)
+    const replacesMessages = prepared.messages !== undefined
+    cached = { settings: prepared.settings, replacesMessages, answerHash }
   }
   const { settings } = cached
-  // The replaced messages have been stored with the first step, so they are dropped from the cache.
-  if (steps.length > 0) cached = { settings, answerId, historyKey, encodedOptions }
   // Move the entry to the end of the map, so that the least recently used entry is the first.
   cache.delete(actor)
   cache.set(actor, cached)
@@ -95,7 +91,7 @@ export async function prepareCall(
   // After a miss the history is already converted with the agent's own tools, which is enough unless `prepareCall` has
   // changed them.
   if (!isMiss || settings.tools !== given.tools) await history.convert({ ...given.tools, ...settings.tools })
-  return cached
+  return steps.length === 0 && prepared !== undefined ? prepared : { settings }
 }
 
 /** Frees the memory of an answer that has ended. */
