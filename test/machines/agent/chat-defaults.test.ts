@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { test } from 'node:test'
 import { isToolUIPart, tool } from 'ai'
 import { z } from 'zod'
-import { callsTools, reasons, says } from '#examples/agents/model-server.js'
+import { callsTools, modelAt, reasons, says, startModelServer } from '#examples/agents/model-server.js'
 import { chatMessages, chatResponse, chatStream, defineAgent } from '#machines/agent/index.js'
 import { createTestRuntime } from '#runtime/tools/testing/index.js'
 import { StreamReader } from '#test/support/agent-fixture.js'
@@ -87,4 +87,18 @@ test('only an agent with tools needs a list, as the types and one warning say', 
   assert.equal(warnings.length, 2)
   assert.match(warnings.join(), /all tools of the agent 'unlisted' are private.*did you mean 'refund'/)
   await assert.rejects(routeOf(chat, { publicTools: [], privateTools: [] }).resume(), /found both/)
+})
+
+test('the first call of a tool that prepareCall has added warns of the missing list', async t => {
+  const emitWarning = t.mock.method(process, 'emitWarning', () => {})
+  await using server = await startModelServer([says('Hello'), refund('SECRET'), says('Done')])
+  const prepareCall = <Settings>(settings: Settings) => ({ ...settings, tools: tools as never })
+  const late = defineAgent({ type: 'late', version: '1', model: modelAt(server.url), prepareCall })
+  await using runtime = await createTestRuntime({ actors: [late] })
+  const route = routeOf(runtime.actor(late, 'c'), {})
+  await (await route.post({ messages: [written('m0', 'Hello')] })).text()
+  assert.equal(emitWarning.mock.callCount(), 0)
+  assert.doesNotMatch(await (await route.post({ messages })).text(), /SECRET/)
+  const warnings = emitWarning.mock.calls.map(call => String(call.arguments[0]))
+  assert.match(warnings.join('\n'), /^chatResponse: all tools of the agent 'late' are private.*$/)
 })
