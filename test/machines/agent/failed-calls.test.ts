@@ -5,7 +5,9 @@ import { tool } from 'ai'
 import { createMachine } from 'xstate'
 import { z } from 'zod'
 import { callsTools, modelAt, says, startModelServer } from '#examples/agents/model-server.js'
+import { noteFailedCall, takeKeyOfFailedCall } from '#machines/agent/failed-calls.js'
 import { defineAgent, eventTools } from '#machines/agent/index.js'
+import type { AgentData } from '#machines/agent/state.js'
 import { defineMachine } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { agentFixture } from '#test/support/agent-fixture.js'
@@ -57,6 +59,15 @@ test('the key outlasts a stop, a second failure and a crash', async () => {
   assert.deepEqual(firstRuns(), [0, 0, 0, 0])
 })
 
+test('an agent remembers only its newest 256 failed calls', () => {
+  const data = { answer: { id: 'first', steps: [] } } as unknown as AgentData
+  const callOf = (input: number) => ({ toolName: 'voucher', input })
+  for (let amount = 0; amount <= 256; amount++) noteFailedCall(data, callOf(amount), `key-${amount}`)
+  data.answer!.steps = [[0, 0]]
+  const keys = [0, 1].map(amount => takeKeyOfFailedCall(data, callOf(amount)))
+  assert.deepEqual(keys, [undefined, 'key-1'])
+})
+
 test('a call that a reset has reopened passes on its new key', async () => {
   const { tools, firstRuns, hasRun } = gateway('hangs', 'lost')
   const script = [callsTools(voucher(5)), callsTools(voucher(5)), says('Done')]
@@ -69,6 +80,20 @@ test('a call that a reset has reopened passes on its new key', async () => {
   await hasRun(3)
   await chat.actor.waitFor('idle')
   assert.deepEqual(firstRuns(), [0, 1, 1])
+})
+
+test("a call that a reset has reopened leaves another failed call's key for its repetition", async () => {
+  const { tools, firstRuns, hasRun } = gateway('lost', 'lost', 'hangs')
+  const script = [...Array(2).fill(callsTools(voucher(5), voucher(5))), callsTools(voucher(5)), says('Done')]
+  await using chat = await agentFixture(script, () => ({ tools, toolCallConcurrency: 1 }))
+  await chat.actor.send({ type: 'MESSAGE', message: 'Two vouchers' })
+  await hasRun(3)
+  const toSeq = (await chat.actor.getSnapshot())!.seq
+  await chat.actor.ask({ type: 'STOP' })
+  await chat.actor.reset({ toSeq, rerun: true, reason: 'the voucher has not arrived' })
+  await hasRun(6)
+  await chat.actor.waitFor('idle')
+  assert.deepEqual(firstRuns(), [0, 1, 0, 3, 4, 1])
 })
 
 test('an event that its actor has not accepted is sent under a new id', async () => {

@@ -38,15 +38,21 @@ function haltingModel(...texts: string[]) {
   }
 }
 
-async function readHalf(settings: TestSettings = {}) {
-  const { model, end } = haltingModel('Unplug it.', 'Wait.')
+async function readHalf(settings: TestSettings = {}, secondText = 'Wait.') {
+  const { model, end } = haltingModel('Unplug it.', secondText)
   const fixture = await agentFixture([], () => ({ model, ...settings }), { patienceMs: 0 })
   const route = routeOf(fixture.actor, {})
   const page = await route.page()
   const sent = page.sendMessage({ text: 'Help' })
   await page.shows(HALF)
   const awaitsRetry = () => until(async () => (await fixture.actor.pending()).find(call => call.lastError))
-  return { ...fixture, ...route, page, sent, end, awaitsRetry }
+  async function beginSecondAttempt(): Promise<void> {
+    end(errorOf(529))
+    await awaitsRetry()
+    await fixture.runtime.advance(2_000)
+    await until(() => model.doStreamCalls[1])
+  }
+  return { ...fixture, ...route, page, sent, end, awaitsRetry, beginSecondAttempt }
 }
 
 test('a failed answer keeps its text, until a regeneration replaces it', async () => {
@@ -77,6 +83,18 @@ test('a stop between two attempts keeps the text, which is stored with the call 
   await chat.actor.waitFor('idle')
   assert.equal(await chat.transcript(), HALF)
 })
+
+for (const [ending, error, expected] of [
+  ['fails after a part of it', errorOf(402), HALF],
+  ['is ended by a filter', errorOf(400, 'Output blocked by content filtering policy'), 'Help'],
+] as const)
+  test(`the first attempt's text leaves '${expected}' if the second ${ending}`, async () => {
+    await using chat = await readHalf({}, 'Unplug')
+    await chat.beginSecondAttempt()
+    chat.end(error)
+    await chat.sent
+    assert.equal(await chat.transcript(), expected)
+  })
 
 for (const timeout of [{ totalMs: 5_000 }, { stepMs: 5_000 }])
   test(`an answer keeps its text after ${Object.keys(timeout)}`, async () => {

@@ -1,8 +1,10 @@
 /** A program does not get an answer that was cut short as its result, unless the agent's author has set the limit. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isStepCount } from 'ai'
-import type { Answer } from '#examples/agents/model-server.js'
+import { isStepCount, tool } from 'ai'
+import { z } from 'zod'
+import { type Answer, callsTools, modelAt, says, startModelServer } from '#examples/agents/model-server.js'
+import { defineAgent } from '#machines/agent/index.js'
 import { agentFixture } from '#test/support/agent-fixture.js'
 import { refund, tools } from '#test/support/refusing-chat.js'
 
@@ -36,3 +38,17 @@ for (const [cause, answer, settings, expected] of [
     )
     assert.match(ending, expected)
   })
+
+test('a sub-agent that ends at such a limit does not fail, and its caller is told', async () => {
+  await using server = await startModelServer([endsWith('length')])
+  const review = defineAgent({ type: 'review', version: '1', model: modelAt(server.url) })
+  await using chat = await agentFixture(
+    [callsTools(['review', { prompt: 'Check it' }]), says('Done')],
+    () => ({
+      tools: { review: tool({ inputSchema: z.object({ prompt: z.string() }) }) },
+      actors: { review },
+    }),
+  )
+  const { messages } = await chat.say('Check all pages')
+  assert.match(JSON.stringify(messages), /the sub-agent did not finish/)
+})
