@@ -232,7 +232,10 @@ test('a member, a client and a worker reach the JetStream domain of a hub throug
   const nc = await connectNats({ servers: leaf.url, user: 'admin', pass: 'p' })
   t.after(() => nc.close())
   await until(() => nc.request('$JS.hub.API.INFO'))
-  await memberOn(t, as('member'))
+  const errors: unknown[] = []
+  await memberOn(t, as('member'), errors)
+  // A leaf node names a cluster, but this one has no servers for further copies.
+  assert.deepEqual(errors, [])
   await assertWorks({ client: as('client'), worker: as('worker') })
   assert.equal((await nc.request('$JS.leaf.API.INFO')).json<{ streams: number }>().streams, 0)
   await assert.rejects(connect({ actors: [order], ...as('admin'), domain: 'hob' }), /in the domain 'hob'/)

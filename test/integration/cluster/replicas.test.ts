@@ -3,6 +3,8 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import type { JetStreamManager } from '@nats-io/jetstream'
+import { setUpStreams } from '#apps/orders/service/nats/stream-setup.js'
+import { readSettings } from '#apps/orders/service/settings.js'
 import { prepareStreams } from '#cluster/streams/setup.js'
 import type { RuntimeOptions } from '#runtime/index.js'
 import { perdure } from '#test/scenarios/cli/in-process.js'
@@ -50,6 +52,8 @@ test('on three servers, new and restored clusters keep three copies, and one cop
   const restored = await perdure(undefined, 'restore', backup, '--nats', url, '--cluster-name', 'restored')
   assert.equal(restored.code, 0, restored.stderr)
   assert.deepEqual(await replicasOf(jsm, 'restored'), [3])
+  await setUpStreams(connection.nc, readSettings({}), ['orders.decisions'])
+  assert.deepEqual(await replicasOf(jsm, 'orders'), [3])
 
   await (await start('single', { replicas: 1 })).stop()
   await using _ = await start('single')
@@ -72,4 +76,7 @@ test("on two servers, the error names 'replicas'", async t => {
   })
   const layout = await until(() => prepareStreams(connection, undefined, { replicas: 2 }))
   assert.equal(layout.durability.replicas, 2)
+  // A command stream that was lost gets the number of the log, and not the default.
+  await connection.slow.jsm.streams.delete(layout.names.commandsStream)
+  assert.equal((await until(() => prepareStreams(connection, undefined))).durability.replicas, 2)
 })
