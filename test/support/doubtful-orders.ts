@@ -235,7 +235,10 @@ async function judge(
 ): Promise<string[]> {
   const findings: string[] = []
   const listed = (await callsInDoubt(runtime)).map(({ inDoubt }) => inDoubt!.input)
-  const isPaused = (await runtime.problems()).some(({ kind }) => kind === 'paused')
+  // A retry after a day pauses the step 'book' too, which has no lookup and excuses no charge.
+  const isPaused = (await runtime.problems()).some(
+    ({ kind, activity }) => kind === 'paused' && activity !== 'book',
+  )
   for (const [index, name] of gateway.charges.entries()) {
     if (gateway.charges.indexOf(name) < index) findings.push(`${name} was charged twice`)
     const isRefunded = gateway.refunds.has(name)

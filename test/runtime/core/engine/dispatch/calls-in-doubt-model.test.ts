@@ -4,10 +4,15 @@ import { test } from 'node:test'
 import { playOrder } from '#test/support/doubtful-orders.js'
 import { runs } from '#test/support/effort.js'
 
-test('generated orders without options charge nobody twice, and forget no charge', async () => {
-  const first = Number(process.env.PERDURE_WALKS_SEED ?? 1)
-  for (let seed = first; seed < first + runs(2_000); seed++) {
-    const { lines, findings } = await playOrder(seed)
-    assert.deepEqual(findings, [], [...lines, ...findings].join('\n'))
-  }
-})
+/** The runner takes a file for hanging if no test ends for ten minutes, which a soak on a busy machine exceeds. */
+const SEEDS_PER_TEST = 50
+const first = Number(process.env.PERDURE_WALKS_SEED ?? 1)
+const end = first + runs(2_000)
+
+for (let from = first; from < end; from += SEEDS_PER_TEST)
+  test(`generated orders without options charge nobody twice, and forget no charge, from seed ${from}`, async () => {
+    for (let seed = from; seed < Math.min(from + SEEDS_PER_TEST, end); seed++) {
+      const { lines, findings } = await playOrder(seed)
+      assert.deepEqual(findings, [], [...lines, ...findings].join('\n'))
+    }
+  })
