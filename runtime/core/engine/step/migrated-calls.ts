@@ -1,6 +1,7 @@
 /** Finds the calls that an upgrade by `migrate` would repeat, and the compensations that it would drop. */
 
 import { joined } from '#actors/codec/split-bytes.js'
+import { PerdureError } from '#actors/errors/errors.js'
 import type { Behavior, RepeatedSteps } from '#actors/model/definition.js'
 import { plainRecord } from '#actors/model/record.js'
 import { NeedsRerunError } from '#actors/model/revision.js'
@@ -8,14 +9,14 @@ import { required } from '#actors/util/invariant.js'
 import { itemsOf } from '#actors/util/shared-list.js'
 import { mayCallAgain } from '#machines/index.js'
 import { type ActorInstance, revive } from './actor-instance.js'
-import { droppedUndos } from './debts.js'
-import { isHarmlessToRepeat, sourceOf, taskSource } from './policies.js'
+import { droppedUndos, openUndos } from './debts.js'
+import { activityOf, isHarmlessToRepeat } from './policies.js'
 
 /**
  * Refuses an upgrade that could repeat a call or drop a compensation. A machine does not record its calls in its state,
- * so every call that its upgrade begins is refused here. The sender then reads the history, and allows the calls that
- * are no repeats.
- * @throws NeedsRerunError
+ * so every call and child that its upgrade begins is refused here. The sender then reads the history, and allows those
+ * that are no repeats.
+ * @throws NeedsRerunError, or PerdureError `NotHandled` if the compensations cannot be counted
  */
 export function assertRepeatsNothing(
   before: ActorInstance,
@@ -25,13 +26,7 @@ export function assertRepeatsNothing(
   const after = revive(record, binding)
   const calls = isRestarted(before.binding.behavior, binding.behavior)
     ? repeatedSteps(before, after)
-    : itemsOf(record.invocations)
-        .filter(
-          work =>
-            work.epoch > before.record.epoch &&
-            taskSource(sourceOf(binding.logic, work))?.kind === 'activity',
-        )
-        .map(({ src }) => src)
+    : begunWork(before, after)
   const repeats = [...new Set(calls)].filter(name => !isHarmlessToRepeat(binding.logic, name))
   const compensations = droppedUndos(before, after)
   if (repeats.length + compensations > 0)
@@ -41,6 +36,22 @@ export function assertRepeatsNothing(
       compensations,
       "let 'migrate' keep what is done and owed",
     )
+  // Only a replay can count compensations. A run that has made no call has nothing to undo.
+  const mayHaveUndos = before.record.epoch > 0 && openUndos(before).some(({ count }) => count === undefined)
+  if (mayHaveUndos && openUndos(after).length === 0)
+    throw new PerdureError(
+      'NotHandled',
+      `${record.address}: that could drop compensations, which only the code of its run can count: list that code under 'previous', or allow that with 'rerun'`,
+      { actorId: record.address },
+    )
+}
+
+/** The names of the activities and children that the upgrade of a machine has begun. */
+function begunWork(before: ActorInstance, { record, binding }: ActorInstance): string[] {
+  const activities = itemsOf(record.invocations).filter(work => activityOf(binding.logic, work) !== undefined)
+  return [...activities, ...itemsOf(record.children)]
+    .filter(({ epoch }) => epoch > before.record.epoch)
+    .map(({ src }) => src)
 }
 
 function repeatedSteps(before: ActorInstance, after: ActorInstance): string[] {

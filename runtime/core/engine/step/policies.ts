@@ -54,10 +54,14 @@ export function activityOf(logic: ActorLogic, invoked: Invoked): ActivitySource 
   return source?.kind === 'activity' ? source : undefined
 }
 
-/** Whether the activity is a call to a model, or has declared by `pauseAfterMs` that it is safe to repeat. */
+/**
+ * Whether the activity is a call to a model, or has declared that it is harmless to repeat and to stop. `pauseAfterMs`
+ * alone does not say so: a service that never forgets a key still pays again under a new one.
+ */
 export function isHarmlessToRepeat(logic: ActorLogic, src: string): boolean {
   const source = activityOf(logic, { src })
-  return source?.isInternal === true || source?.policy.pauseAfterMs === Number.POSITIVE_INFINITY
+  if (source?.isInternal) return true
+  return source?.policy.pauseAfterMs === Number.POSITIVE_INFINITY && source.policy.inDoubt === 'ignore'
 }
 
 /** The policies of a logic's activities and asks, and of its children's, by their paths of source names. */

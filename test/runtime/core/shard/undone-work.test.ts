@@ -1,9 +1,11 @@
 /** A reset, a fork or a migration that would pay twice, or drop a refund, needs `rerun`. */
 import assert from 'node:assert/strict'
-import { type TestContext, test } from 'node:test'
+import { suite, type TestContext, test } from 'node:test'
+import { setup } from 'xstate'
 import {
   type AnyDefinition,
   activity,
+  defineMachine,
   defineWorkflow,
   NonRetryableError,
   sleep,
@@ -27,6 +29,13 @@ function* run(_: unknown, { isPaid, refunds }: Order) {
   yield* sleep('14d')
 }
 const v1 = defineWorkflow({ type: 'order', version: '1', run })
+
+function* afterDay() {
+  yield* sleep('1m')
+  yield* sleep('1d')
+  yield* step('charge', () => {})
+  yield* sleep('14d')
+}
 
 function migrating(migrate: (input: Order) => Order) {
   return defineWorkflow({
@@ -60,7 +69,15 @@ test('a reset to before a charge is refused, names it, and is allowed by rerun',
   assert.equal(await charges(), 2)
 })
 
-test('so is a fork', async t => {
+test('a repeat of a reset under its id is a duplicate, although the order has charged since', async t => {
+  const { actor, rt } = await after1h(t, defineWorkflow({ type: 'order', version: '1', run: afterDay }))
+  const reset = () => actor.reset({ toSeq: 1, reason: 'start over', id: 'ticket-1' })
+  await reset()
+  await rt.advance('2d')
+  assert.equal((await reset()).duplicate, true)
+})
+
+test('a fork from before a charge needs rerun too', async t => {
   const { actor, charges } = await after1h(t)
   await assert.rejects(actor.fork('copy', { atSeq: 1 }), /'charge'.*rerun/)
   await actor.fork('paid copy')
@@ -69,20 +86,111 @@ test('so is a fork', async t => {
   assert.equal(await charges(), 2)
 })
 
-test('a call that is safe to repeat needs no rerun', async t => {
-  const reader = defineWorkflow({
+const neverPaused = { retry: { pauseAfterMs: Infinity } }
+const declined = () => Promise.reject(new NonRetryableError('declined'))
+for (const [name, charge, isRefused] of [
+  ['is harmless', activity(async () => {}, { ...neverPaused, inDoubt: 'ignore' }), false],
+  ['was declined', activity(declined), false],
+  ['is only never paused', activity(async () => {}, neverPaused), true],
+  ['is only never listed', activity(async () => {}, { inDoubt: 'ignore' }), true],
+] as const)
+  test(`a reset to before a call that ${name} needs ${isRefused ? '' : 'no '}rerun`, async t => {
+    const order = defineWorkflow({
+      type: 'order',
+      version: '1',
+      actors: { charge },
+      *run({ charge }) {
+        yield* sleep('1m')
+        yield* charge(undefined)
+        yield* sleep('14d')
+      },
+    })
+    const { actor, charges } = await after1h(t, order)
+    const reset = actor.reset({ toSeq: 1, reason: 'once more' })
+    await (isRefused ? assert.rejects(reset, /'charge'.*rerun/) : reset)
+    assert.equal(await charges(), isRefused ? 1 : 2)
+  })
+
+test('a reset that would only drop a compensation is refused, and a fork is not', async t => {
+  const order = defineWorkflow({
     type: 'order',
     version: '1',
-    actors: { charge: activity(async () => {}, { retry: { pauseAfterMs: Infinity } }) },
-    *run({ charge }) {
+    *run() {
       yield* sleep('1m')
-      yield* charge(undefined)
+      yield* undo(() => step('refund', () => {}))
       yield* sleep('14d')
     },
   })
-  const { actor, charges } = await after1h(t, reader)
-  await actor.reset({ toSeq: 1, reason: 'read it again' })
-  assert.equal(await charges(), 2)
+  const { actor } = await after1h(t, order)
+  await assert.rejects(actor.reset({ toSeq: 1, reason: 'why not' }), /drop 1 compensation.*rerun/)
+  await actor.fork('copy', { atSeq: 1 })
+})
+
+suite('a migrate that takes a paid machine', () => {
+  const [charge, mail] = [activity(async () => {}), activity(async () => {})]
+  const childOf = (src: 'charge' | 'mail') =>
+    setup({ actors: { charge, mail } }).createMachine({
+      initial: 'calling',
+      states: { calling: { invoke: { src, onDone: 'done' } }, done: { type: 'final' } },
+    })
+  const actors = { charge, mail, payment: childOf('charge'), notice: childOf('mail') }
+  type Name = keyof typeof actors
+
+  async function upgrading(t: TestContext, first: Name, next: Name, own: object = {}, limits: object = {}) {
+    const machine = setup({ actors }).createMachine({
+      id: 'order',
+      initial: 'first',
+      states: {
+        first: { invoke: { src: first, onDone: 'paid' } },
+        next: { invoke: { src: next, onDone: 'paid' } },
+        paid: { after: { 43200000: { target: 'paid', reenter: true } } },
+      },
+    })
+    const v1 = defineMachine({ machine, version: '1', ...own })
+    const migrate = () => ({ value: 'next' as const, context: {} })
+    const v2 = defineMachine({ machine, version: '2', previous: [v1], migrate, ...own })
+    const rt = new VirtualTimeRuntime({ actors: [v1], limits, logger: listeningLogger() })
+    t.after(() => rt.stop())
+    await rt.actor(v1, 'o').start()
+    await rt.advance('4d')
+    await rt.deploy({ actors: [v2] })
+    return rt.actor(v2, 'o')
+  }
+
+  for (const [name, first, next, own, limits] of [
+    ['to its charge', 'charge', 'charge'],
+    ['to the child that has charged', 'payment', 'payment'],
+    ['to the charge that its child has made', 'payment', 'charge'],
+    ['to a charge that keep has deleted', 'charge', 'charge', { keep: { ms: '1d' } }],
+    ['to a charge that no entry lists', 'charge', 'charge', {}, { keptInputBytesMax: 0 }],
+  ] as const)
+    test(`back ${name} is refused, and is allowed by rerun`, async t => {
+      const actor = await upgrading(t, first, next, own, limits)
+      await assert.rejects(actor.upgrade(), new RegExp(`'${next}'.*rerun`))
+      await actor.upgrade({ rerun: true })
+    })
+
+  test('to a call or a child that it has never had needs no rerun', async t => {
+    for (const next of ['mail', 'notice'] as const) await (await upgrading(t, 'payment', next)).upgrade()
+  })
+})
+
+test('a migrate without the old code cannot count its compensations, unless the new run has some', async t => {
+  for (const refunds of [false, true]) {
+    const { rt } = await after1h(t, v1, { refunds: true })
+    const v2 = defineWorkflow({
+      type: 'order',
+      version: '2',
+      migrate: () => undefined,
+      *run() {
+        if (refunds) yield* undo(() => step('refund', () => {}))
+        yield* sleep('14d')
+      },
+    })
+    await rt.deploy({ actors: [v2], acceptBrokenRuns: true })
+    const upgrade = rt.actor(v2, 'o').upgrade({ timeoutMs: 0 })
+    await (refunds ? upgrade : assert.rejects(upgrade, /could drop compensations.*'previous'.*'rerun'/))
+  }
 })
 
 for (const [name, input, migrate, named] of [
@@ -102,6 +210,20 @@ for (const [name, input, migrate, named] of [
     assert.deepEqual([await versionAfter('careful', true), await charges()], ['1', 1])
     assert.equal(await versionAfter('confirmed', { rerun: true }), '2')
   })
+
+test('a migrate of a loop needs no rerun for the call of its next round', async t => {
+  function* renew() {
+    for (;;) {
+      yield* sleep('50m')
+      yield* step('charge', () => {})
+    }
+  }
+  const monthly = defineWorkflow({ type: 'order', version: '1', run: renew })
+  const v2 = defineWorkflow({ type: 'order', version: '2', run: renew, previous: [monthly], migrate() {} })
+  const { rt } = await after1h(t, monthly)
+  await rt.deploy({ actors: [v2] })
+  await rt.actor(v2, 'o').upgrade({ timeoutMs: 0 })
+})
 
 test('a migrate that skips what is done needs no rerun', async t => {
   const { rt, charges } = await after1h(t)
