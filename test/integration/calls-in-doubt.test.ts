@@ -1,5 +1,6 @@
 /** Calls in doubt, `rerun` and `problems()` with a worker and the command line, embedded and in a cluster. */
 import assert from 'node:assert/strict'
+import { join } from 'node:path'
 import { test } from 'node:test'
 import { type ActivityArguments, activity, connect, createWorker } from '#runtime/index.js'
 import { perdure } from '#test/scenarios/cli/in-process.js'
@@ -112,3 +113,39 @@ test('a worker that has learned of the stop still reports how its function ends'
     (await callsInDoubt(runtime)).map(({ address, inDoubt }) => [address, inDoubt!.hasSucceeded])
   await untilEqual(listed, [['order/pays', true]])
 })
+
+for (const isCluster of [false, true])
+  test(`a restore keeps the calls in doubt, but not that of an erased actor${isCluster ? ', from a cluster' : ''}`, async t => {
+    const { path: top, remove } = temporaryDirectory()
+    t.after(remove)
+    const [path, backup, restored] = ['data', 'backup', 'restored'].map(name => join(top, name))
+    const cluster = isCluster ? { servers: (await serverFor(t)).url, shards: 3 } : undefined
+    let begun = 0
+    const hanging = cancelableOrder(activity(({ idempotencyKey: _ }) => new Promise(() => begun++)))
+    const options = {
+      actors: [hanging],
+      logger: listeningLogger(),
+      limits: { ...memberLimits, leaveMsMax: 100 },
+    }
+    const keys = ['a', 'b', 'erased']
+    await using runtime = await startRuntime({ ...options, path, cluster })
+    for (const key of keys) await runtime.actor(hanging, key).start(`the card of ${key}`)
+    await untilEqual(() => begun, keys.length)
+    for (const key of keys) await runtime.actor(hanging, key).send({ type: 'CANCEL' })
+    await runtime.actor(hanging, 'erased').erase()
+    const listed = async (client: typeof runtime) =>
+      (await callsInDoubt(client)).map(({ inDoubt }) => inDoubt!)
+    const before = await listed(runtime)
+    assert.deepEqual(
+      before.map(({ input }) => input),
+      ['the card of a', 'the card of b'],
+    )
+
+    await runtime.backup(backup!)
+    const { code, stderr } = await perdure(undefined, 'restore', backup!, restored!)
+    assert.equal(code, 0, stderr)
+    await using copy = await startRuntime({ ...options, path: restored })
+    assert.deepEqual(await listed(copy), before)
+    const { id } = (await copy.problems())[0]!
+    assert.equal((await perdure(restored, 'problems', 'close', id, 'refunded')).stdout, '2 closed\n')
+  })

@@ -240,5 +240,5 @@ function operationOf({ type, lease }: WorkerReport, token: InvocationToken, keyU
   if (type !== 'release') throw invalid('type', 'done, beat, release, handOff, emit or late', type)
   if (lease === undefined || !Number.isSafeInteger(lease))
     throw invalid('lease', "the lease number that 'poll' returned for the attempt", lease)
-  return { type: 'unclaim', token, lease }
+  return { type: 'unclaim', token, lease, ...keyUse }
 }

@@ -13,6 +13,9 @@ export function presentActivityOf(
   { binding: { logic }, state, record }: ActorInstance,
   invocation: Invocation,
 ): ActivitySource | undefined {
+  // The code of a quarantined actor may end the process. That of a suspended actor has only thrown.
+  if (record.quarantine !== undefined && record.quarantine.suspension === undefined)
+    return activityOf(logic, invocation)
   // An invocation that repeats an earlier call has that call's id in `repeats`, and the run knows only that id.
   const { id, repeats = id, src, inline } = invocation
   try {

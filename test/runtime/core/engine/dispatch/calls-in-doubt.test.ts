@@ -1,7 +1,7 @@
 /** Calls that are stopped while they may have taken effect: which are listed, with what, and until when. */
 import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
-import { setup } from 'xstate'
+import { fromPromise, setup } from 'xstate'
 import { stuckCounts } from '#runtime/api/verbs/system/stuck-counts.js'
 import { redactingApi } from '#runtime/core/views/redaction.js'
 import {
@@ -119,6 +119,22 @@ suite('a machine that leaves the state of a call', () => {
       assert.deepEqual([(await listed()).length, reports.length], [Number(isListed), Number(isListed)])
     })
 
+  for (const when of ['before', 'after'])
+    test(`a call whose attempt has timed out, and succeeds ${when} the stop, is listed`, async t => {
+      const { open, opened } = gate<unknown>()
+      const order = cancelableOrder(activity(() => opened, { retry: { initialMs: '1h' } }))
+      const { rt, actor, listed } = await started(t, order)
+      await rt.advance('2m')
+      if (when === 'before') open('r-1')
+      await rt.advance(1)
+      await actor.send({ type: 'CANCEL' })
+      open('r-1')
+      assert.deepEqual(
+        (await listed()).map(({ result }) => result),
+        ['r-1'],
+      )
+    })
+
   test('a paused call is listed, although it has never read its key', async t => {
     const failing = () => Promise.reject(Object.assign(new Error('down'), { retryAfterMs: 43_200_000 }))
     const { rt, actor, listed } = await started(t, cancelableOrder(activity(failing)))
@@ -127,6 +143,21 @@ suite('a machine that leaves the state of a call', () => {
     const [call] = await listed()
     assert.deepEqual([call?.idempotencyKey, call?.error?.message], [undefined, 'down'])
     assert.deepEqual((await rt.problems()).length, 1)
+  })
+
+  test('a plain promise is not listed, even if it was lost in a crash', async t => {
+    const { rt, actor, listed } = await started(t, cancelableOrder(fromPromise(() => never)))
+    await rt.crash()
+    await actor.send({ type: 'CANCEL' })
+    assert.deepEqual(await listed(), [])
+  })
+
+  test('the lookup of a running attempt waits until 15 minutes after its timeout', async t => {
+    const { rt, listed } = await canceled(t, hanging, { attemptMs: '1h', lookup: () => 'noEffect' })
+    await rt.advance('74m')
+    assert.equal((await listed()).length, 1)
+    await rt.advance('2m')
+    assert.deepEqual(await listed(), [])
   })
 
   test('an attempt that was lost in a crash may have read its key', async t => {
@@ -178,6 +209,24 @@ suite('whatever stops a call', () => {
     const { actor, listed } = await started(t, machineOf('charge'))
     await actor.terminate('by hand')
     assert.equal((await listed()).length, 1)
+  })
+
+  test('it is listed without running the code of a quarantined workflow', async t => {
+    let runs = 0
+    const order = defineWorkflow({
+      type: 'order',
+      version: '1',
+      *run() {
+        runs++
+        yield* step('charge', losing)
+      },
+    })
+    const { rt, actor, listed } = await started(t, order)
+    await actor.quarantine('its code ends the process')
+    await rt.crash()
+    runs = 0
+    await actor.terminate('by hand')
+    assert.deepEqual([(await listed()).length, runs], [1, 0])
   })
 })
 
@@ -259,6 +308,23 @@ suite('a compensation', () => {
           assert.equal(Object(await actor.getSnapshot()).status, 'stopped')
         }
     })
+
+  test('covers a paused call whose overallMs runs out, unless the saga goes on', async t => {
+    for (const isCaught of [false, true]) {
+      const options = { overallMs: '5h', retry: { pauseAfterMs: '1h' } } as const
+      const body = function* () {
+        yield* giveBack('refund')
+        try {
+          yield* step('charge', losing, options)
+        } catch (error) {
+          if (!isCaught) throw error
+        }
+      }
+      const { rt, listed } = await started(t, workflowOf(body, losing, true))
+      await rt.advance('6h')
+      assert.deepEqual([(await listed()).length, rt.calls('refund').length], isCaught ? [1, 0] : [0, 1])
+    }
+  })
 
   test('covers nothing if it does not run: after a termination, or a lost race in a saga that succeeds', async t => {
     const terminated = await started(t, workflowOf(bodies['undo(refund); charge']![1], losing, true))
@@ -384,6 +450,44 @@ suite('a listed call', () => {
       )
       assert.ok(shown.every(call => !('input' in call)))
     })
+})
+
+test('the lookups of steps that were stopped together need one replay', async t => {
+  let runs = 0
+  const order = defineWorkflow({
+    type: 'order',
+    version: '1',
+    *run({ all }) {
+      runs++
+      yield* all(Array.from({ length: 40 }, () => step('charge', losing, { lookup: () => 'noEffect' })))
+    },
+  })
+  const { rt, actor, listed } = await started(t, order)
+  await actor.cancel('by the customer')
+  assert.equal((await listed()).length, 40)
+  runs = 0
+  await rt.advance('20m')
+  assert.deepEqual(await listed(), [])
+  // A collection of garbage may drop the replayed run.
+  assert.ok(runs < 10, `${runs} replays`)
+})
+
+test("under a hold at format 12, a worker's stopped call is reported at once", async t => {
+  const kinds: string[] = []
+  const order = cancelableOrder(activity(hanging, { queue: 'gateway' }))
+  const rt = new VirtualTimeRuntime({
+    actors: [order],
+    queues: 'elsewhere',
+    format: () => 12,
+    logger: { warn() {}, error() {} },
+    onActorError: ({ kind }) => kinds.push(kind),
+  })
+  t.after(() => rt.stop())
+  await rt.actor(order, 'o').start({})
+  await rt.engine.api.poll({ queue: 'gateway', timeoutMs: 1 })
+  await rt.actor(order, 'o').send({ type: 'CANCEL' })
+  await rt.advance(1)
+  assert.deepEqual(kinds, ['inDoubt'])
 })
 
 test('a failed compensation stays listed when a new run replaces its workflow', async t => {

@@ -1,7 +1,7 @@
 /** Long outages with default options: the pause after 23 hours, `lookup`, the backoff after a bug, and the reports. */
 import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
-import { memberGoneCommand } from '#runtime/core/engine/step/attempt-commands.js'
+import { detachCommand, memberGoneCommand } from '#runtime/core/engine/step/attempt-commands.js'
 import {
   type ActivityArguments,
   type ActivityOptions,
@@ -11,6 +11,7 @@ import {
   each,
   type LookupAnswer,
   type LookupArguments,
+  NonRetryableError,
 } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { assertReplays, gate, listeningLogger } from '#test/support/engine-fixture.js'
@@ -27,7 +28,13 @@ const keyless: Pay = () => Promise.reject(down())
 const untilAborted: Pay = ({ signal }) =>
   new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)))
 
-async function started(t: TestContext, pay: Pay, options: ActivityOptions<number, unknown> = {}) {
+async function started(
+  t: TestContext,
+  pay: Pay,
+  options: ActivityOptions<number, unknown> = {},
+  limits = {},
+  queues?: 'elsewhere',
+) {
   const payout = defineWorkflow({
     type: 'payout',
     version: '1',
@@ -41,6 +48,8 @@ async function started(t: TestContext, pay: Pay, options: ActivityOptions<number
   const log = (fields: object, message: string) => void lines.push({ ...fields, message })
   const rt = new VirtualTimeRuntime({
     actors: [payout],
+    limits,
+    queues,
     activityWaitMs: 1,
     logger: { warn: log, error: log },
     onActorError: report => report.kind === 'paused' && reports.push(report),
@@ -73,6 +82,32 @@ suite('by default, a call', () => {
       await rt.advance('20h')
       assert.equal(await kinds(), isPaused ? 'paused' : 'retrying')
       assert.equal(rt.calls('pay').length, isPaused ? 12 : 22)
+    })
+
+  for (const [options, limits, kind] of [
+    [{ retry: { maxMs: '1d' } }, {}, 'retrying'],
+    [{ attemptMs: '3d' }, {}, 'retrying'],
+    [{ retry: { maxMs: '1d' } }, { pauseAfterMs: '23h' }, 'paused'],
+    [{ overallMs: '3d' }, { pauseAfterMs: '23h' }, 'retrying'],
+  ] as const)
+    test(`with ${JSON.stringify(options)} and the limits ${JSON.stringify(limits)} is ${kind}`, async t => {
+      const { rt, kinds } = await started(t, keyed, options, limits)
+      await rt.advance('2d')
+      assert.equal(await kinds(), kind)
+    })
+
+  for (const [limits, kind] of [
+    [{}, 'retrying'],
+    [{ pauseAfterMs: '23h' }, 'paused'],
+  ] as const)
+    test(`that plans for three days is ${kind} at a retry on the second, with ${JSON.stringify(limits)}`, async t => {
+      let error: Error = new NonRetryableError('closed')
+      const { rt, actor, kinds } = await started(t, () => Promise.reject(error), { overallMs: '3d' }, limits)
+      await rt.advance('30h')
+      error = down()
+      await actor.retry()
+      await rt.advance(1)
+      assert.equal(await kinds(), kind)
     })
 
   test('that succeeds at once has no entry but its result', async t => {
@@ -202,6 +237,88 @@ suite('a lookup', () => {
     assert.deepEqual([await actor.output(), rt.calls('pay').length], ['r-1', 1])
   })
 
+  // The later attempts fail before they get to the key, as they do if the gateway's login is down.
+  for (const ending of ['stop', 'retry'] as const)
+    test(`gets the key that an attempt has read before a ${ending}, although the attempt has kept its number`, async t => {
+      const { asked, lookup } = asking({ result: 'r-1' })
+      const first: Pay = call => {
+        void call.idempotencyKey
+        return ending === 'retry' ? Promise.reject(new NonRetryableError('no reply')) : untilAborted(call)
+      }
+      let runs = 0
+      const { rt, actor } = await started(t, call => (runs++ === 0 ? first : keyless)(call), { lookup })
+      if (ending === 'stop') await rt.engine.shard.host.stop(0)
+      await rt.crash()
+      if (ending === 'retry') await actor.retry()
+      await rt.advance('25h')
+      const [one, two] = rt.calls('pay')
+      assert.deepEqual([two?.attempt, asked], [1, [[900, one!.idempotencyKey]]])
+    })
+
+  test('gets the key that an attempt may have read on a member that has stopped', async t => {
+    const { asked, lookup } = asking({ result: 'r-1' })
+    const { open, opened } = gate()
+    const { rt } = await started(t, call => opened.then(() => keyless(call)), { lookup })
+    const { host } = rt.engine.shard
+    const { token } = host.runner.attempts.get('payout/p')!.all()[0]!.request
+    const member = { member: 'a', life: '1' }
+    host.submit(detachCommand('payout/p', member, [token]))
+    host.submit(memberGoneCommand('payout/p', member, true))
+    await rt.advance(1)
+    open()
+    await rt.advance('25h')
+    assert.deepEqual(asked, [[900, rt.calls('pay')[0]!.idempotencyKey]])
+  })
+
+  test('gets the key that a worker may have read before it has given its attempt back', async t => {
+    for (const isKeyUnread of [false, true]) {
+      const { asked, lookup } = asking({ result: 'r-1' })
+      const { rt } = await started(t, keyless, { lookup, queue: 'bank' }, {}, 'elsewhere')
+      const { api } = rt.engine
+      const poll = async () => (await api.poll({ queue: 'bank', timeoutMs: 1 }))[0]!
+      const { token, lease, idempotencyKey } = await poll()
+      await api.report({ reports: [{ type: 'release', token, lease, isKeyUnread }] })
+      const error = { message: 'down', retryAfterMs: 24 * HOUR_MS }
+      await api.report({ reports: [{ type: 'done', token: (await poll()).token, error, isKeyUnread: true }] })
+      await rt.advance('25h')
+      await Promise.all([poll(), rt.advance('1h')])
+      assert.deepEqual(asked, [[900, isKeyUnread ? undefined : idempotencyKey]])
+    }
+  })
+
+  test("that answers late does not overrule an operator's settlement", async t => {
+    const { open, opened } = gate<LookupAnswer>()
+    const { rt, actor } = await started(t, keyed, { lookup: () => opened, attemptMs: '1h' })
+    await rt.advance(24 * HOUR_MS + 16 * MINUTE_MS)
+    // The pause keeps the allowed attempt from beginning before the answer comes.
+    await rt.pause()
+    await actor.settle((await actor.pending())[0]!.id, { as: 'sameKey', reason: 'it knows the key' })
+    open('noEffect')
+    await rt.advance(1)
+    await rt.resume()
+    await rt.advance('1h')
+    assert.equal(new Set(rt.calls('pay').map(({ idempotencyKey }) => idempotencyKey)).size, 1)
+  })
+
+  test('does not keep a once call waiting beyond its overallMs', async t => {
+    const { asked, lookup } = asking({ result: 'r-1' })
+    const { rt, actor } = await started(t, untilAborted, { once: true, overallMs: '30s', lookup })
+    await rt.advance('1h')
+    assert.deepEqual([asked, (await actor.getSnapshot())?.status], [[], 'error'])
+  })
+
+  test('does not run while the runtime is paused', async t => {
+    const { asked, lookup } = asking({ result: 'r-1' })
+    const { rt, actor } = await started(t, keyed, { lookup })
+    await rt.advance(24 * HOUR_MS + MINUTE_MS)
+    await rt.pause()
+    await rt.advance('1h')
+    assert.deepEqual(asked, [])
+    await rt.resume()
+    await rt.advance('2m')
+    assert.equal((await actor.getSnapshot())?.output, 'r-1')
+  })
+
   test('gets the key that an attempt has read only after its timeout', async t => {
     const { asked, lookup } = asking({ result: 'r-1' })
     const { open, opened } = gate()
@@ -227,12 +344,26 @@ suite('a call that keeps throwing a TypeError', () => {
     assert.equal((await actor.getSnapshot())?.output, 'paid')
   })
 
-  test('does not if that is a failure of fetch', async t => {
-    const failed = new TypeError('fetch failed', { cause: new Error('connect ECONNREFUSED') })
-    const { rt } = await started(t, () => Promise.reject(failed))
-    await rt.advance('1h')
-    const early = rt.calls('pay').length
-    await rt.advance('1h')
-    assert.ok(rt.calls('pay').length - early >= 12)
+  test('does not lose its few attempts to restarts, which still end a wait that the bug has caused', async t => {
+    const buggy: Pay = () => Object(undefined).receipt.id
+    const few = await started(t, buggy, { retry: { attempts: 3, initialMs: '6h' } })
+    const many = await started(t, buggy, { retry: { attempts: 100 } })
+    await many.rt.advance('1h')
+    const before = many.rt.calls('pay').length
+    for (const { rt } of [few, many]) {
+      await rt.crash()
+      await rt.advance(1)
+    }
+    assert.deepEqual([few.rt.calls('pay').length, many.rt.calls('pay').length], [1, before + 1])
   })
+
+  const cause = new Error('connect ECONNREFUSED')
+  for (const failed of [new TypeError('fetch failed'), new TypeError('Network request failed', { cause })])
+    test(`does not if that is a failure of fetch: ${failed.message}`, async t => {
+      const { rt } = await started(t, () => Promise.reject(failed))
+      await rt.advance('1h')
+      const early = rt.calls('pay').length
+      await rt.advance('1h')
+      assert.ok(rt.calls('pay').length - early >= 12)
+    })
 })

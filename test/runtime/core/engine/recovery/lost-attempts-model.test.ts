@@ -137,6 +137,7 @@ class LazyProcess {
       journal: journal as unknown as Journal,
       bindings,
       limits,
+      clock: { now: () => 0 },
       starter: { hasSpace: () => true, wantsMore: () => false, takeOverflow: () => false },
       reconciler: {
         run: ({ record: { address } }) => {
