@@ -15,6 +15,11 @@ const STATUS: Record<string, 400 | 404 | 409> = {
   NotHandled: 409, // the order has ended
 }
 
+interface Webhook {
+  readonly id: string
+  readonly orderKey: string
+}
+
 export function shopApp(runtime: Pick<Client, 'actor' | 'fetch'>): Hono {
   const app = new Hono()
   app.use('/', signIn)
@@ -40,7 +45,7 @@ export function shopApp(runtime: Pick<Client, 'actor' | 'fetch'>): Hono {
   // Providers send a webhook again when they miss the response. Under its id, it gets the first response again.
   // A real shop verifies the provider's signature first.
   app.post('/webhooks/payment', async c => {
-    const { id, orderKey, cents } = await c.req.json()
+    const { id, orderKey, cents } = await c.req.json<Webhook & { cents: number }>()
     const { duplicate, handled, held } = await runtime
       .actor(order, orderKey)
       .ask({ type: 'PAYMENT', cents }, { id })
@@ -52,7 +57,7 @@ export function shopApp(runtime: Pick<Client, 'actor' | 'fetch'>): Hono {
   })
 
   app.post('/webhooks/delivery', async c => {
-    const { id, orderKey } = await c.req.json()
+    const { id, orderKey } = await c.req.json<Webhook>()
     const { duplicate } = await runtime.actor(shipment, orderKey).send({ type: 'DELIVERED' }, { id })
     return c.json({ duplicate })
   })

@@ -27,7 +27,7 @@ export function gatewayApp(path: string): Hono {
   return new Hono()
     .get('/status', c => c.json(status()))
     .put('/status', async c => {
-      state = { isUp: (await c.req.json()).isUp === true, refused: 0 }
+      state = { isUp: (await c.req.json<{ isUp: unknown }>()).isUp === true, refused: 0 }
       return c.json(status())
     })
     .post('/charges', async c => {
@@ -35,7 +35,7 @@ export function gatewayApp(path: string): Hono {
         state.refused++
         return c.body(null, 503)
       }
-      const { order, cents } = await c.req.json()
+      const { order, cents } = await c.req.json<{ order: string; cents: number }>()
       charge.run(c.req.header('idempotency-key'), order, cents)
       await pause(RESPONSE_MS)
       return c.body(null, 204)
