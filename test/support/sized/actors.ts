@@ -6,7 +6,7 @@ import { NEVER_MS } from '../timeouts.js'
 
 export interface CartInput {
   readonly scale: number
-  readonly fate?: 'retrying' | 'failed' | 'queued' | 'letters' | undefined
+  readonly fate?: 'retrying' | 'inDoubt' | 'failed' | 'queued' | 'letters' | undefined
 }
 
 function errorPage(length: number): string {
@@ -49,6 +49,10 @@ export const cart = defineWorkflow({
       const options = { input: context.items, retry: { initialMs: NEVER_MS, maxMs: NEVER_MS } }
       yield* step('charge', () => Promise.reject(new Failure(errorPage(50 * scale))), options)
     }
+    if (fate === 'inDoubt')
+      yield* step('pay', ({ idempotencyKey }) => Promise.reject(new Error(`no reply to ${idempotencyKey}`)), {
+        input: context.items,
+      })
     for (;;) reply(yield* receive('ADD'), context.items)
   },
 })

@@ -22,9 +22,9 @@ export interface Measured extends Seen {
   readonly runtimeCpuMs: number
 }
 
-/** They serve until they are stopped, or show nothing of actors. `create` is `start`. */
+/** They serve until they are stopped, or show nothing of actors. */
 const LEFT_OUT =
-  /^(demo|init|run|dev|console|members|shards|drain|format|accept-history-loss|permissions|create|complet\w+)$/
+  /^(demo|init|run|dev|console|members|shards|drain|format|accept-history-loss|permissions|complet\w+)$/
 const READS =
   /^(get|why|history|timeline|watch|export|list|mentions|audit|stats|system|doctor|verify|backup|restore|problems (list|show)|dead (list|count|show))$/
 /** Their lines are cut to a terminal's width, so they run with and without one. */
@@ -101,7 +101,9 @@ async function startCart({ runtime, scale }: Scene, key: string, fate?: CartInpu
   const actor = runtime.actor(cart, key)
   await actor.start({ scale, fate })
   if (fate === 'failed') await assert.rejects(actor.output())
-  if (fate === 'retrying') await until(async () => (await actor.pending())[0]?.lastError)
+  if (fate === 'retrying' || fate === 'inDoubt')
+    await until(async () => (await actor.pending())[0]?.lastError)
+  if (fate === 'inDoubt') await actor.terminate('a test')
   return actor.id
 }
 
@@ -147,8 +149,10 @@ async function valuesOf(scene: Scene, name: string, argument: string): Promise<s
     return [await startCart(scene, name, /^(settle|retry)$/.test(name) ? 'retrying' : undefined)]
   }
   if (argument === 'problem') {
+    const changed = name === 'problems close' ? 'inDoubt' : 'retrying'
+    if (changed === 'inDoubt') await startCart(scene, 'in-doubt', changed)
     const { problems } = await api.problems({})
-    const kinds = READS.test(name) ? ['retrying', 'failed', 'deadLetter'] : ['retrying']
+    const kinds = READS.test(name) ? ['retrying', 'failed', 'deadLetter'] : [changed]
     return kinds.map(kind => problems.find(problem => problem.kind === kind)!.id)
   }
   if (argument === 'token') {
