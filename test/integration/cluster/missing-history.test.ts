@@ -84,7 +84,10 @@ test('the log is kept, a problem names the member, and an erasure succeeds only 
   await untilCostly(async () => ADVICE.test((await perdure('problems')).stdout) || undefined)
   await add(b, 'customer', 1)
   const erase = () => b.actor(strict, 'customer').erase({ wait: true })
+  const discarded = t.mock.method(b.historyKeeper, 'discardCopies').mock
   await assert.rejects(erase(), { code: 'Unavailable', message: ADVICE })
+  // The step that discards fetched copies, and sets journals aside, could destroy the history too.
+  assert.equal(discarded.callCount(), 0)
 
   await start('a')
   await untilCostly(() => erase().then(() => true as const))
