@@ -8,7 +8,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { setTimeout as delay } from 'node:timers/promises'
 import { limits } from '#actors/limits/limits.js'
-import type { OrderService } from '#test/support/order-service.js'
+import { LIVE_SETTINGS, type OrderService } from '#test/support/order-service.js'
 import type { Figure } from './bench.js'
 import { Latencies, round } from './statistics.js'
 
@@ -34,6 +34,7 @@ export class DayProviders implements AsyncDisposable {
     await once(this.#server.listen(0, '127.0.0.1', 4096), 'listening')
     const url = `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`
     return {
+      ...LIVE_SETTINGS,
       GATEWAY_URL: url,
       GATEWAY_RELEASE: 'true',
       MAIL_URL: url,
@@ -83,7 +84,7 @@ export async function measureOrdinaryDay(
 
 /** Returns what the service has used since its start. Only Linux tells the bytes written; elsewhere they are NaN. */
 async function readUsage(service: OrderService) {
-  const metrics = await (await fetch(`${service.url}/metrics`)).text()
+  const metrics = await service.metrics()
   const metric = (name: string) => Number(new RegExp(`^${name}\\S* (\\S+)`, 'm').exec(metrics)?.[1])
   const ioFile = `/proc/${service.pid}/io`
   const io = existsSync(ioFile) ? readFileSync(ioFile, 'utf8') : ''

@@ -1,7 +1,7 @@
 /** How the benches of the order service send it orders, and read its CPU time. */
 import { type Agent, request } from 'node:http'
 import type { Purchase } from '#apps/demo/purchases.js'
-import type { OrderService } from '#test/support/order-service.js'
+import { LIVE_SETTINGS, type OrderService } from '#test/support/order-service.js'
 import { until } from '#test/support/until.js'
 
 export const MAIN = new URL('../../apps/orders/service/main.js', import.meta.url)
@@ -20,8 +20,8 @@ export const SIGNALS: Record<string, SignalsOf> = {
 export async function cpuMsWhenIdle(...services: OrderService[]): Promise<number> {
   await idleOf(services[0]!)
   let seconds = 0
-  for (const { url } of services) {
-    const metrics = await (await fetch(`${url}/metrics`)).text()
+  for (const service of services) {
+    const metrics = await service.metrics()
     seconds += Number(/^process_cpu_seconds_total\S* (\S+)/m.exec(metrics)?.[1])
   }
   return 1_000 * seconds
@@ -40,7 +40,8 @@ export function post(
   signals?: object,
 ): Promise<void> {
   const amount = payments.reduce((sum, { value }) => sum + value, 0)
-  const options = { method: 'POST', agent, headers: { 'content-type': 'application/json' } }
+  const headers = { 'content-type': 'application/json', authorization: `Bearer ${LIVE_SETTINGS.SHOP_TOKEN}` }
+  const options = { method: 'POST', agent, headers }
   return new Promise((resolve, reject) => {
     request(`${url}/orders?wait=verdict`, options, response => {
       if (response.statusCode !== 200) reject(new Error(`${orderId} got ${response.statusCode}`))

@@ -101,16 +101,6 @@ configs:
         lb_try_duration 10s
       }
       :3000 {
-        # The metrics need no token, and name orders. Prometheus reads them from each member's port 9464.
-        # The API answers under any prefix, as in /api/metrics. Only the exact request for an order with that id passes.
-        @metrics {
-          path_regexp /metrics(/|$$)
-          not {
-            method GET
-            vars_regexp {uri} ^/orders/metrics([?]|$$)
-          }
-        }
-        respond @metrics 404
         # A dead member never answers. A live one may queue a purchase for 10 s, and wait 10 s for its verdict.
         reverse_proxy /orders* {
           import members

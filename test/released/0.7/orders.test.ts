@@ -85,7 +85,8 @@ async function placeNewOrders(shop: Shop): Promise<void> {
     ['/orders/none', 'shop', 404],
     ['/reviews', 'shop', 401],
     ['/healthz', 'none', 200],
-    ['/metrics', 'none', 200],
+    ['/metrics', 'none', 401],
+    ['/metrics', 'staff', 200],
   ] as const)
     assert.equal((await shop.request(route, token)).status, status, route)
 }

@@ -117,7 +117,7 @@ async function finishOrders(shop: ReleasedShop): Promise<void> {
   for (const [id, refunded] of Object.entries({ split: 40, late: 100, unresolved: 100 }))
     await shop.waitForOrder(id, { state: 'cancelled', refunded })
   await shop.waitForOrder('same-card', { state: 'rejected' })
-  const metrics = await (await shop.request('/metrics', 'none')).text()
+  const metrics = await (await shop.request('/metrics')).text()
   for (const name of [
     'decisions_total',
     'refunds_total',

@@ -42,7 +42,7 @@ export class ReleasedShop extends Shop {
 
   /** Returns the value of the series that has these labels. A later release may add further labels. */
   async readMetric(name: string, labels: readonly string[] = []): Promise<number> {
-    const lines = (await (await this.request('/metrics', 'none')).text()).split('\n')
+    const lines = (await (await this.request('/metrics')).text()).split('\n')
     const series = lines.filter(line => line.split(/[ {]/)[0] === name)
     const found = series.find(line => labels.every(label => line.includes(label)))
     assert.ok(found, `${name} has no series with the labels ${labels}`)

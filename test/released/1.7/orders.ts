@@ -15,6 +15,7 @@ export class ReleasedShop extends Shop {
       now: new Date(STORED_AT + hours * 3_600_000).toISOString(),
       settings: providers => ({
         SIGNAL_KEY: 'the secret of the signals',
+        CURRENCY: 'JPY',
         GATEWAY_URL: `${providers}/gateway`,
         MAIL: 'off',
         CARRIER: 'off',

@@ -33,7 +33,7 @@ test('a copy of the order service', async t => {
     assert.equal(await service.post(answer, 'shop-secret', '/actors/order/x/send'), 401)
     const routes = ['/orders/x', '/reviews', '/problems', '/metrics', '/healthz', '/readyz']
     const statuses = await Promise.all(routes.map(async route => (await fetch(service.url + route)).status))
-    assert.deepEqual(statuses, [401, 401, 401, 200, 200, 200])
+    assert.deepEqual(statuses, [401, 401, 401, 401, 200, 200])
   })
 
   await t.test('follows an agent that is sure, which sees nothing of the customer', async () => {

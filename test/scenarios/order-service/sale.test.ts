@@ -10,7 +10,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { isSoak } from '#test/support/effort.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { OrderService } from '#test/support/order-service.js'
+import { LIVE_SETTINGS, OrderService } from '#test/support/order-service.js'
 import { until, untilCostly } from '#test/support/until.js'
 import { Providers } from './providers.js'
 
@@ -21,7 +21,7 @@ after(remove)
 
 async function settingsFor(providers: Providers): Promise<NodeJS.ProcessEnv> {
   const { GATEWAY_URL, SHOP_WEBHOOK_URL, SHOP_WEBHOOK_SECRET } = await providers.listenWithShop()
-  return { GATEWAY_URL, SHOP_WEBHOOK_URL, SHOP_WEBHOOK_SECRET }
+  return { ...LIVE_SETTINGS, GATEWAY_URL, SHOP_WEBHOOK_URL, SHOP_WEBHOOK_SECRET }
 }
 
 /** Repeats a purchase until it is stored, and returns how often it was refused. Only a killed member may not answer. */
@@ -32,7 +32,7 @@ async function buy(services: readonly OrderService[], orderId: string, turn: num
     const service = running[turn % running.length]!
     const response = await fetch(`${service.url}/orders`, {
       method: 'POST',
-      headers: { 'content-type': 'application/json' },
+      headers: { 'content-type': 'application/json', authorization: `Bearer ${service.env.SHOP_TOKEN}` },
       body,
     }).catch(error => {
       if (service.url) throw error
@@ -92,9 +92,7 @@ test('the same holds on two members, one of which is killed', async t => {
   await using b = new OrderService({ ...env, PERDURE_PATH: join(path, 'b') })
   await Promise.all([a.start(), b.start()])
   assert.match(a.output + b.output, /The cluster 'perdure' is new/)
-  await untilCostly(
-    async () => /shards\{role="owner"\} 2/.exec(await (await fetch(`${a.url}/metrics`)).text())?.[0],
-  )
+  await untilCostly(async () => /shards\{role="owner"\} 2/.exec(await a.metrics())?.[0])
   const killed = until(() => providers.ledger.size > ORDERS / 4 || undefined).then(() => a.stop('SIGKILL'))
   await Promise.all([holdSale(t, providers, [a, b]), killed])
 })

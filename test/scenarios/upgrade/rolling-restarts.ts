@@ -41,10 +41,13 @@ const timeline = new Timeline(timelineFile)
 console.log(`The logs of all programs, with the same times as below, are in ${timelineFile}`)
 
 await using providers = new Providers()
-const { NODE_ENV, GATEWAY_URL } = await providers.listen()
+const { NODE_ENV, GATEWAY_URL, GATEWAY_RELEASE, SIGNAL_KEY, CURRENCY } = await providers.listen()
 const dotEnv = {
   NODE_ENV,
   GATEWAY_URL,
+  GATEWAY_RELEASE,
+  SIGNAL_KEY,
+  CURRENCY,
   MAIL: 'off',
   CARRIER: 'off',
   SHOP_TOKEN,

@@ -4,9 +4,7 @@ import { Gauge, Registry } from 'prom-client'
 import { counters } from '../common/counters.js'
 import { readCaseQueue } from '../staff/case-queue.js'
 
-/**
- * How long the metrics of the cases are cached. Anyone may ask for them, and with many cases each kind takes a query.
- */
+/** How long the metrics of the cases are cached. With many cases, each kind takes a query. */
 const freshMs = 5_000
 /**
  * A case's order is named in a label only from this age on, since each value of a label is a new series in Prometheus.

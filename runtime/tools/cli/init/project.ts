@@ -61,6 +61,6 @@ export function writeProject(directory: string, files: Files): void {
     )
   for (const [path, data] of files) {
     mkdirSync(dirname(join(directory, path)), { recursive: true })
-    writeFileSync(join(directory, path), data, { flag: 'wx' })
+    writeFileSync(join(directory, path), data, { flag: 'wx', mode: path === '.env' ? 0o600 : 0o666 })
   }
 }

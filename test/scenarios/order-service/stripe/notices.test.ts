@@ -14,7 +14,7 @@ const giftCardsThatAreDown = createServer((_, response) => response.writeHead(50
 before(async () => {
   await once(giftCardsThatAreDown.listen(0, '127.0.0.1'), 'listening')
   await shop.open({
-    STRIPE_REVIEWS: 'wait',
+    GATEWAY_RELEASE: 'false',
     GATEWAY_URL: `http://127.0.0.1:${(giftCardsThatAreDown.address() as AddressInfo).port}`,
     // The last test restarts it today.
     ...hoursAgo(96),

@@ -19,7 +19,13 @@ const giftCards = new Providers()
 const { stripe, service } = shop
 stripe.enabledEvents = EVENTS_OF_1_1
 before(async () =>
-  shop.open({ GATEWAY_URL: (await giftCards.listen()).GATEWAY_URL, GATEWAY_REFUND_PART: 'true' }),
+  shop.open({
+    GATEWAY_URL: (await giftCards.listen()).GATEWAY_URL,
+    GATEWAY_REFUND_PART: 'true',
+    GATEWAY_RELEASE: 'false',
+    // notices.test.ts has the default, with which such a payment waits.
+    STRIPE_REVIEWS: 'capture',
+  }),
 )
 after(() => Promise.all([shop[Symbol.asyncDispose](), giftCards[Symbol.asyncDispose]()]))
 

@@ -210,7 +210,7 @@ async function assertSettled(order: Checkout, plan: Plan, stripe: StandIn): Prom
 
 test(`each cent at Stripe is in its order's entries or in an open case, and no hold is left (seed ${seed})`, async t => {
   await using shop = new Shop()
-  await shop.open({ STRIPE_REVIEWS: 'wait', ...hoursAgo(2) })
+  await shop.open(hoursAgo(2))
   const { stripe, service } = shop
   await using otherShop = new Shop(stripe)
   await otherShop.open({ STRIPE_MARK: 'perdure_order_uk' })

@@ -104,7 +104,7 @@ export async function rollBackOrderService(path: string, builds: readonly Deploy
   await using service = new OrderService({
     ...settings,
     PERDURE_PATH: path,
-    SIGNAL_KEY: 'the secret of the signals',
+    CURRENCY: 'JPY',
     IGNORED_VALUES: 'phone=0000000000,customer=walk-in',
     DRAIN_SECONDS: '0',
   })

@@ -7,13 +7,13 @@ import { sendFollowUp } from '#apps/orders/service/delivery/follow-up.js'
 import { trialModeIn } from '#apps/orders/service/delivery/trial.js'
 import { eraseCustomer } from '#apps/orders/service/erasure.js'
 import { startFeeds } from '#apps/orders/service/feeds/feeds.js'
-import { openProviders, resolveTrialSettings } from '#apps/orders/service/providers.js'
+import { openProviders } from '#apps/orders/service/providers.js'
 import { routesOf } from '#apps/orders/service/routes/routes.js'
 import { readSettings } from '#apps/orders/service/settings.js'
 import { approved, noon } from '../../actors/order-life.js'
 import { bought, chargeback, openShop, refund, reversed } from '../../actors/shop-fixture.js'
 
-const off = { NODE_ENV: 'production', GATEWAY: 'off', MAIL: 'off', CARRIER: 'off', REVIEW_FROM_AMOUNT: '500' }
+const off = { GATEWAY: 'off', MAIL: 'off', CARRIER: 'off', REVIEW_FROM_AMOUNT: '500' }
 const underpaid = { customer: 'ann', amount: 50, items: [{ sku: 'a', price: 90 }] }
 const unapproved = { ...underpaid, type: 'PURCHASED', payments: [{ type: 'card', value: 50 }] }
 const refunded = (id: string, amount: number) => ({ type: 'REFUNDED', id, amount })
@@ -98,7 +98,7 @@ test("every end but the shop's own cancellation opens the case, and none reports
   await shop.runtime.actor(order, 'operator').cancel('by mistake')
   assert.deepEqual(await shop.tell('disputed', chargeback), ['chargeback:cb'])
   await shop.tell('disputed', reversed)
-  await shop.runtime.advance('25h')
+  await shop.runtime.advance('97h')
   for (const id of ids) {
     assert.deepEqual(await shop.cases(id), id === 'shop' ? [] : ['platformRefund'], id)
     const entries = await shop.entries(id)
@@ -153,15 +153,7 @@ test('a shadow order is accepted whatever its verdict, and the pages say so', as
     assert.match(await shop.read(path), /only scored/)
 })
 
-test('GATEWAY=off is ignored beside a gateway, and a shadow run takes no provider', async () => {
-  const warnings: string[] = []
-  const modeOf = async (env: object) =>
-    trialModeIn(await resolveTrialSettings(readSettings({ ...off, ...env }), line => warnings.push(line)))
-  const GATEWAY_URL = 'http://127.0.0.1:1'
-  assert.equal(await modeOf({ GATEWAY_URL }), undefined)
-  assert.deepEqual(await modeOf({ SHADOW: 'true' }), { isPaidElsewhere: true })
-  assert.match(warnings.join('\n'), /^GATEWAY=off is ignored.*\nSHADOW is ignored.*$/)
-  await assert.rejects(modeOf({ GATEWAY_URL, SHADOW: 'on' }), /remove GATEWAY_URL/)
+test('a shadow run takes no provider', () => {
   for (const name of ['GATEWAY', 'MAIL', 'CARRIER'])
-    await assert.rejects(modeOf({ SHADOW: 'on', [name]: '' }), /with SHADOW=on, also set/)
+    assert.throws(() => readSettings({ ...off, SHADOW: 'on', [name]: '' }), /with SHADOW=on, also set/)
 })
