@@ -14,6 +14,9 @@ const PREFIX = 'perdure:removed/'
 /** The id of the row that says that its address has other rows. It expires with the last of them. */
 export const ANY_REMOVED_ID = 'any'
 
+/** Takes the place of a command id's hash in the row that reserves a root's key. */
+export const RESERVED_KEY = 'key'
+
 /** A command id in the form in which it can be read from every part of the index. */
 export interface HashedId {
   /** The digest of the id. */

@@ -9,9 +9,10 @@ import { startRuntime } from '#test/support/members.js'
 import { serverFor } from '#test/support/nats/nats-fixture.js'
 
 const order = defineWorkflow({ type: 'order', version: '1', *run() {} })
+const invoice = defineWorkflow({ type: 'invoice', version: '1', reserveKeyMs: '1d', *run() {} })
 const KEYS = ['a', 'b', 'c', 'd', 'e']
 
-test('a repeated start is refused after an offline erasure, and after a move to a cluster', async t => {
+test('a repeated start and a reserved key are refused after an offline erasure, and after a move to a cluster', async t => {
   const directory = temporaryDirectory()
   const stops: (() => Promise<unknown>)[] = []
   t.after(() => Promise.all(stops.map(stop => stop())).finally(directory.remove))
@@ -19,7 +20,7 @@ test('a repeated start is refused after an offline erasure, and after a move to 
   const at = (name: string) => join(directory.path, name)
   const start = async (name: string, options: Partial<RuntimeOptions> = {}) => {
     const logger = { warn() {}, error() {} }
-    const runtime = await startRuntime({ actors: [order], path: at(name), logger, ...options })
+    const runtime = await startRuntime({ actors: [order, invoice], path: at(name), logger, ...options })
     stops.push(() => runtime.stop())
     return runtime
   }
@@ -31,7 +32,10 @@ test('a repeated start is refused after an offline erasure, and after a move to 
   const first = await start('data')
   for (const key of KEYS) await first.actor(order, key).start(undefined, { id: 'webhook' })
   for (const key of KEYS.slice(1)) await first.actor(order, key).erase()
+  for (const key of KEYS) await first.actor(invoice, key).start()
+  for (const key of [...KEYS.slice(1), 'unused']) await first.actor(invoice, key).erase()
   await first.stop()
+  await run('erase', 'invoice/a', '--path', at('data'))
   await run('erase', 'order/a', '--path', at('data'))
   await run('backup', at('backup'), '--path', at('data'))
   await run('restore', at('backup'), '--nats', servers, '--shards', '3')
@@ -44,4 +48,7 @@ test('a repeated start is refused after an offline erasure, and after a move to 
       details: { commandId: 'webhook', isRemoved: true },
     })
   assert.equal(await member.count(order), 0)
+  for (const key of KEYS)
+    await assert.rejects(member.actor(invoice, key).start(), { code: 'AlreadyExists', message: /reserved/ })
+  await member.actor(invoice, 'unused').start()
 })

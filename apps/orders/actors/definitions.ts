@@ -56,7 +56,7 @@ export const currentAfterSale = {
       REFUND_FAILED: fields({ ...fact, amount: 'amount?', reason: 'string' }),
       GATEWAY_NOTICE: fields(notice),
       GATEWAY_ALERT: fields(notice),
-      CHARGEBACK_LOST: fields(fact),
+      CHARGEBACK_LOST: fields({ ...fact, returned: 'number?' }),
       ORDER_ENDED: fields({ holds: 'array', lateShipments: 'array', mayChange: 'boolean' }),
       CHARGEBACK_REVERSED: fields({ id: 'string' }),
       CLOSE_CASE: orderSchemas.CLOSE_CASE,

@@ -12,7 +12,12 @@ const YEAR_MS = 365 * 86_400_000
 
 export function renewalOf(versioned: { version: string }, outside: Outside) {
   const migration = versioned.version === '1' ? {} : { migrate: correctedRenewal }
-  return defineMachine({ ...versioned, ...migration, machine: renewalMachine(outside) })
+  return defineMachine({
+    ...versioned,
+    ...migration,
+    reserveKeyMs: YEAR_MS,
+    machine: renewalMachine(outside),
+  })
 }
 
 /** The same as a workflow. Its version 2 corrects the date as the guide on upgrades does: by `migrate` and a dated `sleep`. */

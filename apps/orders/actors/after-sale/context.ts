@@ -17,6 +17,12 @@ type Fact = { readonly id: string; readonly reference?: string }
 
 export type FailureReport = Fact & { readonly amount?: number; readonly reason: string }
 
+/**
+ * A chargeback that the shop has lost. `returned` is the part that the gateway has given back all the same, as it does
+ * for an amount that was refunded before the dispute.
+ */
+type Loss = Fact & { readonly returned?: number }
+
 export type AfterSaleMessage =
   | ({ readonly type: 'REFUND' } & Claim)
   /**
@@ -30,7 +36,7 @@ export type AfterSaleMessage =
    */
   | ({ readonly type: 'REFUND_FAILED'; readonly asksOrderFirst?: boolean } & FailureReport)
   | ({ readonly type: 'CHARGEBACK'; readonly reportedAt?: number } & Claim & Fact)
-  | ({ readonly type: 'CHARGEBACK_LOST' } & Fact)
+  | ({ readonly type: 'CHARGEBACK_LOST' } & Loss)
   /** The shop has won. It may come before its chargeback. */
   | { readonly type: 'CHARGEBACK_REVERSED'; readonly id: string }
 
@@ -164,7 +170,7 @@ export interface AfterSale {
   /** The ids of the chargebacks that were reversed. */
   readonly reversals: readonly string[]
   /** The chargebacks that the shop has lost. A reversal overrides that. */
-  readonly losses?: readonly Fact[]
+  readonly losses?: readonly Loss[]
   readonly failures?: readonly Failure[]
   readonly releases?: readonly Release[]
   /** The sellers whose refunded shipments a carrier has reported after the order's end. */
@@ -197,6 +203,10 @@ export const unreversedChargebacks = ({ chargebacks, reversals }: AfterSale): Ch
   chargebacks.filter(({ id }) => !reversals.includes(id))
 
 export const isLost = ({ losses = [] }: AfterSale, id: string): boolean => losses.some(one => one.id === id)
+
+/** What the gateway has given back of a lost chargeback. */
+export const returnedOf = ({ losses = [] }: AfterSale, id: string): number =>
+  losses.find(one => one.id === id)?.returned ?? 0
 
 /**
  * The ids of the chargebacks that block refunds: those without a result, and those whose CHARGEBACK_LOST came first, so

@@ -3,6 +3,7 @@
  * states and no running call is interrupted.
  */
 import { assign, enqueueActions, raise, stateIn } from 'xstate'
+import { roundToCents } from '../common/money.js'
 import { addIncident } from './case-causes.js'
 import {
   type AfterSale,
@@ -11,6 +12,7 @@ import {
   isLost,
   openCases,
   type Refund,
+  returnedOf,
 } from './context.js'
 import { caseIdOf, isNewNotice } from './gateway-notices.js'
 import { fitsFailedCancellation, partKeyOf } from './money.js'
@@ -24,7 +26,9 @@ const isNewChargeback = ({ context, event }: Step): boolean =>
 const isNewReversal = ({ context, event }: Step): boolean => !context.reversals.includes(event.id)
 const isOpenCase = ({ context, event }: Step<{ readonly case: string }>): boolean =>
   openCases(context).some(({ id }) => id === event.case)
-const isNewLoss = ({ context, event }: Step): boolean => !isLost(context, event.id)
+/** The gateway may give a part back only after it has reported the loss, so a repeat with a higher amount is new. */
+const isNewLoss = ({ context, event }: Step<{ readonly id: string; readonly returned?: number }>): boolean =>
+  !isLost(context, event.id) || (event.returned ?? 0) > returnedOf(context, event.id)
 
 /** Whether a REFUNDED is new. It may reuse the id of a REFUND, if the service has paid nothing of that one. */
 function isNewExternal({ context, event }: Step): boolean {
@@ -146,10 +150,15 @@ export const onMessages = afterSaleSetup.createStateConfig({
     },
     CHARGEBACK_LOST: {
       guard: isNewLoss,
-      actions: enqueueActions(({ context, event: { id, reference }, enqueue }) => {
-        enqueue.assign({ losses: [...(context.losses ?? []), { id, reference }], hasNews: true })
-        enqueue.emit(createEntry(context, 'CHARGEBACK_LOST', 'payment', { id }))
-        enqueue({ type: 'count', params: { what: 'chargeback', outcome: 'lost' } })
+      actions: enqueueActions(({ context, event: { id, reference, returned }, enqueue }) => {
+        const { losses = [] } = context
+        const known = losses.find(one => one.id === id)
+        const loss = { id, reference: known?.reference ?? reference, ...(returned && { returned }) }
+        enqueue.assign({ losses: [...losses.filter(one => one !== known), loss], hasNews: true })
+        // The shop adds up the entries, so each has only what has come back since the last.
+        const payload = returned ? { id, returned: roundToCents(returned - returnedOf(context, id)) } : { id }
+        enqueue.emit(createEntry(context, 'CHARGEBACK_LOST', 'payment', payload))
+        if (!known) enqueue({ type: 'count', params: { what: 'chargeback', outcome: 'lost' } })
       }),
     },
     CHARGEBACK_REVERSED: {

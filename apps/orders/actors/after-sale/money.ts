@@ -37,6 +37,7 @@ import {
   isReturned,
   openDisputeIds,
   type Refund,
+  returnedOf,
   unreversedChargebacks,
 } from './context.js'
 
@@ -95,9 +96,10 @@ export function remainingCharges(
     const reference =
       chargeback.reference ?? context.losses?.find(({ id }) => id === chargeback.id)?.reference
     const named = filterByReference(reference, left, sale)
+    const taken = Math.max(0, roundToCents(chargeback.amount - returnedOf(context, chargeback.id)))
     left = subtractAmounts(
       left,
-      hasCurrencyOf(chargeback, sale) ? allocateExactMatchFirst(named, chargeback.amount) : named,
+      hasCurrencyOf(chargeback, sale) ? allocateExactMatchFirst(named, taken) : named,
     )
   }
   return left

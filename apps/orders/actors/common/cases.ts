@@ -15,6 +15,8 @@ export const caseKinds = {
     'The order is paid and its promised date has passed, but no carrier has all of it. Ask the seller.',
   partCancel:
     'The shop tried to cancel one of several shipments, which changed nothing. Refund its amount through the shop, and cancel its booking with the carrier.',
+  unknownShipment:
+    'A carrier’s report names a shipment that this order does not have, so it has changed nothing. Have the shop send the report again, with the seller’s name or without a shipment. Until then, a cancellation refunds those goods too.',
   // Of the after-sale actor.
   shippedUnpaid:
     'The order was canceled and refunded after a carrier had taken it. Get the goods back, or write them off.',

@@ -4,6 +4,7 @@ import type { Case } from '../common/cases.js'
 import { sumAmounts } from '../common/money.js'
 import type { OrderContext } from './context.js'
 import { ofShipments } from './facts.js'
+import { caseIdOfReport, unknownShipments } from './unknown-shipments.js'
 
 export interface TaggedOrder {
   readonly context: OrderContext
@@ -42,5 +43,7 @@ export function closableCases(context: OrderContext): Case[] {
   // The shop has tried to cancel one of several shipments, but an order cannot cancel a part of itself.
   if (partCancel && purchase && facts.CANCEL === undefined)
     cases.push({ id: `partCancel:${partCancel.shipment}`, kind: 'partCancel', since: partCancel.at })
+  for (const report of unknownShipments(context))
+    cases.push({ id: caseIdOfReport(report), kind: 'unknownShipment', since: report.at })
   return closedCases ? cases.filter(({ id }) => !closedCases.includes(id)) : cases
 }

@@ -47,6 +47,8 @@ export interface OrderContext {
   readonly isRefundUnclear?: boolean
   /** The latest CANCEL that named a shipment. */
   readonly partCancel?: { readonly shipment: string; readonly reason: string; readonly at: number }
+  /** The carriers' reports whose shipments were not known when they came. A later purchase may list them. */
+  readonly unmatchedReports?: readonly { readonly shipment: string; readonly at: number }[]
   /** The order was canceled in a shadow run before its purchase came. Otherwise the purchase records the shadow run. */
   readonly isShadow?: boolean
   /** The ids of the cases that the staff has closed. */

@@ -24,6 +24,16 @@ export interface OrderPayment {
   readonly reference?: string
 }
 
+type CarrierReport = {
+  readonly at: number
+  readonly shipment?: string
+  /**
+   * Set by the service's intake: a shipment that the purchase does not list opens a case. The events that were stored up
+   * to release 1.7 lack this field, and replay without a case.
+   */
+  readonly checksShipment?: boolean
+}
+
 /**
  * Events from the shop. `shipment` is the id of a seller, since each seller ships separately; without it, the event is
  * about all shipments.
@@ -42,14 +52,12 @@ export type OrderFact =
       readonly intake?: Intake
     }
   | { readonly type: 'PAYMENT_APPROVED'; readonly at: number }
-  | { readonly type: 'HANDED_TO_CARRIER'; readonly at: number; readonly shipment?: string }
-  | {
+  | ({ readonly type: 'HANDED_TO_CARRIER' } & CarrierReport)
+  | ({
       readonly type: 'DELIVERED'
-      readonly at: number
-      readonly shipment?: string
       /** Set by the service's intake: the order does not wait for a HANDED_TO_CARRIER, which may never come. */
       readonly impliesHandover?: boolean
-    }
+    } & CarrierReport)
   | { readonly type: 'ESTIMATED_DELIVERY_DEADLINE'; readonly at: number }
 
 /** The customer can cancel at any time, and a reviewer until the first handover. */

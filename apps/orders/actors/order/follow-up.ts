@@ -11,6 +11,7 @@ import type { OrderEvent } from './events.js'
 import { factOf, purchaseOf } from './facts.js'
 import { deliveredShipments, paymentAt } from './money.js'
 import { handedOverShipments, type OrderSnapshot, saleOf } from './sale.js'
+import { addUnmatchedReport, unknownShipments } from './unknown-shipments.js'
 
 /** A message that the order has not acted on. */
 interface LateMessage {
@@ -92,12 +93,20 @@ export function planFollowUp(snapshot: OrderSnapshot, end: OrderEnd, releasesSin
   // Work out the sale as if the order had taken the late messages, to see whether refunded goods have left.
   const lateFacts = Object.fromEntries(end.late.map(({ event, at }) => [factOf(event), at]))
   const withLateFacts = { ...context, facts: { ...lateFacts, ...context.facts } }
+  for (const { event } of end.late)
+    withLateFacts.unmatchedReports =
+      addUnmatchedReport(withLateFacts, event) ?? withLateFacts.unmatchedReports
   const sale = saleOf({ context: withLateFacts, value: snapshot.value, status: snapshot.status })
   const [before, now] = [handedOverShipments(context), handedOverShipments(withLateFacts)]
-  const unpaid = sale.isShippedUnpaid || sale.isRefundedUnshipped ? now : []
+  const lateShipments = [
+    ...now.filter(one => !before.includes(one)).map(({ seller }) => seller),
+    ...unknownShipments(withLateFacts)
+      .slice(unknownShipments(context).length)
+      .map(({ shipment }) => shipment),
+  ]
   return {
     holds: isReleased ? holds : [],
-    lateShipments: unpaid.filter(one => !before.includes(one)).map(({ seller }) => seller),
+    lateShipments: sale.isShippedUnpaid || sale.isRefundedUnshipped ? lateShipments : [],
     // If the order was charged, a carrier may yet report one of the remaining shipments.
     mayChange: context.charges.length > 0 && now.length < shipments.length,
   }

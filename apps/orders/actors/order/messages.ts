@@ -11,6 +11,7 @@ import { factOf, isEarly, isNew, purchaseOf, shipmentOf, withHandover } from './
 import { afterSaleRefundParts } from './money.js'
 import { handedOverShipments, isFullyCharged } from './sale.js'
 import { advanceTime, operator, orderSetup, publish, update } from './setup.js'
+import { addUnmatchedReport, isListed } from './unknown-shipments.js'
 
 type Step<Event = OrderEvent> = { readonly context: OrderContext; readonly event: Event }
 type StepOf<Type extends OrderEvent['type']> = Step<Extract<OrderEvent, { type: Type }>>
@@ -18,9 +19,11 @@ type StepOf<Type extends OrderEvent['type']> = Step<Extract<OrderEvent, { type: 
 /** Records the event's time under its type, and its shipment if it names one. A DELIVERED may also imply a handover. */
 export const recordFact = update((context, event) => {
   const at = event.at ?? Date.now()
+  const unmatchedReports = addUnmatchedReport(context, event)
   return {
     facts: { ...withHandover(context.facts, event), [factOf(event)]: at },
     at: Math.max(context.at, at),
+    ...(unmatchedReports && { unmatchedReports }),
   }
 })
 
@@ -32,10 +35,16 @@ const recordPurchase = update(({ facts }, event) => {
   return { purchase, facts: intake?.isPaymentApproved ? { PAYMENT_APPROVED: at, ...facts } : facts }
 })
 
-const isNewFact = ({ context, event }: Step): boolean => isNew(context.facts, context.purchase, event)
+const isNewFact = ({ context, event }: Step): boolean =>
+  isNew(context.facts, context.purchase, event) || addUnmatchedReport(context, event) !== undefined
 const isEarlyFact = (step: Step): boolean =>
   isNewFact(step) && isEarly(withHandover(step.context.facts, step.event), step.event)
-const isShipmentFact = (step: Step): boolean => isNewFact(step) && shipmentOf(step.event) !== undefined
+function isShipmentFact(step: Step): boolean {
+  const shipment = shipmentOf(step.event)
+  return (
+    isNewFact(step) && shipment !== undefined && (!step.context.purchase || isListed(step.context, shipment))
+  )
+}
 /** Whether a CANCEL counts. A reviewer can cancel only until a carrier has a shipment. */
 const mayCancel = (step: StepOf<'CANCEL'>): boolean =>
   isNewFact(step) && (step.event.reviewer === undefined || handedOverShipments(step.context).length === 0)

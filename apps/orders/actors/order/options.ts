@@ -45,4 +45,5 @@ export interface SharedOptions {
   readonly attributes?: typeof orderAttributes
   readonly rememberIdsMs?: Duration
   readonly retainMs?: Duration
+  readonly reserveKeyMs?: Duration
 }

@@ -21,6 +21,7 @@ import type { OrderContext } from './context.js'
 import { isKnown } from './facts.js'
 import { afterSaleRefundParts, paymentAt } from './money.js'
 import { shadowFlagOf, skippedId } from './trial.js'
+import { unknownShipments } from './unknown-shipments.js'
 
 /** The `reason` of an order that a chargeback has stopped. */
 export const chargebackReason = 'charged back'
@@ -81,6 +82,8 @@ export function saleOf({ context, value, status }: OrderSnapshot): Sale {
 
   const shipped = handedOverShipments(context)
   const shippedValue = roundToCents(shipped.reduce((sum, shipment) => sum + shipment.value, 0))
+  // A report of an unknown shipment may mean any of the goods.
+  const mayHaveLeft = unknownShipments(context).length > 0
   const leftAfterCancellation = sumAmounts(subtractAmounts(leftAtCancellation, cancellationParts))
   // An order that was closed before any handover has stopped its goods, so its full refund needs no attention.
   const areGoodsStopped = isClosed && shipped.length === 0
@@ -96,7 +99,7 @@ export function saleOf({ context, value, status }: OrderSnapshot): Sale {
     withheld,
     isStopped: context.reason === chargebackReason && facts.CANCEL === undefined,
     // The cancellation refunds something, and what the shop keeps is less than the goods that have left are worth.
-    isShippedUnpaid: cancellationParts.length > 0 && shippedValue > leftAfterCancellation,
+    isShippedUnpaid: cancellationParts.length > 0 && (mayHaveLeft || shippedValue > leftAfterCancellation),
     ...(unpaid > 0 && { unpaid }),
     ...(context.isRefundedUnshipped && !areGoodsStopped && { isRefundedUnshipped: true }),
     ...(context.isRefundUnclear && { isRefundUnclear: true }),

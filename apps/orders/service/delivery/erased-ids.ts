@@ -1,16 +1,19 @@
-/** Sends commands whose ids an erased actor may have taken. */
+/** Recognizes the commands that the runtime refuses because their actor was erased or deleted. */
 import { PerdureError } from 'perdure'
 
 interface CommandOptions {
   readonly id?: string
 }
 
+export function isOfRemovedActor(error: unknown): boolean {
+  return error instanceof PerdureError && error.details?.isRemoved === true
+}
+
 /**
  * Calls `send`, and derives another command id if the runtime refuses this one as a repeat for an erased actor. The
  * derived id is the same for each repeat of the message, so the new actor still recognizes repeats and conflicts.
  *
- * A check must not fail, since its purchase has no id and is taken anyway. And a claim that has got a 503 during an
- * erasure was erased with its actor, so its repeat must take effect.
+ * A claim that has got a 503 during an erasure was erased with its actor, so its repeat must take effect.
  */
 export async function withUnerasedId<Result>(
   options: CommandOptions,
@@ -19,7 +22,7 @@ export async function withUnerasedId<Result>(
   try {
     return await send(options)
   } catch (error) {
-    if (!(error instanceof PerdureError && error.details?.isRemoved === true)) throw error
+    if (!isOfRemovedActor(error)) throw error
     return await withUnerasedId({ id: `${options.id}+` }, send)
   }
 }

@@ -7,7 +7,6 @@ import type { Client, DurableSnapshot, PerdureError, Receipt } from 'perdure'
 import type { PurchaseCheck } from '../../actors/order/events.js'
 import { order } from '../definitions.js'
 import { checkOptions } from '../intake/purchase.js'
-import { withUnerasedId } from './erased-ids.js'
 
 /**
  * How long the reply to the check may take after the purchase's receipt. Both usually come from the same commit. A
@@ -17,8 +16,7 @@ const replyMsMax = 200
 
 /** Resolves once the check is durable, or is refused because the order has another check. */
 export async function sendCheck(client: Client, orderId: string, check: PurchaseCheck): Promise<undefined> {
-  const actor = client.actor(order, orderId)
-  await withUnerasedId(checkOptions, id => actor.send(check, id)).catch(unlessConflict)
+  await client.actor(order, orderId).send(check, checkOptions).catch(unlessConflict)
 }
 
 /**

@@ -27,7 +27,8 @@ export function readMessage(
   if ('id' in data) return readClaim(data, options)
   const { orderId, ts: at = receivedAt, ...fact } = data
   // A shop need not report the handover to the carrier, so a delivery counts as that too.
-  if (fact.type === 'DELIVERED') return { orderId, event: { ...fact, at, impliesHandover: true } }
+  if (fact.type === 'DELIVERED') return { orderId, event: { ...checked(fact), at, impliesHandover: true } }
+  if (fact.type === 'HANDED_TO_CARRIER') return { orderId, event: { ...checked(fact), at } }
   if (fact.type !== 'CANCEL') return { orderId, event: { ...fact, at } }
   const { shipment, ...cancel } = fact
   return {
@@ -41,4 +42,9 @@ export function readMessage(
       ...(options.trialMode?.isShadow && { isShadow: true }),
     },
   }
+}
+
+/** Asks the order to check the shipment that a carrier's report names. */
+function checked<Report extends { readonly shipment?: string }>(report: Report): Report {
+  return report.shipment === undefined ? report : { ...report, checksShipment: true }
 }

@@ -89,7 +89,7 @@ export const Message = z.discriminatedUnion('type', [
   z.object({ type: z.literal('REFUNDED'), ...claim, ...fact }),
   z.object({ type: z.literal('REFUND_FAILED'), ...fact, amount: amount.optional(), reason }),
   z.object({ type: z.literal('CHARGEBACK'), ...claim, ...fact, reportedAt: time.optional() }),
-  z.object({ type: z.literal('CHARGEBACK_LOST'), ...fact }),
+  z.object({ type: z.literal('CHARGEBACK_LOST'), ...fact, returned: money.optional() }),
   z.object({ type: z.literal('CHARGEBACK_REVERSED'), orderId: key, id: shortText }),
 ])
 export type PurchaseMessage = Extract<z.infer<typeof Message>, { type: 'OrderCreated' | 'PURCHASED' }>

@@ -23,6 +23,8 @@ export function factsOf(open: OpenCase, file: OrderFile): string[] {
       return unresolvedFacts(file)
     case 'partCancel':
       return [`The shipment of ${subject}. Reason: ${file.order?.context.partCancel?.reason}`]
+    case 'unknownShipment':
+      return [`The report names the shipment ${subject}`]
     case 'unmatched':
       return [`About the ${subject.replace(':', ' ')}`]
     case 'chargeback':

@@ -29,6 +29,7 @@ export const kindTitles: Readonly<Record<CaseKind, string>> = {
   unresolved: 'Failed cancellation',
   notShipped: 'Not shipped in time',
   partCancel: 'Cancellation of one shipment',
+  unknownShipment: 'Unknown shipment',
   shippedUnpaid: 'Shipped, then refunded',
   chargeback: 'Chargeback',
   gatewayNotice: 'Notice from Stripe',

@@ -27,20 +27,30 @@ function settingOf(type: string, version: string): Setting {
   return { scope: `$retainMs ${type}@${version}`, initial: String(Number.POSITIVE_INFINITY) }
 }
 
-function idPeriodSettingOf(type: string): Setting {
-  return { scope: `$rememberIdsMs ${type}`, initial: '' }
+/** The options that say how long something of an actor outlives it. */
+const PERIODS = ['rememberIdsMs', 'reserveKeyMs'] as const
+type Period = (typeof PERIODS)[number]
+
+function periodSettingOf(type: string, period: Period): Setting {
+  return { scope: `$${period} ${type}`, initial: '' }
 }
 
-/** The `rememberIdsMs` with which a type last ran, for an erasure without definitions. */
-export function notedIdPeriod(journal: Journal, type: string): number | undefined {
-  const noted = readSetting(journal, idPeriodSettingOf(type))
+/** Returns the option of a type's newest version. An erasure without definitions gets the one with which it last ran. */
+export function periodOf(
+  { bindings, journal }: { readonly bindings: Bindings; readonly journal: Journal },
+  type: string,
+  period: Period,
+): number | undefined {
+  if (bindings.has(type)) return bindings.current(type)[period]
+  const noted = readSetting(journal, periodSettingOf(type, period))
   return noted === '' ? undefined : Number(noted)
 }
 
-/** Notes how long actors and their ids are kept, for the time when a definition is not at hand. */
+/** Notes how long actors, their ids and their keys are kept, for the time when a definition is not at hand. */
 export function noteRetention(bindings: Bindings, journal: Journal): void {
   for (const type of bindings.types)
-    storeSetting(journal, idPeriodSettingOf(type), String(bindings.current(type).rememberIdsMs ?? ''))
+    for (const period of PERIODS)
+      storeSetting(journal, periodSettingOf(type, period), String(bindings.current(type)[period] ?? ''))
   for (const definition of bindings.defined)
     storeSetting(journal, settingOf(definition.type, definition.version), String(retentionMsOf([definition])))
 }

@@ -119,7 +119,7 @@ test('an erasure finds a purchase whose CANCEL came first', async () => {
 test('each late report on a refunded shipment is a case, once', async () => {
   await using service = await openService()
   await service.send('o', ...bought())
-  await service.tell('o', cancel, { type: 'DELIVERED', shipment: 'unknown' })
+  await service.tell('o', cancel)
   assert.equal(await service.later('o'), undefined)
   await service.tell('o', { type: 'HANDED_TO_CARRIER', shipment: 'a' })
   await service.close('after-sale', 'o', 'shippedUnpaid')
