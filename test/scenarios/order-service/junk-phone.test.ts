@@ -18,7 +18,7 @@ test('the customers who share a junk phone number with a blocked thief can still
     SIGNAL_KEY: 'a secret of the test',
   }).start()
   async function buy(orderId: string, customer: string, daysAgo = 0): Promise<FraudVerdict['decision']> {
-    const signals = { email: `${customer}@example.com`, card: `fp_${customer}`, phone: '0000000000' }
+    const signals = { email: `${customer}@example.com`, card: `fp_${customer}`, phone: '1234567890' }
     await service.post({ orderId, customer, amount: 7_200, ts: Date.now() - daysAgo * dayMs, signals })
     const readVerdict = async () =>
       (await service.get<{ verdict?: FraudVerdict }>(`/orders/${orderId}`)).verdict
@@ -47,7 +47,7 @@ test('the customers who share a junk phone number with a blocked thief can still
   // The shared number still sends the customers to a review, until the shop ignores that number.
   for (const customer of customers) assert.equal(await buy(`again-${customer}`, customer), 'review')
   await service.stop('SIGTERM')
-  service.env.IGNORED_VALUES = 'phone=0000000000'
+  service.env.IGNORED_VALUES = 'phone=1234567890'
   await service.start()
   for (const customer of customers) assert.equal(await buy(`later-${customer}`, customer), 'accept')
   assert.equal(await buy('theft-later', 'thief'), 'reject')

@@ -5,9 +5,10 @@
 import type { Client } from 'perdure'
 import type { Purchase } from '../../actors/common/purchase.js'
 import { useBy } from '../../actors/fraud/signal-features.js'
+import type { OrderContext } from '../../actors/order/context.js'
 import { type orderAttributes, signalPrefix } from '../../actors/order/options.js'
 import { order, signalProfile } from '../definitions.js'
-import { mayBeAccepted, wasAccepted } from './cautions.js'
+import { findReturning, mayBeAccepted, wasAccepted } from './cautions.js'
 import {
   isGuestPurchase,
   isOfOnePerson,
@@ -25,7 +26,7 @@ import type { OrderFile } from './open-cases.js'
  */
 const listedMax = 250
 
-/** How many orders are read from each of those two lists. */
+/** How many accepted orders are read from each of those two lists. */
 const readMax = 10
 
 /** A buyer types these signals, and so can type a value that strangers have typed too. */
@@ -33,59 +34,84 @@ const typedSignals = ['email', 'phone']
 
 export interface BlockChoice {
   readonly subject: Subject
-  /** Accepted or imported orders that may be other customers' have this personal signal. */
+  /** Other customers may have this personal signal: in accepted or imported orders, or as returning buyers who wait. */
   readonly hitsOthers: boolean
-  /** Whether its checkbox begins selected. */
+  /** Whether its checkbox begins selected, which means that the value seems to be this buyer's alone. */
   readonly isSelected: boolean
+}
+
+interface JudgedOrder {
+  readonly orderId: string
+  readonly purchase: Purchase
 }
 
 /** Returns what can be blocked on an order's page. */
 export function readBlockChoices(client: Client, { orderId, purchase }: OrderFile): Promise<BlockChoice[]> {
-  return mapInChunks(subjectsOf(purchase), async subject => {
-    const usual = { subject, hitsOthers: false, isSelected: isOfOnePerson(subject) }
-    if ('customer' in subject || !isOfOnePerson(subject)) return usual
-    const isTyped = typedSignals.includes(subject.signal)
-    try {
-      const others = await findOtherBuyers(client, subject, orderId, purchase!)
-      const hasImportedOthers = await hasOtherImportedBuyers(client, subject, purchase!)
-      const hasStrangers = hasImportedOthers || others.some(other => isStranger(other, purchase!, subject))
-      return {
-        subject,
-        hitsOthers: hasImportedOthers || others.length > 0,
-        isSelected: !(isTyped && hasStrangers),
-      }
-    } catch (error) {
-      // Orders that cannot be searched must not keep a reviewer from answering a case.
-      console.warn(`Could not find out whether a block would hit other customers: ${error}`)
-      return usual
-    }
-  })
+  return mapInChunks(subjectsOf(purchase), subject =>
+    readBlockChoice(client, subject, { orderId, purchase: purchase! }),
+  )
 }
 
-/** Returns accepted purchases with this signal that may be other buyers'. */
+/** Decides whether other buyers share a value of this order. All forms that block or preselect follow the result. */
+export async function readBlockChoice(
+  client: Client,
+  subject: Subject,
+  judged: JudgedOrder,
+): Promise<BlockChoice> {
+  if ('customer' in subject || !isOfOnePerson(subject))
+    return { subject, hitsOthers: false, isSelected: isOfOnePerson(subject) }
+  const isTyped = typedSignals.includes(subject.signal)
+  try {
+    const others = await findOtherBuyers(client, subject, judged)
+    const hasImportedOthers = await hasOtherImportedBuyers(client, subject, judged.purchase)
+    const hasStrangers =
+      hasImportedOthers || others.some(other => isStranger(other, judged.purchase, subject))
+    return {
+      subject,
+      hitsOthers: hasImportedOthers || others.length > 0,
+      isSelected: !(isTyped && hasStrangers),
+    }
+  } catch (error) {
+    // Orders that cannot be searched must not keep a reviewer from answering a case.
+    console.warn(`Could not find out whether a block would hit other customers: ${error}`)
+    return { subject, hitsOthers: false, isSelected: !isTyped }
+  }
+}
+
+/** Returns the purchases with this signal that may be other buyers', and are accepted or are returning buyers'. */
 async function findOtherBuyers(
   client: Client,
   subject: SignalSubject,
-  orderId: string,
-  purchase: Purchase,
+  { orderId, purchase }: JudgedOrder,
 ): Promise<Purchase[]> {
   const where = { [signalPrefix + subject.signal]: subject.hash }
   const ownAccount = isGuestPurchase(purchase) ? undefined : purchase.customer
-  const ids = new Set<string>()
+  const maybeAccepted = new Set<string>()
+  const waiting = new Set<string>()
   for (const end of ['oldest', 'newest'] as const) {
-    const candidates: string[] = []
+    let acceptedCount = 0
     const query = { where, order: end, limit: listedMax }
     for await (const row of client.list<ReturnType<typeof orderAttributes>>(order, query)) {
-      if (row.key !== orderId && row.attributes.customer !== ownAccount && mayBeAccepted(row))
-        candidates.push(row.key)
-      if (candidates.length === readMax) break
+      if (row.key === orderId || row.attributes.customer === ownAccount) continue
+      if (row.attributes.case === 'review') waiting.add(row.key)
+      if (!mayBeAccepted(row)) continue
+      maybeAccepted.add(row.key)
+      if (++acceptedCount === readMax) break
     }
-    for (const id of candidates) ids.add(id)
   }
-  const snapshots = await mapInChunks([...ids], id => client.actor(order, id).getSnapshot())
-  return snapshots
-    .flatMap(snapshot => (snapshot && wasAccepted(snapshot.context) ? snapshot.context.purchase! : []))
-    .filter(other => !isSameGuest(other, purchase, ['card', 'device'], subject))
+
+  async function readOthers(ids: ReadonlySet<string>): Promise<OrderContext[]> {
+    const snapshots = await mapInChunks([...ids], id => client.actor(order, id).getSnapshot())
+    return snapshots
+      .flatMap(snapshot => (snapshot?.context.purchase ? snapshot.context : []))
+      .filter(other => !isSameGuest(other.purchase!, purchase, ['card', 'device'], subject))
+  }
+  const accepted = (await readOthers(maybeAccepted)).filter(wasAccepted).map(other => other.purchase!)
+  // A bot may have hundreds of waiting orders, so they are read only if they could change the result.
+  const isTyped = typedSignals.includes(subject.signal)
+  if (accepted.some(other => !isTyped || isStranger(other, purchase, subject))) return accepted
+  const ofWaiting = (await readOthers(waiting)).map(other => other.purchase!)
+  return [...accepted, ...(await findReturning(client, ofWaiting))]
 }
 
 /** An import creates no orders, so only the signal's profile knows of the imported buyers. It lacks their cards. */

@@ -43,7 +43,7 @@ function findValueProblem(
   ignored: IgnoredValues | undefined,
 ): string | undefined {
   if (withoutPlaceholders([[signal, value]], ignored).length === 0)
-    return 'purchases lose this value, because it is in IGNORED_VALUES or is a text for a missing value, such as NULL'
+    return 'purchases lose this value, because it is in IGNORED_VALUES, is a junk phone number, or is a text for a missing value, such as NULL'
   const normalized = signalsOf([[signal, value]])?.[signal] ?? ''
   if (signal === 'email' && !/^[^@*<>,;]+@[^@*<>,;]+$/.test(normalized))
     return 'this is not a single email address. A block matches one whole address, and no domain or pattern'

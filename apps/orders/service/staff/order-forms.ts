@@ -7,7 +7,14 @@ import { markTitle } from './findings.js'
 import { actionForm, daysField, type Form, noteField } from './forms.js'
 import type { FullFile } from './history.js'
 import { amountText, type Html, orderPath, section, timeText } from './layout.js'
-import { fieldOf, isGuestPurchase, isOfOnePerson, type ListedMark, subjectInWords } from './marks.js'
+import {
+  fieldOf,
+  isGuestPurchase,
+  isOfOnePerson,
+  type ListedMark,
+  type Subject,
+  subjectInWords,
+} from './marks.js'
 import type { OrderFile } from './open-cases.js'
 import { refundOnCancel } from './order-actions.js'
 import { shownMarksField } from './shown-marks.js'
@@ -106,9 +113,12 @@ function blockCheckbox(
   typed: Form | undefined,
 ): Html {
   const isChecked = typed ? typed(fieldOf(subject)) !== '' : isSelected
-  const warning = html`<small class="warning">A block may also reject other customers, who have bought with this ${subjectInWords(subject)}.</small>`
   return html`<label class="row mark"><input type="checkbox" name="${fieldOf(subject)}" ${isChecked && 'checked'}>
-  <span>${label}${hitsOthers && warning}</span></label>`
+  <span>${label}${hitsOthers && othersWarning(subject)}</span></label>`
+}
+
+export function othersWarning(subject: Subject): Html {
+  return html`<small class="warning">A block may also reject other customers, who have bought with this ${subjectInWords(subject)}.</small>`
 }
 
 function allowFields({ purchase }: OrderFile, typed: Form | undefined): Html | undefined {

@@ -5,7 +5,7 @@ import { afterUse, emptySignal } from '#apps/orders/actors/fraud/signal-features
 import { order, signalProfile } from '#apps/orders/service/definitions.js'
 import { openMarkedShop, shareVirtualClock } from './marked-shop.js'
 
-const thief = { card: 'fp_thief', device: 'd_thief', email: 'thief@example.com', phone: '+10000000000' }
+const thief = { card: 'fp_thief', device: 'd_thief', email: 'thief@example.com', phone: '+11234567890' }
 const { card, device, email, phone } = thief
 const inReview = { riskInputs: { risk: 'high' } }
 const answer = { case: 'review', answer: 'Refuse and block', note: 'a stolen card' }
@@ -134,4 +134,40 @@ test('a reviewer chooses what to block, and must choose something', async t => {
   const selection = { hasSelection: 'yes', 'signal.phone': 'on', 'signal.card': 'on' }
   assert.equal((await shop.open('/order?id=theft', { ...answer, ...selection })).status, 303)
   assert.deepEqual(await shop.listBlocks(), ['card', 'phone'])
+})
+
+/** A regular customer, whose order with the thief's phone number waits for its review. */
+const regular = [
+  { customer: 'ann', signals: { card: 'fp' } },
+  { customer: 'ann', signals: { phone, card: 'fp' }, ...inReview },
+]
+
+test('a returning customer whose order still waits counts too', async t => {
+  const shop = await openShop(t, regular)
+  assert.deepEqual(await shop.readChoices(), { unselected: ['phone'], warned: ['phone'] })
+})
+
+for (const id of ['theft', 'earlier-1'])
+  test(`the form that rejects together follows the same rule, if it is opened from ${id}`, async t => {
+    const shop = await openShop(t, regular)
+    const { text } = await shop.open(`/bulk?id=${id}&signal=phone`)
+    const selected = [...text.matchAll(/"checkbox" name="[^"]*?(theft|earlier-1)" checked/g)]
+    assert.deepEqual(
+      selected.map(([, orderId]) => orderId),
+      ['theft'],
+    )
+    assert.match(text, /Also block this phone number.*other customers/)
+  })
+
+test('a phone number of one repeated digit, or of under six digits, is no signal', async t => {
+  const shop = await openShop(t, [])
+  const junk = ['0000000000', '00000000', '111-111', '+1 (999) 999-9999', '+91', '12345', 'none']
+  const real = ['123456', '+44 20 7946 0000', '+1 202 555 0147']
+  const kept: string[] = []
+  for (const [n, phone] of [...junk, ...real].entries()) {
+    await shop.buy(`o-${n}`, { signals: { phone } })
+    const { purchase } = (await shop.runtime.actor(order, `o-${n}`).getSnapshot())!.context
+    if (purchase!.intake!.signals) kept.push(phone)
+  }
+  assert.deepEqual(kept, real)
 })

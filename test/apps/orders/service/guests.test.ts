@@ -5,7 +5,7 @@ import { order, riskProfile } from '#apps/orders/service/definitions.js'
 import { openMarkedShop } from './marked-shop.js'
 import { readPurchase } from './read-purchase.js'
 
-const IGNORED_VALUES = 'customer=walk-in,phone=0000000000'
+const IGNORED_VALUES = 'customer=walk-in,phone=1234567890'
 
 test("a guest's purchase keeps its customer, and the digest that 1.6 has stored", () => {
   const { customer, intake } = readPurchase({ customer: 'Guest', amount: 20 })
@@ -30,7 +30,7 @@ test('an id of all guests can be neither marked nor erased, but loses an old mar
 
 test('a block of an ignored value gets a warning', async t => {
   const shop = await openMarkedShop(t, { IGNORED_VALUES })
-  const block = { kind: 'block', signal: 'phone', value: '000 000 0000', note: 'a thief' }
+  const block = { kind: 'block', signal: 'phone', value: '123 456 7890', note: 'a thief' }
   assert.match((await shop.request('PUT', '/marks', [block])).body.warnings[0], /IGNORED_VALUES/)
 })
 

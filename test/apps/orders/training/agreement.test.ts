@@ -155,7 +155,7 @@ function makeUntidy(orders: readonly Order[], seed: number): Order[] {
           signals.email.toUpperCase(),
           signals.email.replace('@', '+shop@'),
         ),
-        phone: spell('phone', signals.phone, signals.phone.replace('+', '00 '), '000-000-0000', '+91'),
+        phone: spell('phone', signals.phone, signals.phone.replace('+', '00 '), '123-456-7890', '+91987654'),
         card: spell('card', signals.card),
       },
     }
@@ -166,10 +166,10 @@ for (const seed of seeds)
   test(`train predicts the service's verdicts on untidy customers and signals (seed ${seed})`, async t => {
     t.mock.method(console, 'warn', () => {})
     const orders = makeUntidy(convert(generateShop(seed), ['JPY']), seed)
-    // The number +91 is not ignored, so both must stop the strangers who share it.
+    // The number +91987654 is not ignored, so both must stop the strangers who share it.
     const env = {
       CURRENCY: 'JPY',
-      IGNORED_VALUES: 'phone=0000000000,customer=walk-in',
+      IGNORED_VALUES: 'phone=1234567890,customer=walk-in',
       REVIEW_IF: 'ordersDay>=4',
     }
     const decisions = await askService(t, orders, env)

@@ -175,12 +175,12 @@ test("Shopify's export gets no advice about its columns Id and Payment ID", asyn
 })
 
 test('a file warns of a shared value until that value is ignored', async t => {
-  const rows = Array.from({ length: 12 }, (_, n) => `o-${n},c${n},2026-05-${28 - n},0,10,0000000000`)
+  const rows = Array.from({ length: 12 }, (_, n) => `o-${n},c${n},2026-05-${28 - n},0,10,1234567890`)
   const content = ['id,customer,time,fraud,amount,phone', ...rows].join('\n')
   const flags = ['--signals', 'phone']
   assert.match(
     (await read(t, content, flags)).said,
     /^The signal 'phone' of the order "o-2" is shared by 10[^\n]*$/,
   )
-  assert.equal((await read(t, content, flags, { IGNORED_VALUES: 'phone=0000000000' })).said, '')
+  assert.equal((await read(t, content, flags, { IGNORED_VALUES: 'phone=1234567890' })).said, '')
 })

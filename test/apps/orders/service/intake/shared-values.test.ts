@@ -10,7 +10,7 @@ import { readPurchase } from '../read-purchase.js'
 
 const SIGNAL_KEY = 'a secret of the test'
 const hourMs = 3_600_000
-const phone = '+10000000000'
+const phone = '+11234567890'
 
 function openIntake(t: TestContext, env: NodeJS.ProcessEnv = {}) {
   const warnings: string[] = []
@@ -86,12 +86,12 @@ for (const [what, fieldsOf, intervalMs, says] of [
   })
 
 test('regular customers, guests, repeats, a shared IP address and ignored values get no warning', t => {
-  const { warnings, buy } = openIntake(t, { IGNORED_VALUES: 'phone=0000000000,customer=walk-in' })
+  const { warnings, buy } = openIntake(t, { IGNORED_VALUES: 'phone=1234567890,customer=walk-in' })
   buy(40, n => ({ customer: 'ann', signals: { phone, card: `fp_${n % 3}`, device: `d-${n}` } }))
   buy(40, () => ({ signals: { email: 'bo@example.com' } }))
   buy(40, () => ({ orderId: 'repeated', customer: 'cy' }), 0)
   buy(40, n => ({ customer: 'guest', signals: { ip: '192.0.2.1', email: `${n}@example.com` } }), 0)
-  buy(40, n => ({ customer: 'walk-in', signals: { phone: '0000000000', card: `card_${n}` } }), 0)
+  buy(40, n => ({ customer: 'walk-in', signals: { phone: '1234567890', card: `card_${n}` } }), 0)
   assert.deepEqual(warnings, [])
 })
 
