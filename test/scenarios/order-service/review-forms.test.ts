@@ -228,6 +228,31 @@ test("the reviewers' forms", async t => {
     await tab.check('forms-largest')
   })
 
+  await t.test("a phone number that a returning customer's waiting order shares with thieves", async t => {
+    const phone = '+12025550147'
+    const own = { card: 'card of regular', email: 'regular@example.com' }
+    await placeCharged('regular', { signals: own, ts: Date.now() - 10 * 86_400_000 })
+    for (const id of ['thief-1', 'thief-2', 'thief-3'])
+      await placeDoubtful(id, { amount: 2, signals: { phone, card: `card of ${id}` } })
+    await placeDoubtful('real', { customer: 'regular', signals: { ...own, phone } })
+    const warning = 'A block may also reject other customers'
+
+    await t.test('is unselected, with a warning, under “Refuse and block”', async t => {
+      const tab = await open(t, '/order?id=thief-1')
+      await tab.shows(warning)
+      const group = tab.page.getByRole('group', { name: 'Refuse and block' })
+      assert.equal(await group.getByLabel('This phone number').isChecked(), false)
+      assert.equal(await group.getByLabel('This card').isChecked(), true)
+    })
+
+    await t.test('has the same cautions in the form that rejects the orders together', async t => {
+      const tab = await open(t, '/bulk?id=thief-1&signal=phone')
+      await tab.shows(warning)
+      assert.equal(await tab.page.getByRole('checkbox', { name: /^real/ }).isChecked(), false)
+      assert.equal(await tab.page.getByRole('checkbox', { checked: true }).count(), 3)
+    })
+  })
+
   await t.test('a first order does not speak of what its customer has spent', async t => {
     await placeDoubtful('first')
     const text = await textOf(await open(t, '/order?id=first'))
