@@ -13,7 +13,7 @@ import type { Body } from './body.js'
 export function dropsTimer({ waits, recorder }: Body, id: string, context: StepContext): boolean {
   const wait = waits.pending.get(id)
   // Only a `receive` has `types`, and its `timer` is set if the present code gives it a timeout.
-  if (wait?.types === undefined || wait.timer !== undefined || waits.isPoll(wait)) return false
+  if (wait?.types === undefined || wait.timer !== undefined || wait.isPoll) return false
   // In edition 1 and before format 8, the old timer still ends the `receive`.
   if (decideEdition(context) === 1 || !tryRecordFormat(context, FORMAT_OF.removedTimeouts)) return false
   const message = `${removedTimeout(wait.types)}: that time has come, and it goes on waiting`
@@ -28,7 +28,7 @@ export function dropsTimer({ waits, recorder }: Body, id: string, context: StepC
 export function removedTimeouts({ waits }: Body, timerIds: ReadonlySet<string>): string[] {
   const notes = waits.pending.all.flatMap(wait => {
     const { id, types, timer } = wait
-    const hasTimeout = timer !== undefined || waits.isPoll(wait)
+    const hasTimeout = timer !== undefined || wait.isPoll
     return types !== undefined && !hasTimeout && timerIds.has(id) ? removedTimeout(types) : []
   })
   return [...new Set(notes)]
@@ -47,7 +47,7 @@ export function addedTimeouts(
     const { id, types, timer, isDated } = wait
     if (types === undefined || timerIds.has(id)) return []
     // A step ends all its polls before it stops. So the edit has added a date that had passed when the `receive` began.
-    if (waits.isPoll(wait)) return isResuming ? [] : { id, types, delayMs: undefined, dueAt: 0 }
+    if (wait.isPoll) return isResuming ? [] : { id, types, delayMs: undefined, dueAt: 0 }
     // A timer without an effect is not missing, but queued behind the actor's limit on timers.
     if (timer?.effect === undefined || !Number.isFinite(timer.delayMs)) return []
     return { id, types, delayMs: isDated ? undefined : timer.delayMs, dueAt: timer.dueAt }

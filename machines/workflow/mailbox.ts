@@ -90,6 +90,14 @@ export class Mailbox {
     return this.size === 0 ? EMPTY : mailboxDataOf([...(this.#items?.values() ?? [])], this.#calls?.all ?? [])
   }
 
+  /** The events that are no calls, so that their senders do not learn what becomes of them. */
+  get sentEvents(): readonly ActorEvent[] | undefined {
+    return (
+      this.#items &&
+      [...this.#items.values()].flatMap(({ event, call }) => (call === undefined ? [event] : []))
+    )
+  }
+
   share(): SharedMailbox {
     if (this.size === 0) return EMPTY_SHARED
     const items = this.#items?.share() ?? EMPTY_SHARED.items
@@ -152,8 +160,8 @@ export class Mailbox {
     // `#free` frees each event that is in the mailbox. `left` gets the claims whose events it did not find.
     const left = claims.filter(({ id }) => !this.#free(id))
     if (left.length === 0) return
-    // These events are no longer in the mailbox, because of older rules (legacy.ts) or an edit of the code. They are
-    // put back at its front.
+    // These events are no longer in the mailbox, because a task has taken them, or because of older rules (legacy.ts)
+    // or an edit of the code. They are put back at its front.
     const items = [...(this.#items?.values() ?? [])]
     this.#items = undefined
     for (const { event } of left) this.#push(event, undefined, undefined)

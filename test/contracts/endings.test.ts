@@ -100,7 +100,7 @@ const ENDINGS = {
   'task: error, then cancel': by('task before its receive', inTurn(throws, listed, cancel)),
   'task: awaited error': by('awaited task', throws),
   'task: stop': by('stopped task', go),
-  'task: end of its run': by('task of a run that returns', go),
+  'task: end of its run': by('task of a run that returns', inTurn(go, returns)),
   'task: cancel': by('task', cancel),
   'task: continueAsNew': by('task of a run that restarts', go),
   'task: own continueAsNew': by('task that restarts', returns),
@@ -143,13 +143,13 @@ const ENDINGS = {
 
 const TABLE = `
   ending                       | status  | finally | received call | call in mailbox | event in mailbox | attempts                       | interceptors | slot | problems          | reports
-  run: result                  | done    | runs    | NotHandled    | NotHandled      | unreceived       | returns                        | ended        | free | none              | none
+  run: result                  | done    | runs    | NotHandled    | NotHandled      | unreceived       | returns                        | ended        | free | deadLetter        | deadLetter
   run: error                   | error   | runs    | failed        | failed          | unreceived       | throws                         | ended        | free | failed            | activity, actor
-  run: cancel                  | stopped | runs    | canceled      | canceled        | unreceived       | is aborted                     | ended        | free | none              | none
-  run: cancel in a shield      | stopped | runs    | canceled      | canceled        | unreceived       | returns                        | ended        | free | none              | none
+  run: cancel                  | stopped | runs    | canceled      | canceled        | unreceived       | is aborted                     | ended        | free | deadLetter        | deadLetter
+  run: cancel in a shield      | stopped | runs    | canceled      | canceled        | unreceived       | returns                        | ended        | free | deadLetter        | deadLetter
   run: terminate               | stopped | skipped | terminated    | terminated      | unreceived       | is aborted                     | ended        | free | none              | none
-  run: continueAsNew           | done    | skipped | NotHandled    | reply           | received         | is aborted                     | ended        | free | none              | none
-  run: cancel in continueAsNew | stopped | runs    | canceled      | canceled        | unreceived       | returns                        | ended        | free | none              | none
+  run: continueAsNew           | done    | runs    | NotHandled    | reply           | received         | is aborted                     | ended        | free | none              | none
+  run: cancel in continueAsNew | stopped | runs    | canceled      | canceled        | unreceived       | returns                        | ended        | free | deadLetter        | deadLetter
   run: error in continueAsNew  | error   | runs    | failed        | failed          | unreceived       | throws                         | ended        | free | failed            | activity, actor
   run: upgrade by replay       | done    | runs    | reply         | reply           | received         | returns                        | ended        | free | none              | none
   run: upgrade by migrate      | done    | skipped | NotHandled    | reply           | received         | returns                        | ended        | free | none              | none
@@ -166,10 +166,10 @@ const TABLE = `
   task: error, then cancel     | error   | runs    | failed        | failed          | unreceived       | throws                         | ended        | free | task, then failed | activity, actor, task
   task: awaited error          | done    | runs    | rejected      | reply           | received         | throws                         | ended        | free | none              | activity
   task: stop                   | done    | runs    | reply         | reply           | received         | is aborted                     | ended        | free | none              | none
-  task: end of its run         | done    | runs    | NotHandled    | NotHandled      | unreceived       | is aborted                     | ended        | free | none              | none
-  task: cancel                 | stopped | runs    | canceled      | canceled        | unreceived       | is aborted                     | ended        | free | none              | none
+  task: end of its run         | done    | runs    | NotHandled    | NotHandled      | unreceived       | returns                        | ended        | free | deadLetter        | deadLetter
+  task: cancel                 | stopped | runs    | canceled      | canceled        | unreceived       | is aborted                     | ended        | free | deadLetter        | deadLetter
   task: continueAsNew          | done    | runs    | NotHandled    | reply           | received         | is aborted                     | ended        | free | none              | none
-  task: own continueAsNew      | done    | skipped | NotHandled    | reply           | received         | returns                        | ended        | free | none              | none
+  task: own continueAsNew      | done    | runs    | NotHandled    | reply           | received         | returns                        | ended        | free | none              | none
   attempt: result              | done    | runs    | reply         | reply           | received         | returns                        | ended        | free | none              | none
   attempt: error               | done    | runs    | reply         | reply           | received         | throws and is retried, returns | ended        | free | none              | attempt
   attempt: time limit          | done    | runs    | reply         | reply           | received         | is aborted, returns            | ended        | free | none              | attempt

@@ -7,17 +7,23 @@ import { fewRuns, isSoak } from '#test/support/effort.js'
 import { CANCEL, compareSeed, nextInput } from './workflow-model/compare.js'
 import { bindingsOf, EngineSystem } from './workflow-model/engine-system.js'
 import { met } from './workflow-model/interpreter.js'
+import { charges } from './workflow-model/money.js'
 import { generateProgram } from './workflow-model/programs.js'
 
-/** These come first, since they are known to meet the rare cases. Outside the soak usually no other runs. */
-const FIRST_SEEDS = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 12, 13, 19, 23, 27, 44, 60, 67]
+/** These are known to meet the rare cases by the rules of format 12, some of which today's rules no longer have. */
+const HELD_SEEDS = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 12, 13, 19, 23, 27, 44, 60, 67]
+/** These come next, since they are known to meet the other rare cases. Outside the soak usually no other runs. */
+const FIRST_SEEDS = [3, 17, 21, 29, 32, 40, 73, 120]
 const ALL_SEEDS = [...new Set([...FIRST_SEEDS, ...Array.from({ length: 500 }, (_, at) => at + 1)])]
 const PART_SEEDS = 9
 
 test('generated workflows agree with the reference interpreter, with a crash and a cancellation at every point, and with changed code', async t => {
-  const tally = { runs: 0, again: 0, input: 0, bug: 0 }
+  const tally = { runs: 0, again: 0, input: 0, bug: 0, restart: 0 }
   // It goes on until it has met the rare cases too.
-  const lacksCase = () => Object.values({ ...tally, ...met }).includes(0)
+  const lacksCase = () => Object.values({ ...tally, ...met, ...charges }).includes(0)
+  await t.test('under a held format', () => {
+    for (const seed of HELD_SEEDS) compareSeed(seed, tally, 'held format')
+  })
   // In parts, since the runner takes a test that reports nothing for many minutes as hanging.
   for (let from = 0; from < (isSoak || lacksCase() ? ALL_SEEDS : FIRST_SEEDS).length; from += PART_SEEDS) {
     const seeds = ALL_SEEDS.slice(from, from + PART_SEEDS)
@@ -26,11 +32,9 @@ test('generated workflows agree with the reference interpreter, with a crash and
     })
     await setImmediate()
   }
-  assert.ok(
-    tally.again > 0 && tally.input > 0 && tally.bug > 0,
-    `no run has met a mistake: ${JSON.stringify(tally)}`,
-  )
+  assert.ok(!Object.values(tally).includes(0), `no run has met a mistake: ${JSON.stringify(tally)}`)
   assert.ok(!Object.values(met).includes(0), `no run has met an ending: ${JSON.stringify(met)}`)
+  assert.ok(!Object.values(charges).includes(0), `no charge has had an ending: ${JSON.stringify(charges)}`)
 })
 
 test('a workflow that began by the rules of format 4 continues the same with and without crashes', () => {

@@ -18,9 +18,19 @@ export const wallet = defineStore({
 
 export const creditOf = (key: string, cents: number) => ({ key, event: { type: 'CREDIT' as const, cents } })
 
-export function withWallets(t: TestContext, actors: readonly AnyDefinition[], limits: Partial<Limits> = {}) {
+export function withWallets(
+  t: TestContext,
+  actors: readonly AnyDefinition[],
+  limits: Partial<Limits> = {},
+  format?: () => number,
+) {
   const logger = listeningLogger()
-  const rt = new VirtualTimeRuntime({ actors: [wallet, ...actors], limits, logger })
+  const rt = new VirtualTimeRuntime({
+    actors: [wallet, ...actors],
+    limits,
+    logger,
+    ...(format && { format }),
+  })
   t.after(() => rt.stop())
   return {
     rt,

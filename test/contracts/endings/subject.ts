@@ -93,12 +93,12 @@ export class Subject {
         function* part(): Step<void> {
           try {
             if (shape !== 'task before its receive') asked ??= yield* receive('ASK')
-            yield* shape.startsWith('shield') ? shield(work('held')) : work('held')
+            yield* shape === 'shield' ? shield(work('held')) : work('held')
             if (shape === 'run that waits') yield* receive('GO')
-            if (shape === 'task that restarts') yield* continueAsNew('next run')
           } finally {
             yield* release()
           }
+          if (shape === 'task that restarts') yield* continueAsNew('next run')
         }
         function* onGo(): Step<void> {
           yield* receive('GO')
@@ -129,8 +129,12 @@ export class Subject {
         } else if (shape === 'race') yield* race({ part: part(), other: onGo() })
         else if (shape === 'all') yield* caught(all([part(), onGo()]))
         else if (shape === 'branch') yield* caught(all([part()]))
-        else if (shape === 'loop' || shape.endsWith('run that restarts')) yield* all([part(), onGo()])
-        else if (shape !== 'next run') yield* part()
+        else if (shape === 'loop') yield* all([part(), onGo()])
+        else if (shape === 'shield in a run that restarts') yield* all([shield(part), onGo()])
+        else if (shape === 'run that restarts') {
+          yield* race({ part: part(), go: receive('GO') })
+          yield* continueAsNew('next run')
+        } else if (shape !== 'next run') yield* part()
         if (shape.endsWith('returns')) return
 
         reply(yield* receive('LATER'))

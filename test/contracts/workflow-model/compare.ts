@@ -4,15 +4,21 @@
  */
 import assert from 'node:assert/strict'
 import { fileURLToPath } from 'node:url'
+import { CURRENT_FORMAT, OLDEST_WRITTEN_FORMAT } from '#actors/model/formats.js'
 import { Random } from '#test/simulation/random.js'
 import { bindingsOf, EngineSystem } from './engine-system.js'
 import { type ActorView, MISTAKES, met, ReferenceSystem, type System } from './interpreter.js'
+import { charges, generateOrder } from './money.js'
 import { EVENT_TYPES, generateProgram, type Program, sourceOf } from './programs.js'
 
 const INPUTS_MAX = 24
 const INPUTS_AFTER_CANCEL_MAX = 12
 const DEPLOYS = 2
 const FULL_RECORDS = 3
+
+/** What a seed generates. A format that is held keeps the rules of the last release. */
+const KINDS = ['any', 'order', 'held format', 'any'] as const
+type Kind = (typeof KINDS)[number]
 
 /** The number of runs, and of those that each mistake has ended. */
 export type Tally = Record<'runs' | keyof typeof MISTAKES, number>
@@ -22,18 +28,20 @@ export type Tally = Record<'runs' | keyof typeof MISTAKES, number>
  * cancellation before each input, with deploys that change the input of an activity, and with a small `recordBytesMax`.
  * An operator retries failed compensations, and gives some calls their outcomes by `settle`.
  */
-export function compareSeed(seed: number, tally: Tally): void {
-  const program = generateProgram(new Random(seed))
+export function compareSeed(seed: number, tally: Tally, kind: Kind = KINDS[seed % KINDS.length]!): void {
+  const isOrder = kind === 'order'
+  const program = isOrder ? generateOrder(new Random(seed)) : generateProgram(new Random(seed))
+  const format = kind === 'held format' ? OLDEST_WRITTEN_FORMAT : CURRENT_FORMAT
   const bindings = bindingsOf(program)
   const run = (crashChance: number, cancelAt?: number, deploy?: Deploy, bytesMax?: number): number => {
     tally.runs++
     const random = new Random(seed + 1)
     const crashes = new Random(seed + (cancelAt ?? 0))
     const operator = new Random(seed + (cancelAt ?? 0), 'operator')
-    const product = new EngineSystem(program, bindings, () => crashes.chance(crashChance))
+    const product = new EngineSystem(program, bindings, () => crashes.chance(crashChance), format)
     if (bytesMax !== undefined) product.recordBytesMax = bytesMax
     else if (deploy === undefined && crashChance > 0) product.detours = operator
-    const systems = [new ReferenceSystem(program), product] as const
+    const systems = [new ReferenceSystem(program, format === CURRENT_FORMAT), product] as const
     const inputs: string[] = []
     const inputsMax = cancelAt === undefined ? INPUTS_MAX : cancelAt + INPUTS_AFTER_CANCEL_MAX
     for (;;) {
@@ -45,6 +53,7 @@ export function compareSeed(seed: number, tally: Tally): void {
       if (expected!.log.at(-1) === MISTAKES.again) tally.again++
       if (expected!.log.at(-1) === MISTAKES.input) tally.input++
       if (expected!.log.at(-1) === MISTAKES.bug) tally.bug++
+      if (expected!.log.at(-1) === MISTAKES.restart) tally.restart++
       if (expected!.actors.length === 0 || inputs.length === inputsMax) return inputs.length
       const input =
         overflowOf(product.full) ??
@@ -56,14 +65,19 @@ export function compareSeed(seed: number, tally: Tally): void {
       const deployed = inputs.length === deploy?.at ? deploy.changed : undefined
       inputs.push(deployed === undefined ? input.text : `a deploy changes ${deployed}, ${input.text}`)
       if (deployed !== undefined) for (const system of systems) system.deploy(deployed)
-      input.give(product)
+      try {
+        input.give(product)
+      } catch (cause) {
+        throw new Error(`seed ${seed}, after ${inputs.join('; ')}\n${sourcesOf(program)}`, { cause })
+      }
       if (!product.hasRefused) input.give(systems[0])
     }
   }
   const points = run(0)
   run(1)
   for (let cancelAt = 0; cancelAt < points; cancelAt++) run(0.25, cancelAt)
-  const labels = sourcesOf(program).match(/(?<=inputOf\(')\w+/g) ?? []
+  // The labels of an order say which refund belongs to which charge, so no deploy changes them.
+  const labels = isOrder ? [] : (sourcesOf(program).match(/(?<=inputOf\(')\w+/g) ?? [])
   const deploys = new Random(seed, 'deploys')
   for (let count = 0; count < DEPLOYS && points > 0 && labels.length > 0; count++)
     run(0.25, undefined, { at: deploys.between(0, points - 1), changed: deploys.pick(labels) })
@@ -117,7 +131,7 @@ function sourcesOf(program: Program): string {
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   const [seeds = 500, first = 1] = process.argv.slice(2).map(Number)
-  const tally = { runs: 0, again: 0, input: 0, bug: 0 }
+  const tally = { runs: 0, again: 0, input: 0, bug: 0, restart: 0 }
   const failed: number[] = []
   for (let seed = first; seed < first + seeds; seed++)
     try {
@@ -130,6 +144,6 @@ if (process.argv[1] === fileURLToPath(import.meta.url)) {
   const verdict = failed.length === 0 ? 'no difference' : `failed seeds: ${failed.join(', ')}`
   const { runs, again, input, bug } = tally
   console.log(
-    `${seeds} programs, ${runs} runs, ${again} repeated steps, ${input} changed inputs, ${bug} bugs, ${JSON.stringify(met)}: ${verdict}`,
+    `${seeds} programs, ${runs} runs, ${again} repeated steps, ${input} changed inputs, ${bug} bugs, ${JSON.stringify({ ...met, ...charges })}: ${verdict}`,
   )
 }

@@ -16,6 +16,7 @@ import { type ActorInstance, recordBytesOf, revive } from '#runtime/core/engine/
 import { applyCommand } from '#runtime/core/engine/step/apply-command.js'
 import { Bindings } from '#runtime/core/engine/step/bindings.js'
 import { holdInstead } from '#runtime/core/engine/step/held-commands.js'
+import { stoppedTasks } from '#runtime/core/engine/step/stopped-calls.js'
 import { timerCommand } from '#runtime/core/engine/step/timer-command.js'
 import {
   type AnyDefinition,
@@ -29,6 +30,7 @@ import {
 } from '#runtime/index.js'
 import type { Random } from '#test/simulation/random.js'
 import { type ActorView, type Event, isCall, MISTAKES, type System } from './interpreter.js'
+import { Money } from './money.js'
 import { type Program, sourceOf } from './programs.js'
 
 const work = activity(async () => {})
@@ -41,6 +43,13 @@ const STARTER: InvocationToken = {
   task: 0,
   attempt: 1,
 }
+
+const MESSAGES = [
+  [/yielded a second time.*begin/, MISTAKES.again],
+  [/^TypeError: e\d+$/, MISTAKES.bug],
+  [/another input/, MISTAKES.input],
+  [/would skip a finally block/, MISTAKES.restart],
+] as const
 
 export function bindingsOf(root: Program, changed?: string): Bindings {
   const all: AnyDefinition[] = []
@@ -77,6 +86,7 @@ export class EngineSystem implements System {
   #hasFailed = false
   #now = 0
   format: number
+  readonly money = new Money()
   /** Chooses the calls whose outcomes come from an operator. The code must not notice that. */
   detours: Random | undefined
   /** For all steps but starts and the calls of other actors. */
@@ -108,7 +118,7 @@ export class EngineSystem implements System {
       const { data } = readWorkflowState(joined(record.state))
       const view = {
         name: nameOf(record),
-        activities: activitiesOf(record).map(one => Object(taskAt(one, 0)!.input).label),
+        activities: activitiesOf(record).map(labelOf),
         timers: record.timers.length,
         events: data.events.map(({ number }) => number as number),
         calls: callsOf(data, this.#calls),
@@ -140,13 +150,17 @@ export class EngineSystem implements System {
     const { address, incarnation } = record
     const invocation = activitiesOf(record)[activity]!
     const { id, epoch } = invocation
-    if ('error' in result) this.#failures.push({ address, invocation })
+    if ('error' in result) {
+      this.#failures.push({ address, invocation })
+      this.money.noteDeclined(labelOf(invocation))
+    }
     const outcome =
       'error' in result
         ? { status: 'error', error: { name: 'TypeError', message: result.error }, retry: false }
         : { status: 'done', output: result.output }
     const token = { actor: address, incarnation, id, epoch, task: 0, attempt: 1 }
-    if (!invocation.isStopping && this.detours?.chance(0.3)) this.#settle(token, result, this.detours)
+    const isStopped = invocation.isStopping ?? invocation.isLastAttempt
+    if (!isStopped && this.detours?.chance(0.3)) this.#settle(token, result, this.detours)
     else this.#handle({ kind: 'result', target: address, token, outcome })
   }
 
@@ -266,6 +280,13 @@ export class EngineSystem implements System {
     if (entry.outcome === 'failed') return this.#fail(entry.error!)
     const { record } = instance
     this.#instances.set(target, instance)
+    if (nameOf(record) === 'order') {
+      // The engine lists each stopped call that has read its key, unless a compensation covers it.
+      for (const { invocation } of before === undefined ? [] : stoppedTasks(before.record, application))
+        this.money.noteStopped(labelOf(invocation), !application.coveredCalls?.includes(invocation.id))
+      this.money.noteRunning(activitiesOf(record).map(labelOf))
+      if (record.status !== 'active' && !hasReturned(instance)) this.money.assertReturned()
+    }
     for (const { event } of published) this.#log.push(`${nameOf(record)} ${event.label} ${event.value}`)
     if (record.status === 'active') this.#active.add(target)
     else if (entry.outcome !== 'unhandled') {
@@ -291,10 +312,9 @@ export class EngineSystem implements System {
   }
 
   #fail({ message, stack }: TracedErrorValue): void {
-    const isAgain = /yielded a second time.*begin/.test(message)
-    const isBug = /^TypeError: e\d+$/.test(message)
-    assert.ok(isAgain || isBug || message.includes('another input'), stack)
-    this.#log.push(isAgain ? MISTAKES.again : isBug ? MISTAKES.bug : MISTAKES.input)
+    const mistake = MESSAGES.find(([pattern]) => pattern.test(message))?.[1]
+    assert.ok(mistake !== undefined, stack)
+    this.#log.push(mistake)
     this.#hasFailed = true
     this.#active.clear()
   }
@@ -310,6 +330,17 @@ function nameOf({ address, child }: ActorRecord): string {
 
 function activitiesOf({ invocations }: ActorRecord) {
   return itemsOf(invocations).filter(({ src }) => src === 'work' || src === 'awaitedWork' || src === 'inline')
+}
+
+/** A run that has returned fails nevertheless if a loser's refund has failed. It succeeds once that refund is retried. */
+function hasReturned({ record }: ActorInstance): boolean {
+  const { status, error } = readWorkflowState(joined(record.state)).data
+  const hasOnlyFailedRefund = error?.code === 'CompensationFailed' && !('runError' in Object(error.details))
+  return status === 'done' || hasOnlyFailedRefund
+}
+
+function labelOf(invocation: Invocation): string {
+  return Object(taskAt(invocation, 0)?.input).label ?? ''
 }
 
 function callsOf({ calls = [] }: WorkflowData, numbers: ReadonlyMap<string, number>): string[] {

@@ -36,6 +36,7 @@ export const MISTAKES = {
   again: 'mistake: a step was yielded again',
   input: 'mistake: an input has changed',
   bug: 'mistake: a TypeError has left its thread',
+  restart: 'mistake: continueAsNew would skip a finally block',
 }
 
 class Mistake extends Error {}
@@ -69,7 +70,7 @@ type Completion =
 
 type Frame = { isStopped?: boolean } & (
   | { kind: 'block'; block: Block; next: number }
-  | { kind: 'log'; label: string; answer: Answer }
+  | { kind: 'log'; label: string; answer: Answer; isSilent: boolean }
   | { kind: 'begun'; statement: Extract<Statement, { kind: 'begin' }>; task: Thread }
   | { kind: 'scope'; names: Names }
   | { kind: 'function'; block: Block }
@@ -89,6 +90,12 @@ interface Finishing {
   mayFail?: boolean
   /** Whether the stop was thrown in place of a log or a reply. */
   isThrown?: boolean
+  /** The `finally` block that was running when the stop came, for as long as the code is in it. */
+  heldBy?: { call: Call; statement: Try } | undefined
+  /** Whether a group gets no result from the thread, even if its code returns. */
+  dropsResult?: boolean
+  /** Set for the main thread: whether it would succeed if its code returned now. */
+  maySucceed?: () => boolean
 }
 
 /** How often each of the rarer ways to end was met. */
@@ -111,6 +118,13 @@ export const met = {
   nestedSagas: 0,
   retriedCompensations: 0,
   heldRestarts: 0,
+  heldStops: 0,
+  heldStopsEndedByEvents: 0,
+  lateCancellations: 0,
+  lateResults: 0,
+  awaitedFirstAttempts: 0,
+  undoneBranches: 0,
+  returnedEvents: 0,
 }
 
 /** The visible tasks. */
@@ -119,17 +133,22 @@ type Names = Readonly<Record<string, Thread>>
 interface Undo {
   block: Block
   number: number
+  thread: Thread
 }
 
 /** A saga or a compensation, with what `undo` has added in it. */
 interface Scope {
   outer: Scope | undefined
   undos: Undo[]
+  /** Whether it began with an `undo`, or with a call. Only in the first case does an `undo` cover the call after it. */
+  first?: 'undo' | 'call'
 }
 
-/** A saga whose compensations are due. */
+/** A saga, or a member of a group that has lost, whose compensations are due. */
 interface UndoneSaga {
   scope: Scope
+  /** For a member. */
+  member?: Thread
   current?: Thread
   goOn(): void
 }
@@ -181,6 +200,12 @@ interface Thread {
   types: Set<string>
   events: Event[]
   begunFor?: Event | undefined
+  /** The compensations that were added directly before its next step, and that cover no call yet. */
+  freshUndos?: Undo[] | undefined
+  /** Whether it has lost a race, or has failed in a race or an `allSettled`. */
+  hasLost?: boolean
+  /** Whether it runs a generator function, and not just one operation. */
+  hasCode: boolean
 }
 
 interface TaskWait {
@@ -200,6 +225,10 @@ interface Wait {
   delaysUndo?: boolean
   /** A caller may compensate for it, so a stop waits for its attempts. */
   mayBeUndone?: boolean
+  /** Whether an `undo` came directly before it. */
+  isCovered?: boolean
+  /** Whether its stopped thread still gets a success. */
+  givesResult?: boolean
 }
 
 interface Group {
@@ -213,6 +242,8 @@ interface Group {
   isStopped?: boolean
   /** The results that it can still pass on, oldest first. */
   results: Map<Thread, Completion>
+  /** The members whose compensations are running. */
+  undoing: Set<Thread>
 }
 
 const ANSWERED = { reply: 'replied', reject: 'unanswered' }
@@ -229,7 +260,11 @@ export class ReferenceSystem implements System {
   changed: string | undefined
   readonly root: Actor
 
-  constructor(program: Program) {
+  /** False for the rules of format 12. */
+  readonly finishesWork: boolean
+
+  constructor(program: Program, finishesWork: boolean) {
+    this.finishesWork = finishesWork
     this.root = new Actor(this, program, () => {})
     this.#handle(() => this.root.start(0))
   }
@@ -317,6 +352,13 @@ class Actor {
   #ownEnd: Completion | undefined
   #undos: Undo[] = []
   #undosAdded = 0
+  #first: Scope['first']
+  /** The threads whose stop waits for a `finally` block. */
+  #held: Thread[] = []
+  /** Set when the main thread has returned while it had tasks. */
+  #tasksAtReturn: 'running' | 'stopped' | undefined
+  /** The events that tasks without code have received, and that no code has got. */
+  readonly #unread = new Set<Event>()
   readonly #undoneSagas = new Set<UndoneSaga>()
   /** The compensations of sagas that run, and those that have failed. */
   readonly #compensating = new Set<Thread>()
@@ -382,7 +424,8 @@ class Actor {
   }
 
   get #hasUnfinishedSagas(): boolean {
-    return this.#compensating.size + this.#failedCompensations.length > 0
+    const areDue = [...this.#undoneSagas].some(({ scope }) => scope.undos.length > 0)
+    return areDue || this.#compensating.size + this.#failedCompensations.length > 0
   }
 
   retry(): void {
@@ -443,7 +486,11 @@ class Actor {
     if (completion.type === 'throw' && operation.kind === 'activity' && isPlain)
       thread.failedAt = { wait, stack: [...thread.stack] }
     if (wait.isCancelled && isOfCleanUp && completion.type === 'throw') wait.thread.failure = completion.error
-    if (wait.isCancelled && wait.delaysUndo) this.#waits = this.#waits.filter(other => other !== wait)
+    if (wait.givesResult && completion.type === 'normal') {
+      met.lateResults++
+      this.#waits = this.#waits.filter(other => other !== wait)
+      this.#giveToStopped(thread, { type: 'normal', value: completion.value }, [], true, true)
+    } else if (wait.isCancelled && wait.delaysUndo) this.#waits = this.#waits.filter(other => other !== wait)
     else this.#resume(wait, wait.isCancelled ? { type: 'stop' } : completion)
     this.#run()
   }
@@ -475,7 +522,19 @@ class Actor {
     if (this.#inputs.has(this.#system.changed)) throw new Mistake(MISTAKES.input)
   }
 
+  #returnUnread(): void {
+    const events = [...this.#unread, ...this.#unreceived]
+    met.returnedEvents += this.#unread.size
+    this.#unread.clear()
+    this.#unreceived.clear()
+    for (const event of events) this.#unreceived.add(event)
+  }
+
   #beginRound(round: number): void {
+    this.#returnUnread()
+    this.#first = this.#tasksAtReturn = undefined
+    this.#held = []
+    this.#undoneSagas.clear()
     this.#undos = []
     this.#undosAdded = 0
     this.#waits = []
@@ -509,6 +568,7 @@ class Actor {
       parent,
       isStopped: false,
       isFailureDue: false,
+      hasCode: first.kind === 'call',
     }
     this.#ready.push(thread)
     return thread
@@ -521,6 +581,7 @@ class Actor {
       this.#continuesTurn = false
       if (thread !== undefined) this.#turn(thread)
       else if (
+        !this.#stopWaiting() &&
         !this.#compensateSaga() &&
         !this.#compensate() &&
         !this.#deliver() &&
@@ -531,6 +592,91 @@ class Actor {
         for (const task of this.#toStop.splice(0)) if (!task.end) this.#stop(task)
     }
     this.#answerCallers()
+  }
+
+  /** Stops the tasks of a run that has returned, or a `finally` block that waits for an event. Returns whether it did. */
+  #stopWaiting(): boolean {
+    if (this.#tasksAtReturn === 'running') {
+      this.#tasksAtReturn = 'stopped'
+      for (const task of this.#main.tasks) if (task.end === undefined) this.#stop(task)
+      return true
+    }
+    this.#held = this.#held.filter(thread => {
+      const [first, now] = [thread.finishing?.heldBy, thread.finishing && firstCleanUp(thread)]
+      return first !== undefined && first.call === now?.call && first.statement === now.statement
+    })
+    const thread = this.#held.find(one => needsEvent(one))
+    if (thread === undefined) return false
+    met.heldStopsEndedByEvents++
+    stopHere(thread)
+    thread.isUnwinding = false
+    this.#interrupt(thread)
+    return true
+  }
+
+  /** Lets a stopped thread finish its `finally` block. Returns whether it is in one, and may go on. */
+  #holdStop(thread: Thread): boolean {
+    const [heldBy] = finallyBlocksOf(thread.stack)
+    if (!this.#system.finishesWork || heldBy === undefined || thread.isReopened) return false
+    if (thread.failure !== undefined || thread.isFailureDue || needsEvent(thread)) return false
+    met.heldStops++
+    finish(thread, [])
+    const isAtShield =
+      thread.wait !== undefined && 'members' in thread.wait && thread.wait.operation.kind === 'shield'
+    Object.assign(thread.finishing!, { heldBy, dropsResult: !isAtShield })
+    if (thread === this.#main && !isAtShield)
+      Object.assign(thread.finishing!, { replacesError: false, maySucceed: () => this.#undos.length === 0 })
+    this.#held.push(thread)
+    for (const task of isAtShield ? [] : thread.tasks)
+      if (!task.end && !awaits(thread, task)) this.#stop(task)
+    return true
+  }
+
+  #undosIn(thread: Thread): Undo[] {
+    return (thread.scope?.undos ?? this.#undos).filter(undo => lineOf(undo.thread).includes(thread))
+  }
+
+  /** Whether the thread of a call that is being stopped still gets its result. */
+  #givesResult({ thread, operation, isCovered }: Wait): boolean {
+    const isWaitedFor = operation.kind === 'start' ? operation.cancel === 'wait' : operation.kind === 'child'
+    if (!this.#system.finishesWork || !(isWaitedFor || operation.kind === 'activity')) return false
+    const line = lineOf(thread)
+    const firstOther = line.findIndex(one => !isStopping(one) && !hasEndedBadly(one))
+    const stopped = firstOther === -1 ? line : line.slice(0, firstOther)
+    const actsAsSaga = (one: Thread) => one.hasLost || (one === this.#main && !one.isDropped)
+    if (
+      stopped.some(
+        one => one.parent?.operation.kind === 'saga' || (actsAsSaga(one) && this.#undosIn(one).length > 0),
+      )
+    )
+      return !isCovered
+    const isOfReturn =
+      this.#tasksAtReturn === 'stopped' && stopped.length > 0 && line[firstOther] === this.#main
+    if (isOfReturn) met.awaitedFirstAttempts++
+    return isOfReturn
+  }
+
+  /** Runs the compensations of a member that has lost. Its group waits for them. */
+  #undoMember(member: Thread, group: Group, completion: Completion): void {
+    const undos = this.#undosIn(member)
+    const isInShield = ({ thread }: Undo) => {
+      const line = lineOf(thread)
+      return line.slice(0, line.indexOf(member)).some(isShielded)
+    }
+    if (undos.length === 0 || (member.kept && completion.type !== 'throw' && undos.every(isInShield))) return
+    met.undoneBranches++
+    const all = member.scope?.undos ?? this.#undos
+    all.push(...all.splice(0).filter(undo => !undos.includes(undo)))
+    group.undoing.add(member)
+    const goOn = () => {
+      group.undoing.delete(member)
+      this.#endIfIdle(group)
+    }
+    this.#undoneSagas.add({ scope: { outer: undefined, undos }, member, goOn })
+  }
+
+  #endIfIdle(group: Group): void {
+    if (group.ended.size === group.members.length && group.undoing.size === 0) this.#endGroup(group)
   }
 
   /** Whether a stopped call has not ended: within that scope, or else anywhere. */
@@ -576,9 +722,11 @@ class Actor {
   /** Begins the next compensation of a saga, or ends that saga after the last. Returns whether either was due. */
   #compensateSaga(): boolean {
     const isBusy = (one?: Thread) => one && (this.#compensating.has(one) || this.#hasEnding(one.scope))
-    const saga = [...this.#undoneSagas].find(
-      ({ scope, current }) => !this.#hasEnding(scope) && !isBusy(current),
-    )
+    const hasEnding = ({ scope, member }: UndoneSaga) =>
+      member === undefined
+        ? this.#hasEnding(scope)
+        : this.#waits.some(({ isCancelled, thread }) => isCancelled && lineOf(thread).includes(member))
+    const saga = [...this.#undoneSagas].find(one => !hasEnding(one) && !isBusy(one.current))
     if (saga === undefined) return false
     if (saga.scope.undos.length > 0) {
       saga.current = this.#beginNewest(saga.scope.undos)
@@ -678,6 +826,9 @@ class Actor {
   #turn(thread: Thread): void {
     const { first, resumed } = thread
     if (first?.kind === 'again') throw new Mistake(MISTAKES.again)
+    thread.freshUndos = first && lineOf(thread)[1]?.freshUndos
+    if (thread.hasCode && resumed?.type === 'normal')
+      for (const part of partsOf(resumed.value)) this.#unread.delete(part as Event)
     thread.first = thread.resumed = undefined
     thread.isFailureDue = false
     let completion = resumed ?? this.#perform(thread, first!)
@@ -722,6 +873,7 @@ class Actor {
       case 'log':
         if (completion.type !== 'normal') return completion
         this.#handOver(thread, completion.events)
+        if (frame.isSilent) return NORMAL
         if (stopsAtEffect(thread)) return THROWN_STOP
         if (frame.answer && this.#calls.get(completion.value as Event) === 'pending') {
           if (frame.answer === 'reject') met.rejections++
@@ -764,7 +916,12 @@ class Actor {
   #execute(thread: Thread, statement: Statement): Completion | undefined {
     switch (statement.kind) {
       case 'await':
-        thread.stack.push({ kind: 'log', label: statement.label, answer: statement.answer })
+        thread.stack.push({
+          kind: 'log',
+          label: statement.label,
+          answer: statement.answer,
+          isSilent: statement.isSilent === true,
+        })
         return this.#perform(thread, statement.operation)
       case 'begin': {
         if (stopsAtStep(thread)) return stopHere(thread)
@@ -784,11 +941,9 @@ class Actor {
         if (!statement.isAwaited) return NORMAL
         return stopsAtStep(thread) ? stopHere(thread) : this.#awaitTask({ thread, task, wantsResult: false })
       }
-      case 'undo': {
-        const undos = thread.scope?.undos ?? this.#undos
-        undos.push({ block: statement.block, number: this.#undosAdded++ })
+      case 'undo':
+        this.#addUndo(thread, statement.block)
         return NORMAL
-      }
       case 'bug':
         this.#bugs.add(statement.label)
         return { type: 'throw', error: statement.label }
@@ -806,6 +961,7 @@ class Actor {
         if (stopsAtStep(thread)) return stopHere(thread)
         const [task] = unobservedFailures(this.#main)
         if (task !== undefined) return this.#awaitTask({ thread, task, wantsResult: true })
+        if (this.#system.finishesWork && this.#wouldSkipFinally(thread)) throw new Mistake(MISTAKES.restart)
         if (
           this.#isCancelled ||
           this.#isFull ||
@@ -821,15 +977,43 @@ class Actor {
     }
   }
 
-  #restartLater(caller: Thread): undefined {
-    this.#isRestarting = true
-    const path = new Set<Thread>()
-    for (let one: Thread | undefined = caller; one; one = one.owner ?? one.parent?.thread) path.add(one)
+  #addUndo(thread: Thread, block: Block): void {
+    const { scope } = thread
+    const undo = { block, number: this.#undosAdded++, thread }
+    const undos = scope?.undos ?? this.#undos
+    undos.push(undo)
+    if (scope === undefined) this.#first ??= 'undo'
+    else scope.first ??= 'undo'
+    if ((scope === undefined ? this.#first : scope.first) !== 'undo') return
+    thread.freshUndos ??= []
+    thread.freshUndos.push(undo)
+  }
+
+  #wouldSkipFinally(caller: Thread): boolean {
+    if (this.#isCancelled || this.#isFull || (this.#main.completion !== undefined && !this.#main.isDropped))
+      return false
+    return this.#droppedBy(caller).some(one => {
+      const isCaller = one.task === caller.task && lineOf(caller).includes(one)
+      return one.stack.some(frame =>
+        frame.kind === 'finally'
+          ? !isCaller
+          : (frame.kind === 'try' || frame.kind === 'catch') && frame.statement.finally,
+      )
+    })
+  }
+
+  #droppedBy(caller: Thread): Thread[] {
+    const path = new Set(lineOf(caller))
     const task = [...path].find(one => one.owner) ?? this.#main
     const above = [...path].slice([...path].indexOf(task) + 1)
     const spared = above.findLast(one => this.#isCancelled || this.#isFull || isCleaningUp(one))
     if (spared !== undefined) met.sparedCleanUps++
-    const threads = [...dropped(this.#main, path, one => (one === spared ? task : one))]
+    return [...dropped(this.#main, path, one => (one === spared ? task : one))]
+  }
+
+  #restartLater(caller: Thread): undefined {
+    this.#isRestarting = true
+    const threads = this.#droppedBy(caller)
     for (const one of threads) {
       if (one.isUnwinding && isCleaningUp(one)) {
         if (!one.finishing) one.failure = one.surfaced
@@ -869,7 +1053,12 @@ class Actor {
     if (operation.kind === 'task')
       return this.#awaitTask({ thread, task: namesIn(thread)[operation.name]!, wantsResult: true })
     if ('of' in operation) {
-      const unset = { decision: undefined, failure: undefined, results: new Map() }
+      const unset = {
+        decision: undefined,
+        failure: undefined,
+        results: new Map(),
+        undoing: new Set<Thread>(),
+      }
       const group: Group = { ...unset, thread, operation, members: [], ended: new Map(), events: [] }
       thread.wait = group
       for (const one of operation.of.slice(0, operation.concurrency))
@@ -886,6 +1075,11 @@ class Actor {
     const wait: Wait = { thread, operation }
     thread.wait = wait
     this.#waits.push(wait)
+    if (operation.kind !== 'sleep' && operation.kind !== 'receive') {
+      this.#first ??= 'call'
+      for (let { scope } = thread; scope !== undefined; scope = scope.outer) scope.first ??= 'call'
+      wait.isCovered = thread.freshUndos?.pop() !== undefined
+    }
     if (operation.kind === 'activity') {
       wait.input = operation.label === this.#system.changed ? `${operation.label} changed` : operation.label
       this.#inputs.add(wait.input)
@@ -935,6 +1129,7 @@ class Actor {
     thread.isStopped = true
     if (thread.completion !== undefined) return
     if (this.#sparesCleanUps && thread.stack.some(({ kind }) => kind === 'finally')) return finish(thread, [])
+    if (!this.#sparesCleanUps && this.#holdStop(thread)) return
     for (const frame of thread.stack) frame.isStopped = true
     this.#interrupt(thread)
   }
@@ -951,12 +1146,14 @@ class Actor {
     this.#taskWaits = this.#taskWaits.filter(other => other !== wait)
     if (wait === undefined || 'task' in wait) return this.#schedule(thread, { type: 'stop' })
     if (wait.isCancelled) return
+    if (this.#givesResult(wait)) Object.assign(wait, { givesResult: true, delaysUndo: false })
     if (wait.delaysUndo) {
       wait.isCancelled = true
       return this.#schedule(thread, { type: 'stop' })
     }
     const { operation } = wait
     wait.isCancelled =
+      wait.givesResult === true ||
       operation.kind === 'child' ||
       (operation.kind === 'activity' && (operation.isAwaited || wait.mayBeUndone === true)) ||
       (operation.kind === 'start' && operation.cancel === 'wait')
@@ -971,22 +1168,35 @@ class Actor {
       for (const [member, result] of group.results)
         if (result.type === 'normal' && result.events?.length) group.results.delete(member)
     }
-    for (const member of group.members) if (!group.ended.has(member)) this.#stop(member)
+    for (const member of group.members) {
+      if (group.ended.has(member)) continue
+      if (group.operation.kind === 'race' && decision.type !== 'stop')
+        member.hasLost = this.#system.finishesWork
+      this.#stop(member)
+    }
   }
 
   #codeEnded(thread: Thread, given: Completion): void {
     if (thread.owner !== undefined && given.type === 'normal') this.#handOver(thread, given.events)
+    if (thread.owner !== undefined && given.type === 'normal' && !thread.hasCode && this.#system.finishesWork)
+      for (const event of given.events ?? []) if (!isCall(event)) this.#unread.add(event)
     const { finishing } = thread
+    const isTooLate = given.type === 'normal' && finishing?.maySucceed?.() === true
+    if (isTooLate) met.lateCancellations++
     const keepsError = finishing && (finishing.mayFail || !finishing.replacesError)
     if (keepsError && given.type === 'throw' && given !== THROWN_STOP) thread.failure = given.error
-    if (finishing && given.type === 'normal' && !finishing.isThrown)
+    if (finishing && given.type === 'normal' && !finishing.isThrown && !finishing.dropsResult)
       thread.kept = { value: given.value, events: [] }
-    const own: Completion = finishing ? { type: 'stop' } : given
+    const own: Completion = finishing && !isTooLate ? { type: 'stop' } : given
     thread.completion = thread.failure === undefined ? own : { type: 'throw', error: thread.failure }
     if (thread.completion.type === 'throw' && this.#bugs.has(thread.completion.error))
       throw new Mistake(MISTAKES.bug)
     this.#sparesCleanUps = this.#isFull
-    for (const task of thread.tasks) if (task.end === undefined) this.#stop(task)
+    const hasReturned =
+      thread === this.#main && thread.completion.type === 'normal' && (!thread.isStopped || isTooLate)
+    const tasks = thread.tasks.filter(({ end }) => end === undefined)
+    if (hasReturned && tasks.length > 0 && this.#system.finishesWork) this.#tasksAtReturn = 'running'
+    else for (const task of tasks) this.#stop(task)
     this.#sparesCleanUps = false
     this.#endAfterTasks(thread)
   }
@@ -1025,6 +1235,7 @@ class Actor {
     const { stack, result } = next.skipped!
     this.#main = Object.assign(this.#thread({ kind: 'sleep' }, undefined, next.names), {
       stack,
+      hasCode: true,
       isReopened: true,
     })
     this.#stop(this.#main)
@@ -1050,6 +1261,13 @@ class Actor {
     if (group === undefined) return this.#mainEnded(completion)
     const { kind, of } = group.operation
     group.ended.set(thread, completion)
+    if (
+      completion.type === 'throw' &&
+      group.decision === undefined &&
+      (kind === 'race' || kind === 'allSettled')
+    )
+      thread.hasLost = this.#system.finishesWork
+    if (thread.hasLost) this.#undoMember(thread, group, completion)
     if (group.decision === undefined && (completion.type !== 'throw' || kind === 'allSettled'))
       group.results.set(thread, completion)
     if (group.decision !== undefined) {
@@ -1066,7 +1284,7 @@ class Actor {
       else if (group.members.length < of.length)
         group.members.push(this.#thread(of[group.members.length]!, group, thread.names))
     }
-    if (group.ended.size === group.members.length) this.#endGroup(group)
+    this.#endIfIdle(group)
   }
 
   #takeLate(group: Group, member: Thread, { value, events }: NonNullable<Thread['kept']>): void {
@@ -1081,15 +1299,27 @@ class Actor {
     const { thread, operation, decision, events, failure } = group
     const result = operation.kind === 'shield' ? decision : lateResultOf(group)
     thread.failure = result?.type === 'throw' ? result.error : (failure ?? thread.failure)
-    if (result?.type === 'normal' && thread.stack.length > 0) {
+    if (result?.type === 'normal' && thread.stack.length > 0)
       met[operation.kind === 'shield' ? 'shieldResults' : 'joinedShieldResults']++
+    const isWhole = !(operation.kind === 'shield' && group.members[0]!.isDropped)
+    this.#giveToStopped(thread, result, events, isWhole, failure === undefined)
+  }
+
+  /** @param isWhole false for a shield whose code was dropped. @param isClean whether no clean-up within has failed */
+  #giveToStopped(
+    thread: Thread,
+    result: Completion | undefined,
+    events: Event[],
+    isWhole: boolean,
+    isClean: boolean,
+  ): void {
+    if (result?.type === 'normal' && thread.stack.length > 0) {
       finish(thread, finallyBlocksOf(thread.stack))
       return this.#schedule(thread, { ...result, events })
     }
-    const hasResult =
-      result?.type === 'normal' && !(operation.kind === 'shield' && group.members[0]!.isDropped)
-    if (thread.skipped && hasResult && events.length === 0) thread.skipped.result = result
-    const isPassedOn = thread.parent !== undefined && !thread.isDropped && failure === undefined
+    if (thread.skipped && result?.type === 'normal' && isWhole && events.length === 0)
+      thread.skipped.result = result
+    const isPassedOn = thread.parent !== undefined && !thread.isDropped && isClean
     if (result?.type === 'normal' && isPassedOn) thread.kept = { value: result.value, events }
     else this.#free.push(...events)
     this.#schedule(thread, { type: 'stop' })
@@ -1123,6 +1353,7 @@ class Actor {
   }
 
   #close(completion: Completion): void {
+    if (completion !== COMPENSATION_FAILED) this.#returnUnread()
     this.#waits = []
     this.#status = 'ended'
     const system = this.#system
@@ -1203,6 +1434,58 @@ function isCleaningUp({ isStopped, isDropped, completion }: Thread): boolean {
   return isStopped && !isDropped && completion === undefined
 }
 
+/** The thread, and then the threads above it. */
+function lineOf(thread: Thread): Thread[] {
+  const above = thread.owner ?? thread.parent?.thread
+  return above === undefined ? [thread] : [thread, ...lineOf(above)]
+}
+
+/** Whether it was stopped, and none of its code has run since. */
+function isStopping(thread: Thread): boolean {
+  return isCleaningUp(thread) && !thread.isUnwinding
+}
+
+function hasEndedBadly({ completion }: Thread): boolean {
+  return completion?.type === 'throw' || completion?.type === 'stop'
+}
+
+/** Whether nothing but an event, or the time limit of one, lets the thread go on. */
+function needsEvent(thread: Thread, above: readonly Thread[] = []): boolean {
+  const { wait } = thread
+  if (wait === undefined) return false
+  const needs = (one: Thread) =>
+    !one.isStopped &&
+    one.completion === undefined &&
+    !above.includes(one) &&
+    needsEvent(one, [...above, thread])
+  if ('task' in wait) return needs(wait.task)
+  if (!('members' in wait)) return wait.operation.kind === 'receive' && wait.operation.timeoutMs !== 0
+  const running = wait.members.filter(member => !wait.ended.has(member))
+  const isTimeLimit = ({ hasCode, wait: own }: Thread) =>
+    wait.operation.kind === 'race' &&
+    !hasCode &&
+    own !== undefined &&
+    'operation' in own &&
+    own.operation.kind === 'sleep'
+  return (
+    wait.operation.kind !== 'shield' &&
+    running.some(needs) &&
+    running.every(one => needs(one) || isTimeLimit(one))
+  )
+}
+
+function awaits({ wait }: Thread, task: Thread): boolean {
+  if (wait === undefined) return false
+  if ('members' in wait) return wait.members.some(member => !wait.ended.has(member) && awaits(member, task))
+  return 'task' in wait && wait.task === task
+}
+
+/** A result, and the results within it. */
+function partsOf(value: unknown): unknown[] {
+  if (Array.isArray(value)) return value.flatMap(partsOf)
+  return typeof value === 'object' && value !== null && 'value' in value ? partsOf(value.value) : [value]
+}
+
 function stopsAtStep(thread: Thread): boolean {
   return thread.finishing !== undefined && firstCleanUp(thread) === undefined
 }
@@ -1215,7 +1498,7 @@ function isCaughtInCleanUp(thread: Thread): boolean {
 /** Only a clean-up may log and reply. */
 function stopsAtEffect(thread: Thread): boolean {
   const { finishing, stack } = thread
-  if (finishing === undefined || !stopsAtStep(thread)) return false
+  if (finishing === undefined || !stopsAtStep(thread) || finishing.maySucceed?.()) return false
   met.thrownStops++
   finishing.isThrown = true
   finishing.replacesError ||= stack.some(frame => frame.kind === 'try' && frame.statement.catch !== undefined)

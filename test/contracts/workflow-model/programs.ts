@@ -23,8 +23,9 @@ export type Operation =
   | { kind: 'all' | 'allSettled' | 'race' | 'shield' | 'saga'; of: Operation[]; concurrency: number }
 
 export type Statement =
-  /** Logs its label with the result of the operation. With `answer` that is a `receive`, and the label is the reply or error. */
-  | { kind: 'await'; label: string; operation: Operation; answer: Answer }
+  /** Logs its label with the result of the operation. With `answer` that is a `receive`, and the label is the reply or error.
+   * With `isSilent` it logs nothing. */
+  | { kind: 'await'; label: string; operation: Operation; answer: Answer; isSilent?: boolean }
   /** Begins a task, whose name is visible in the block. */
   | { kind: 'begin'; name: string; operation: Operation; block: Block }
   /** Awaits a step that it keeps under a name, which is visible in the block. */
@@ -332,6 +333,7 @@ function printStatement(statement: Statement): string {
     case 'await': {
       const { label, operation, answer } = statement
       const result = `yield* ${printOperation(operation)}`
+      if (statement.isSilent) return result
       return `log('${label}', ${answer ? `answering('${answer}', '${label}', ${result})` : result})`
     }
     case 'begin':

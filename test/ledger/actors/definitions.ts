@@ -36,6 +36,7 @@ import type { RootType } from './programs.js'
 import { leaseOf, renewalOf } from './renewal.js'
 import { tabMachine } from './tab.js'
 import { courierOf, tallyOf } from './tally.js'
+import { tripWorkflow } from './trip.js'
 import { follow, payForCallers, type Steps, serve } from './workflows.js'
 
 export type Definitions = Record<
@@ -44,6 +45,7 @@ export type Definitions = Record<
   | 'letter'
   | 'basket'
   | 'errand'
+  | 'trip'
   | 'echo'
   | 'thinker'
   | 'refunder'
@@ -88,6 +90,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
     rewarder: voucherAgent(outside),
     auction: auctionWorkflow(),
     errand: errandWorkflow(outside),
+    trip: tripWorkflow(outside),
   }
 
   function ofVersion(version: string, old?: Definitions): Definitions {

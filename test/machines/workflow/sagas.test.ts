@@ -49,7 +49,7 @@ test('the compensations of a saga that returns are dropped, until the run has on
 })
 
 for (const isSaga of [true, false])
-  test(`a branch that loses a race ${isSaga ? 'is undone as a saga' : 'warns once without a saga'}`, async t => {
+  test(`a branch that loses a race is undone ${isSaga ? 'as a saga' : 'without a saga'}`, async t => {
     const shop = await sagaShop(t, function* ({ take, race, all }) {
       function* buy() {
         yield* all([take('money')])
@@ -57,12 +57,22 @@ for (const isSaga of [true, false])
       }
       for (const _ of [1, 2]) yield* saga(race({ bought: isSaga ? saga(buy) : buy(), late: sleep('1s') }))
     })
-    assert.deepEqual(shop.done, isSaga ? ['money', 'undo money', 'money', 'undo money'] : ['money', 'money'])
-    assert.deepEqual(
-      shop.logs.map(line => /saga of its own/.test(line)),
-      isSaga ? [] : [true],
-    )
+    assert.deepEqual([shop.done, shop.logs], [['money', 'undo money', 'money', 'undo money'], []])
   })
+
+test('a branch that has failed in an all warns once if the code catches the error and succeeds', async t => {
+  const shop = await sagaShop(t, function* ({ take, all }) {
+    function* buy() {
+      yield* take('money')
+      throw new Error('sold out')
+    }
+    try {
+      yield* all([buy()])
+    } catch {}
+  })
+  assert.deepEqual(shop.done, ['money'])
+  assert.match(shop.logs.join('\n'), /^[^\n]*saga of its own$/)
+})
 
 test('a cancellation ends the tasks of a saga, undoes it, and then runs the finally block around it', async t => {
   const shop = await sagaShop(t, function* ({ act, take, begin }) {

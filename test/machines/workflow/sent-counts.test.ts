@@ -2,10 +2,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { AnyEventObject } from 'xstate'
 import { verifyWaiting } from '#runtime/core/engine/verify/verify.js'
-import { defineWorkflow, ref } from '#runtime/index.js'
+import { defineWorkflow, ref, type Step, sleep, type WorkflowSteps } from '#runtime/index.js'
+import { SteppedWorkflow } from '#test/support/stepped-workflow.js'
 import { withWallets } from '#test/support/wallets.js'
 
-test('verify and the log name the runs that have passed a moved sendTo or emit, and those go on', async t => {
+test('a run that an earlier format has stored goes on after a moved sendTo or emit, with a warning', async t => {
+  let format = 12
   let isEdited = false
   const rental = defineWorkflow({
     type: 'rental',
@@ -19,7 +21,7 @@ test('verify and the log name the runs that have passed a moved sendTo or emit, 
       return 'over'
     },
   })
-  const { rt, logged, outputOf } = withWallets(t, [rental])
+  const { rt, logged, outputOf } = withWallets(t, [rental], {}, () => format)
   const missed = () => {
     const { shard, bindings, service } = rt.engine
     return (verifyWaiting(shard.journal, bindings, service.limits).missed ?? []).map(
@@ -34,6 +36,7 @@ test('verify and the log name the runs that have passed a moved sendTo or emit, 
   for (let n = 0; n < 100; n++) await out.send({ type: 'NOTE' })
   assert.deepEqual([missed(), logged.length], [[], 0])
   isEdited = true
+  format = 13
   await rt.crash()
   assert.match(
     missed().join('\n'),
@@ -43,4 +46,59 @@ test('verify and the log name the runs that have passed a moved sendTo or emit, 
   await out.send({ type: 'BACK' })
   assert.equal(logged.filter(line => line.startsWith('the run has')).length, 2)
   assert.equal(await outputOf(rental, 'out'), 'over')
+})
+
+type Tools = WorkflowSteps<Record<never, never>, undefined, AnyEventObject, object, AnyEventObject>
+/** The code before and after the run's first wait. */
+type Parts = readonly [first: (tools: Tools) => void, second: (tools: Tools) => void]
+
+function saleWith([first, second]: Parts) {
+  return defineWorkflow({
+    type: 'sale',
+    version: '1',
+    types: { events: {} as AnyEventObject, emitted: {} as AnyEventObject },
+    *run(tools): Step<void> {
+      first(tools as never)
+      yield* tools.receive('GO')
+      second(tools as never)
+      yield* sleep('1d')
+    },
+  })
+}
+
+const pay = (seller: string, cents: number) => (tools: Tools) =>
+  tools.sendTo(ref('wallet', seller), { type: 'CREDIT', cents })
+const emit =
+  (...types: string[]) =>
+  (tools: Tools) => {
+    for (const type of types) tools.emit({ type })
+  }
+
+test('a replay refuses a message that was changed, moved, added or removed', () => {
+  const run = new SteppedWorkflow(saleWith([pay('ann', 900), emit('SOLD', 'PAID')]))
+  run.send('GO')
+  const edits: readonly (readonly [Parts, RegExp])[] = [
+    [[pay('ann', 800), emit('SOLD', 'PAID')], /another event or receiver/],
+    [[pay('bob', 900), emit('SOLD', 'PAID')], /another event or receiver/],
+    [[pay('ann', 900), emit('PAID', 'SOLD')], /has moved/],
+    [[emit(), tools => [pay('ann', 900)(tools), emit('SOLD', 'PAID')(tools)]], /has moved/],
+    [[emit(), emit('SOLD', 'PAID')], /lacks a 'sendTo CREDIT'/],
+    [[pay('ann', 900), emit('SOLD', 'PAID', 'PACKED')], /has a 'emit PACKED'/],
+  ]
+  for (const [parts, expected] of edits) {
+    const problem = run.problemUnder(saleWith(parts))
+    assert.match(String(problem?.message), expected)
+    assert.equal(problem?.isWarning, undefined)
+  }
+})
+
+test('an emitted event may gain a field, and patched allows any other change', () => {
+  const run = new SteppedWorkflow(saleWith([pay('ann', 900), emit('SOLD')]))
+  run.send('GO')
+  const withField: Parts = [pay('ann', 900), tools => tools.emit({ type: 'SOLD', cents: 900 })]
+  const withPatch: Parts = [tools => pay('ann', tools.patched('fee') ? 800 : 900)(tools), emit('SOLD')]
+  assert.deepEqual(
+    [run.problemUnder(saleWith(withField)), run.problemUnder(saleWith(withPatch))],
+    [undefined, undefined],
+  )
 })

@@ -50,7 +50,8 @@ test('a refund waits for the attempt of its canceled charge, unless that has onS
 
 test('a race does not wait for the attempt that has lost, but a later compensation does', () => {
   const racing: Run = function* (steps) {
-    yield* steps.race({ order: order(steps), late: steps.watch() })
+    yield* undo(() => steps.refund())
+    yield* steps.race({ charged: steps.charge(), late: steps.watch() })
     yield* steps.watch()
   }
   const [failing, returning] = [start(racing), start(racing)]

@@ -88,9 +88,12 @@ async function reported({ client, bank }: Host, payments: readonly Payment[]): P
   const found: Found[] = []
   for await (const { command } of client.deadLetters.list())
     found.push({ ...(command as { event: Credit }).event, place: 'dead letter' })
+  // Up to format 12, an event that a workflow had not received was only listed in its history.
+  const letters = new Set(found.map(({ id }) => id))
   for await (const { key } of client.list(bank.escrow))
     for await (const { unreceived = [] } of client.actor(bank.escrow, key).history())
-      for (const event of unreceived) found.push({ ...(event as Credit), place: 'unreceived' })
+      for (const event of unreceived as Credit[])
+        if (!letters.has(event.id)) found.push({ ...event, place: 'unreceived' })
   // An asker has got an error and has refunded, so the report of its event holds no money.
   return found.filter(({ id, cents }) => cents > 0 && payments[Number(id)]!.by !== 'ask')
 }

@@ -203,7 +203,14 @@ test('retention spares a failed run whose mailbox a retry would deliver', async 
   for (const key of [...keys, 'unpaid']) await rt.actor(escrow, key).start()
   for (const key of keys) await rt.actor(pay, key).start(['CREDIT'])
   await rt.advance('1h')
-  assert.equal(await rt.count(escrow), 2)
+  // The run that was undone cannot be retried, so its event is a dead letter, which keeps that run too.
+  assert.equal(await rt.count(escrow), 3)
+  const letters = await Array.fromAsync(rt.deadLetters.list())
+  assert.deepEqual(
+    letters.map(({ address }) => address),
+    ['escrow/compensated'],
+  )
+  await rt.deadLetters.drop(letters[0]!.id)
   isDown = false
   await rt.actor(escrow, 'retried').retry()
   await rt.actor(escrow, 'dismissed').terminate('given up')

@@ -300,9 +300,11 @@ suite('a compensation', () => {
           await actor.cancel('by the customer')
           open('r-1')
           const results = (await listed()).map(({ result }) => result)
+          // A running charge still gives its result to the code, which then registers the refund after it.
+          const isRefunded = isCovered || (isRunning && name.endsWith('undo(refund)'))
           assert.deepEqual(
             results,
-            isCovered ? [] : [isRunning ? 'r-1' : undefined],
+            isRefunded ? [] : [isRunning ? 'r-1' : undefined],
             `${isSaga} ${isRunning}`,
           )
           assert.equal(Object(await actor.getSnapshot()).status, 'stopped')

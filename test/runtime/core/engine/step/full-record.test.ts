@@ -244,13 +244,16 @@ async function flooded(
     types: { events: {} as { type: 'PAGE'; page: string } },
     actors: { load: activity(async () => PAGE), unlock: activity(async () => void unlocks++) },
     *run({ load, unlock, receive, continueAsNew }) {
+      let pages = 0
       try {
-        for (let pages = 0; pages < restartsAfter; pages++) yield* receive('PAGE')
-        yield* continueAsNew(undefined)
+        for (; pages < restartsAfter; pages++) yield* receive('PAGE')
       } finally {
-        yield* load()
-        yield* unlock()
+        if (pages < restartsAfter) {
+          yield* load()
+          yield* unlock()
+        }
       }
+      yield* continueAsNew(undefined)
     },
   })
   const source = defineWorkflow({

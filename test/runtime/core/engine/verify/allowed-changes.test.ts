@@ -26,7 +26,7 @@ test('an edit with which the recorded steps still replay is a difference only fo
   await site.runtime.advance('1h')
   await site.send('paid', 'PAY')
   await site.send('waiting')
-  for (const edit of [{ timeoutMs: 500 }, { note: 'b' }, { first: 'other' }, { last: 'other' }]) {
+  for (const edit of [{ timeoutMs: 500 }, { note: 'b' }, { last: 'other' }]) {
     const { differences, replayedDifferently } = site.strict(orderWith(edit))
     assert.deepEqual(differences, [])
     assert.deepEqual(
@@ -34,6 +34,11 @@ test('an edit with which the recorded steps still replay is a difference only fo
       ['order/expired', 'order/paid', ...('last' in edit ? [] : ['order/waiting'])],
     )
   }
+  const { differences } = site.strict(orderWith({ first: 'other' }))
+  assert.deepEqual(
+    differences.map(({ actor }) => actor),
+    ['order/waiting'],
+  )
 })
 
 test('the sampler finds a value that is not replayed, also in a run that has ended', async t => {

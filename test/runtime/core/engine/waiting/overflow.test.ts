@@ -50,9 +50,11 @@ async function setUp(t: TestContext, definition: AnyDefinition, limits: Partial<
       await rt.advance(0)
     },
     queued: () => rt.engine.service.load().queuedEvents,
+    /** Those of queued events. What was left in the mailbox has letters too. */
     letters: async () =>
       rt.engine.service.journal
-        .deadLetters(undefined, 100)
+        .deadLetters(undefined, 2_000)
+        .filter(({ command }) => !command.commandId.startsWith('unreceived.'))
         .map(({ command, error }) => `${command.commandId} ${error.code}`),
   }
 }

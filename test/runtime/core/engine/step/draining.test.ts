@@ -1,0 +1,108 @@
+/** A refund waits for the charge of a machine that its workflow has started. Only messages connect the two actors. */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { type AnyActorLogic, fromPromise, setup } from 'xstate'
+import {
+  type AnyDefinition,
+  activity,
+  defineMachine,
+  defineWorkflow,
+  starts,
+  step,
+  undo,
+} from '#runtime/index.js'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+
+function invoking(id: string, work: AnyActorLogic) {
+  return setup({ actors: { work } }).createMachine({
+    id,
+    initial: 'working',
+    states: {
+      working: { invoke: { src: 'work', onDone: 'done' }, on: { SKIP: 'done' } },
+      done: { type: 'final' },
+    },
+  })
+}
+
+const machine = (id: string, work: AnyActorLogic) =>
+  defineMachine({ version: '1', machine: invoking(id, work) })
+
+/** The first definition is the one that the order starts. */
+type Payment = (charge: () => Promise<void>) => readonly AnyDefinition[]
+
+async function cancelDuringCharge(t: TestContext, payment: Payment) {
+  const done: string[] = []
+  const [began, answered] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+  const definitions = payment(async () => {
+    began.resolve()
+    await answered.promise
+    done.push('charge')
+  })
+  const order = defineWorkflow({
+    type: 'order',
+    version: '1',
+    actors: { pay: starts(definitions[0] as ReturnType<typeof machine>) },
+    *run({ pay, key }) {
+      yield* undo(() => step('refund', () => void done.push('refund')))
+      yield* pay({ key, input: undefined })
+    },
+  })
+  const runtime = new VirtualTimeRuntime({
+    actors: [order, ...definitions],
+    logger: { warn() {}, error() {} },
+  })
+  t.after(() => runtime.stop())
+  await runtime.actor(order, 'o').start()
+  await began.promise
+  await runtime.actor(order, 'o').cancel('the customer asked')
+  await runtime.advance('10s')
+  const started = runtime.actor(definitions[0] as ReturnType<typeof machine>, 'o')
+  return { runtime, started, done, answer: answered.resolve }
+}
+
+const PAYMENTS: Readonly<Record<string, Payment>> = {
+  'a started machine': charge => [machine('payment', activity(charge))],
+  'the child of a started machine': charge => [machine('payment', invoking('card', activity(charge)))],
+  'the child machine of a started workflow': charge => [
+    defineWorkflow({
+      type: 'payment',
+      version: '1',
+      actors: { card: machine('card', activity(charge)) },
+      *run({ card }) {
+        yield* card(undefined)
+      },
+    }),
+  ],
+}
+
+for (const [name, payment] of Object.entries(PAYMENTS))
+  test(`a refund waits for the charge of ${name}`, async t => {
+    const { runtime, started, done, answer } = await cancelDuringCharge(t, payment)
+    assert.deepEqual(done, [])
+    answer()
+    await runtime.advance(0)
+    assert.deepEqual([done, (await started.getSnapshot())?.status], [['charge', 'refund'], 'stopped'])
+  })
+
+test('a machine that waits for its charge runs no code, and refuses events', async t => {
+  const { runtime, started, answer } = await cancelDuringCharge(t, PAYMENTS['a started machine']!)
+  await assert.rejects(started.send({ type: 'SKIP' }), /only waits for its running calls/)
+  answer()
+  await runtime.advance(0)
+  assert.equal((await started.getSnapshot())?.value, 'working')
+})
+
+test('a function without a timeout delays the refund for five minutes', async t => {
+  const { runtime, done } = await cancelDuringCharge(t, charge => [machine('payment', fromPromise(charge))])
+  await runtime.advance('4m')
+  assert.deepEqual(done, [])
+  await runtime.advance('1m')
+  assert.deepEqual(done, ['refund'])
+})
+
+test('a crash during the wait neither repeats the charge nor loses the refund', async t => {
+  const { runtime, done } = await cancelDuringCharge(t, PAYMENTS['a started machine']!)
+  await runtime.crash()
+  await runtime.advance('1s')
+  assert.deepEqual(done, ['refund'])
+})
