@@ -25,7 +25,7 @@ const sagas = pages.flatMap(page =>
   blocksOf(page).flatMap(({ code }) =>
     [...code.matchAll(/defineWorkflow\(\{\n.*?^\}\)/gms)]
       .map(([source]) => ({ path: page.path, source }))
-      .filter(({ source }) => /\b(saga|undo|shield)\(/.test(source)),
+      .filter(({ source }) => /\b(saga|undo|shield)\(|paid: pay\(/.test(source)),
   ),
 )
 
