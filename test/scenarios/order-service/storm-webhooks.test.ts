@@ -88,8 +88,8 @@ test('webhooks outlast a long outage with a pause and a deploy, and a member tha
   )
   t.diagnostic(`${unpaid.length} decisions cannot be delivered, and ${PENDING_MAX} of them fill the group`)
 
-  assert.equal(await a.post({ reason: 'the shop is down' }, undefined, '/pause'), 200)
-  assert.equal(await a.post({}, undefined, '/resume'), 200)
+  assert.equal(await a.post({ reason: 'the shop is down' }, a.env.STAFF_TOKEN, '/pause'), 200)
+  assert.equal(await a.post({}, a.env.STAFF_TOKEN, '/resume'), 200)
   for (const member of members) {
     assert.equal(await member.stop('SIGTERM'), 0)
     await member.start()

@@ -72,7 +72,11 @@ class Shop {
   async #approve(orderId: string): Promise<void> {
     await untilCostly(async () => {
       if ((await this.#service.get<OrderView>(`/orders/${orderId}`)).review) return true
-      await this.#service.post({ type: 'APPROVE', by: 'ann' }, undefined, `/actors/order/${orderId}/send`)
+      await this.#service.post(
+        { type: 'APPROVE', by: 'ann' },
+        this.#service.env.STAFF_TOKEN,
+        `/actors/order/${orderId}/send`,
+      )
       return undefined
     })
   }
