@@ -1,6 +1,6 @@
 /** Derives the fields of a form from a JSON Schema, and reads a value from their texts. What no plain field can hold is entered as JSON. */
 
-import { type OutputUnit, type SchemaObject as Schema, Validator } from '@cfworker/json-schema'
+import type { OutputUnit, SchemaObject as Schema } from '@cfworker/json-schema'
 import { type JsonSchema, TAG_KEYWORD } from '#actors/contract/definition.js'
 import { parseBigint, parseJson, parseNumber, parseTime } from './parse.js'
 
@@ -139,7 +139,7 @@ export function canHold(form: Field, value: unknown): boolean {
       ? whole !== undefined && Object.entries(part).every(([key, item]) => isIn(item, Object(whole)[key]))
       : part === undefined || part === whole
   // The value is written into the fields and read back, without a check against the schema. All of it must survive.
-  return isIn(value, read(form, textsOf(form, value), undefined).value)
+  return isIn(value, read(form, textsOf(form, value), () => []).value)
 }
 
 export interface Reading {
@@ -151,7 +151,7 @@ export interface Reading {
 }
 
 /** Reads the value from the texts of a form, and checks it against the schema. */
-export function read(form: Field, texts: Texts, schema: JsonSchema | undefined): Reading {
+export function read(form: Field, texts: Texts, errorsOf: (value: unknown) => OutputUnit[]): Reading {
   const problems = new Map<string, string>()
   let isMalformed = false
   const isEmpty = (field: Field): boolean =>
@@ -175,34 +175,13 @@ export function read(form: Field, texts: Texts, schema: JsonSchema | undefined):
     }
   }
   const value = readField(form)
-  for (const error of schemaErrors(schema, unescaped(value))) {
+  for (const error of errorsOf(unescaped(value))) {
     const field = innermost(form, error.instanceLocation)
     // A missing field has its own message.
     if (problems.has(field.id) || (error.keyword === 'required' && field.kind === 'object')) continue
     problems.set(field.id, messageOf(error, field))
   }
   return { value, problems, isMalformed }
-}
-
-/** Errors with these keywords only say that a part of the value has an error. */
-const SUMMARIES = new Set(['properties', 'items', 'prefixItems', 'allOf', 'anyOf', 'oneOf', '$ref', 'false'])
-
-/**
- * Returns the validator's errors, the most useful first. There are none if the validator cannot run the schema, which
- * is harmless because the runtime checks the value anyway.
- */
-function schemaErrors(schema: JsonSchema | undefined, value: unknown): OutputUnit[] {
-  try {
-    const { errors } = new Validator(schema as Schema, { shortCircuit: false }).validate(value)
-    const details = errors.filter(error => !SUMMARIES.has(error.keyword))
-    // The validator also reports a field with a wrong value as an additional one.
-    const own = details.filter(detail => detail.keyword !== 'additionalProperties')
-    // The most specific of the three lists that is not empty is used, with errors of `format` first.
-    const found = [own, details, errors].find(list => list.length > 0) ?? []
-    return found.toSorted((a, b) => Number(b.keyword === 'format') - Number(a.keyword === 'format'))
-  } catch {
-    return []
-  }
 }
 
 function innermost(field: Field, location: string): Field {

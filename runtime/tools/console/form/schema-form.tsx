@@ -4,13 +4,15 @@ import type { ComponentChildren } from 'preact'
 import { useId, useMemo, useState } from 'preact/hooks'
 import type { JsonSchema } from '#actors/contract/definition.js'
 import { visible } from '#runtime/core/util/visible-text.js'
-import { useAction } from '../api/queries.js'
+import { useAction, useLoaded } from '../api/queries.js'
 import { Button } from '../ui/controls.js'
 import { isUtc } from '../ui/preferences.js'
 import { ActionError } from '../ui/states.js'
 import { Text, wallTime } from '../ui/text.js'
 import { canHold, exampleOf, type Field, formOf, read, type Texts, textsOf, unescaped } from './fields.js'
 import { hasZone } from './parse.js'
+
+const loadSchemaErrors = async () => (await import('./schema-errors.js')).schemaErrors
 
 interface SchemaFormProps {
   readonly schema: JsonSchema | undefined
@@ -59,7 +61,9 @@ function Form({ schema, initial, submitLabel, onSubmit, onCancel, children }: Sc
       throw new Error('replace each [redacted] with its value, or that text would be sent in its place')
     await onSubmit(given)
   })
-  const { value, problems, isMalformed } = read(form, texts, schema)
+  const { data: schemaErrors } = useLoaded(['schemaErrors'], loadSchemaErrors, { everyMs: false })
+  // Until the validator is loaded, only the runtime checks the value against its schema.
+  const { value, problems, isMalformed } = read(form, texts, given => schemaErrors?.(schema, given) ?? [])
   const editor: Editor = {
     schema,
     texts,
