@@ -66,6 +66,19 @@ async function anHourOf(shop: Shop, build: Build): Promise<number> {
   return suspended
 }
 
+/**
+ * The test's clock jumps by a day at a time. If a jump overtakes an attempt that a kill has interrupted, the call is
+ * paused, as after a real day of downtime. These providers never forget a key, so such a call can safely go on.
+ */
+async function repeatPausedCalls(t: TestContext, shop: Shop): Promise<void> {
+  for (const key of await listedAs(shop, 'paused')) {
+    const order = shop.client.actor(checkout, key)
+    t.diagnostic(`a call of ${key} was paused`)
+    for (const { id, state } of await order.pending())
+      if (state === 'paused') await order.settle(id, { as: 'sameKey', reason: 'the provider keeps its keys' })
+  }
+}
+
 /** Resolves with the orders that stay suspended. */
 async function liveThroughMonth(t: TestContext, shop: Shop, orders: readonly Order[]): Promise<string[]> {
   await ordinaryDays(shop, 7)
@@ -86,6 +99,7 @@ async function liveThroughMonth(t: TestContext, shop: Shop, orders: readonly Ord
   let active: string[] = []
   return untilCostly(
     async () => {
+      await repeatPausedCalls(t, shop)
       await shop.pass(DAY, 0)
       active = []
       for await (const { key } of shop.client.list(checkout, { status: 'active' })) active.push(key)
