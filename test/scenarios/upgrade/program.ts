@@ -134,7 +134,7 @@ async function start(): Promise<() => Promise<unknown>> {
     const limits = {
       formatWaitMs: 2_000,
       checkpointEntriesMin: 100,
-      checkpointEntriesPerActor: 0.1,
+      checkpointEntriesPerActor: 1,
       checkpointCheckMs: 1_000,
     }
     const runtime = await createRuntime({
