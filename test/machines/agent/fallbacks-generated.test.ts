@@ -23,3 +23,19 @@ test('a chat with four open requests for refused results is answered once the mo
     [[], ['the answers made new calls with refused results']],
   )
 })
+
+test('a reply that passing errors have masked is sent again after a filter has forced a restart', async () => {
+  const { failures } = await playLife({
+    setup: { provider: 'azure', mode: 'none', window: 'wide', approval: false, subAgent: false },
+    acts: [
+      'provider:long-passing',
+      'reply:hello',
+      'write:refund',
+      'slip:input',
+      'write:poison',
+      'write:refund',
+      'write:refund',
+    ],
+  })
+  assert.deepEqual([...failures], [])
+})
