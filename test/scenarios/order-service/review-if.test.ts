@@ -90,7 +90,7 @@ test('a bot is stopped after a few orders, and the training counts what the serv
     )
   }
   assert.match(
-    train('orders.csv', { REVIEW_IF }),
+    train('orders.csv', { REVIEW_IF, CURRENCY: 'EUR' }),
     /No order has the input ip.customersDay.*--signals ip=COLUMN/,
   )
 })
