@@ -39,3 +39,11 @@ test('a reply that passing errors have masked is sent again after a filter has f
   })
   assert.deepEqual([...failures], [])
 })
+
+test('a turn that is too long for one summary is not cut within a word', async () => {
+  const { failures } = await playLife({
+    setup: { provider: 'azure', mode: 'none', window: 'narrow+summaries', approval: false, subAgent: false },
+    acts: ['provider:no-credit', 'write:huge', 'reply:hello', 'reply:huge'],
+  })
+  assert.deepEqual([...failures], [])
+})
