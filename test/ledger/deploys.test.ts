@@ -149,8 +149,9 @@ test('and for a history that is pruned across an edit', async () => {
 
 test('and for a start that is repeated after an erasure', async () => {
   const order = { type: 'order', key: 'a', program: nodes('wait', 'pay') } as const
-  assert.match(
-    await played(order, ['start', 'repeatAfterErasure', 'send'], 1, { host: 'virtual' }),
-    /lease.* is erased, .* its repeated start gets AlreadyExists/,
-  )
+  for (const [choice, type] of ['lease', 'renewal'].entries())
+    assert.match(
+      await played(order, ['start', 'repeatAfterErasure', 'send'], choice, { host: 'virtual' }),
+      new RegExp(`${type}.* is erased, .* its repeated start gets AlreadyExists`),
+    )
 })
