@@ -352,6 +352,8 @@ class Actor {
   #ownEnd: Completion | undefined
   #undos: Undo[] = []
   #undosAdded = 0
+  /** Whether `undo` was called outside of any saga, even if a branch that has lost has run that compensation. */
+  #isSaga = false
   #first: Scope['first']
   /** The threads whose stop waits for a `finally` block. */
   #held: Thread[] = []
@@ -537,6 +539,7 @@ class Actor {
     this.#undoneSagas.clear()
     this.#undos = []
     this.#undosAdded = 0
+    this.#isSaga = false
     this.#waits = []
     this.#failedTasks = []
     this.#inputs = new Set()
@@ -643,13 +646,9 @@ class Actor {
     const line = lineOf(thread)
     const firstOther = line.findIndex(one => !isStopping(one) && !hasEndedBadly(one))
     const stopped = firstOther === -1 ? line : line.slice(0, firstOther)
-    const actsAsSaga = (one: Thread) => one.hasLost || (one === this.#main && !one.isDropped)
-    if (
-      stopped.some(
-        one => one.parent?.operation.kind === 'saga' || (actsAsSaga(one) && this.#undosIn(one).length > 0),
-      )
-    )
-      return !isCovered
+    const actsAsSaga = (one: Thread) =>
+      one === this.#main ? this.#isSaga && !one.isDropped : one.hasLost && this.#undosIn(one).length > 0
+    if (stopped.some(one => one.parent?.operation.kind === 'saga' || actsAsSaga(one))) return !isCovered
     const isOfReturn =
       this.#tasksAtReturn === 'stopped' && stopped.length > 0 && line[firstOther] === this.#main
     if (isOfReturn) met.awaitedFirstAttempts++
@@ -708,7 +707,7 @@ class Actor {
       const undos = scope.undos.splice(0)
       if (scope.outer !== undefined && undos.length > 0) met.nestedSagas++
       if (scope.outer !== undefined) scope.outer.undos.push(...undos)
-      else if (this.#undos.length > 0) this.#undos.push(...undos)
+      else if (this.#isSaga) this.#undos.push(...undos)
     }
     if (scope.undos.length === 0) {
       this.#ended(body, completion)
@@ -982,6 +981,7 @@ class Actor {
     const undo = { block, number: this.#undosAdded++, thread }
     const undos = scope?.undos ?? this.#undos
     undos.push(undo)
+    if (scope === undefined) this.#isSaga = true
     if (scope === undefined) this.#first ??= 'undo'
     else scope.first ??= 'undo'
     if ((scope === undefined ? this.#first : scope.first) !== 'undo') return

@@ -96,6 +96,7 @@ suite('an entry round-trips', () => {
     'a sender that is not the target': { sender: 'order/a/pay' },
     'no output': { outcome: { status: 'done', output: undefined } },
     'an output that is a list': { outcome: { status: 'done', output: [1, [2]] } },
+    'an output after a cancellation': { outcome: { status: 'done', output: 1, isAfterCancel: true } },
     'an error': { outcome: { status: 'error', error, retry: true, heartbeat: { at: 3 } } },
     'a snapshot': { outcome: { status: 'snapshot', snapshot: { value: 'a' } } },
     'an output that is not plain': { outcome: { status: 'done', output: { on: new Date(5) } } },

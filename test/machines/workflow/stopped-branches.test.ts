@@ -322,6 +322,7 @@ test('a branch that loses a race finishes its running finally block', async t =>
   await order.runtime.advance('2m')
   order.repair()
   assert.deepEqual([await order.status(), order.done], ['done', ['work', 'unlock']])
+  assert.ok(!order.logs.some(line => line.includes('outer finally')))
 })
 
 const LATE_RESULTS: Readonly<Record<string, OrderBody>> = {
@@ -485,4 +486,65 @@ test('a run follows the earlier rules while the format is held, and the new ones
   await order.runtime.crash()
   await order.run.send({ type: 'GO' })
   assert.deepEqual([await order.status(), order.done], ['done', ['charge', 'charge', 'refund']])
+})
+
+function* loseRace(on: OrderTools): Step<void> {
+  function* book(): Step<void> {
+    yield* undoThenPay(on)
+    yield* on.receive('GO')
+  }
+  yield* on.race({ booked: book(), late: sleep('1m') })
+}
+
+test('a run whose only undo was that of a loser still takes over the compensations of a later saga', async t => {
+  const order = await startOrder(t, function* (on) {
+    yield* loseRace(on)
+    yield* saga(function* () {
+      yield* undo(() => on.act('void'))
+      yield* on.act('invoice')
+    })
+    yield* on.fail('ship')
+  })
+  assert.deepEqual([await order.status(), order.done], [FAILED, ['charge', 'refund', 'invoice', 'void']])
+})
+
+test('a run whose only undo was that of a loser still gets the result of its step', async t => {
+  const began = Promise.withResolvers<void>()
+  const invoice = Promise.withResolvers<string>()
+  const order = await startOrder(t, function* (on) {
+    yield* loseRace(on)
+    const id = yield* step('invoice', () => {
+      began.resolve()
+      return invoice.promise
+    })
+    yield* undo(() => on.act(`void ${id}`))
+  })
+  await order.runtime.advance('1m')
+  await began.promise
+  await order.run.cancel('the customer asked')
+  invoice.resolve('7')
+  assert.deepEqual([await order.status(), order.done], ['stopped', ['charge', 'refund', 'void 7']])
+})
+
+test('a loser that runs from one finally block into another is reported, and sleep(0) stops it before', async t => {
+  for (const hasSleep of [false, true]) {
+    function* book(on: OrderTools): Step<void> {
+      let isPaid = false
+      try {
+        yield* locked(on)
+        if (hasSleep) yield* sleep(0)
+        isPaid = true
+      } finally {
+        if (!isPaid) yield* on.act('refund')
+      }
+    }
+    const order = await startOrder(t, on => on.race({ booked: book(on), late: sleep('1m') }), {
+      down: ['unlock'],
+    })
+    await order.runtime.advance('2m')
+    order.repair()
+    await order.status()
+    const isReported = order.logs.some(line => line.includes('an outer finally block ran as after a success'))
+    assert.deepEqual([order.done.includes('refund'), isReported], [hasSleep, !hasSleep])
+  }
 })

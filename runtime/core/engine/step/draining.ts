@@ -9,7 +9,7 @@
  * 3. When the last of that work has ended, the machine ends and reports that to the order, which then refunds.
  *
  * A function without a timeout must not delay a refund forever. So a draining actor has one timer, which limits the
- * wait, and by which such an actor is recognized.
+ * wait, and by which such an actor is recognized. The timer is set again while an attempt with a timeout is running.
  */
 
 import { PerdureError } from '#actors/errors/errors.js'

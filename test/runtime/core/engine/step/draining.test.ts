@@ -106,3 +106,38 @@ test('a crash during the wait neither repeats the charge nor loses the refund', 
   await runtime.advance('1s')
   assert.deepEqual(done, ['refund'])
 })
+
+const LONG_CHARGES: Readonly<Record<string, Payment>> = {
+  'a started machine': charge => [machine('payment', activity(charge, { attemptMs: '30m' }))],
+  'the child of a started machine': charge => [
+    machine('payment', invoking('card', activity(charge, { attemptMs: '30m' }))),
+  ],
+}
+
+for (const [name, payment] of Object.entries(LONG_CHARGES))
+  test(`a refund waits for the whole attemptMs of ${name}, and no longer`, async t => {
+    const { runtime, done } = await cancelDuringCharge(t, payment)
+    await runtime.advance('29m')
+    assert.deepEqual(done, [])
+    await runtime.advance('1m')
+    assert.deepEqual(done, ['refund'])
+  })
+
+test('work that was handed off delays the refund for five minutes', async t => {
+  const { runtime, done } = await cancelDuringCharge(t, charge => [
+    machine(
+      'payment',
+      activity(
+        ({ elsewhere }) => {
+          void charge()
+          return elsewhere()
+        },
+        { attemptMs: '7d' },
+      ),
+    ),
+  ])
+  await runtime.advance('4m')
+  assert.deepEqual(done, [])
+  await runtime.advance('1m')
+  assert.deepEqual(done, ['refund'])
+})
