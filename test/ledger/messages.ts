@@ -68,7 +68,8 @@ async function deliver(
     if (verb === 'sends') expect(1, 'the notes', read, NAMES)
     else expect(1, 'the notes', read.toSorted(), NAMES.toSorted())
   }
-  const lost = verb === 'sends' && !isOpened ? [...NAMES.slice(6), LAST_NOTE] : []
+  // A canceled tally has read no note, neither of those in its mailbox nor of those that were queued.
+  const lost = verb === 'sends' && !isOpened ? [...NAMES, LAST_NOTE] : []
   const letters = await until(async () => {
     const found = (await deadLettersOf(scene)).filter(letter => letter.address === address)
     return found.length >= lost.length ? found : undefined
