@@ -1,7 +1,7 @@
 /** What becomes of a run's tasks, mailbox and `finally` blocks when it returns or continues as new. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { sleep, step, undo } from '#runtime/index.js'
+import { NonRetryableError, sleep, step, undo } from '#runtime/index.js'
 import { type OrderBody, startOrder } from '#test/support/stopped-orders.js'
 
 const PAID = { type: 'PAID', cents: 900 } as const
@@ -195,4 +195,50 @@ test('a continueAsNew in a catch block before a finally is refused, but not one 
     await order.status()
     assert.equal((await order.problems()).length, name === 'suspended' ? 1 : 0, name)
   }
+})
+
+test('a cancellation that finds a run waiting for its tasks is held, and comes too late', async t => {
+  const order = await startOrder(
+    t,
+    function* ({ act, begin }) {
+      yield* undo(() => act('refund'))
+      yield* begin(act('receipt'))
+    },
+    { slow: 'receipt' },
+  )
+  const { held } = await order.run.cancel('the customer asked')
+  order.answer()
+  assert.deepEqual([held, await order.status(), order.done], [true, 'done', ['receipt']])
+})
+
+test('a call that only a task has got fails at continueAsNew, and does not reach the next run', async t => {
+  const order = await startOrder(t, function* ({ act, begin, continueAsNew, receive }) {
+    if (yield* receive('PAID', { timeoutMs: 0 })) return yield* act('book')
+    yield* begin(receive('PAID'))
+    yield* sleep('10s')
+    yield* continueAsNew(undefined)
+  })
+  const refused = assert.rejects(order.run.call(PAID), { code: 'NotHandled' })
+  await order.runtime.advance('1m')
+  await refused
+  assert.deepEqual(order.done, [])
+})
+
+test('an event that only a task has got makes one letter, although a retry ends the run a second time', async t => {
+  let isDown = true
+  const order = await startOrder(t, function* ({ begin, fail, receive }) {
+    yield* begin(receive('PAID'))
+    yield* undo(() =>
+      step('refund', () => {
+        if (isDown) throw new NonRetryableError('the account is closed')
+      }),
+    )
+    yield* sleep('1m')
+    yield* fail('ship')
+  })
+  await order.run.send(PAID)
+  await order.status()
+  isDown = false
+  await order.run.retry()
+  assert.deepEqual([await order.status(), await letters(order)], ['ship has failed', [LETTER]])
 })

@@ -52,9 +52,10 @@ type Tools = WorkflowSteps<Record<never, never>, undefined, AnyEventObject, obje
 /** The code before and after the run's first wait. */
 type Parts = readonly [first: (tools: Tools) => void, second: (tools: Tools) => void]
 
-function saleWith([first, second]: Parts) {
+function saleWith([first, second]: Parts, changedInput: 'stop' | 'warn' = 'stop') {
   return defineWorkflow({
     type: 'sale',
+    changedInput,
     version: '1',
     types: { events: {} as AnyEventObject, emitted: {} as AnyEventObject },
     *run(tools): Step<void> {
@@ -101,4 +102,31 @@ test('an emitted event may gain a field, and patched allows any other change', (
     [run.problemUnder(saleWith(withField)), run.problemUnder(saleWith(withPatch))],
     [undefined, undefined],
   )
+})
+
+test("changedInput: 'warn' lets a run go on after a changed message", () => {
+  const run = new SteppedWorkflow(saleWith([pay('ann', 900), emit()], 'warn'))
+  run.send('GO')
+  assert.equal(run.problemUnder(saleWith([pay('ann', 800), emit()], 'warn')), undefined)
+})
+
+test('a fork goes on although its messages name its own key', async t => {
+  const sale = defineWorkflow({
+    type: 'sale',
+    types: { events: {} as AnyEventObject },
+    *run({ key, sendTo, receive }) {
+      sendTo(ref('wallet', key), { type: 'CREDIT', cents: 1 })
+      yield* receive('PACKED')
+      yield* receive('SHIPPED')
+      return key
+    },
+  })
+  const { rt, outputOf } = withWallets(t, [sale])
+  await rt.actor(sale, 'ann').start()
+  await rt.actor(sale, 'ann').fork('bob', { atSeq: 1 })
+  for (const type of ['PACKED', 'SHIPPED']) {
+    await rt.crash()
+    await rt.actor(sale, 'bob').send({ type })
+  }
+  assert.equal(await outputOf(sale, 'bob'), 'bob')
 })
