@@ -92,3 +92,12 @@ test('each kind has all its cases, by the time of those cases', async t => {
   assert.deepEqual(await readAllPages(shop, '?kind=chargeback&sort=newest'), ['second', 'second', 'first'])
   assert.deepEqual(await readAllPages(shop, '?kind=unpaidRefund'), ['second'])
 })
+
+test('each kind counts all its cases, also if there are too many orders to list them', async t => {
+  const shop = await openMarkedShop(t)
+  await shop.send('several', ...bought(), handedOver, delivered, chargeback, { ...chargeback, id: 'other' })
+  // After a day, each chargeback without an order opens a case of another kind.
+  for (let n = 0; n < 200; n++) await shop.post(`o-${n}`, chargeback)
+  await shop.runtime.advance('25h')
+  assert.match((await shop.open('')).text, /Chargeback \(2\).*\(200\)/)
+})

@@ -23,6 +23,8 @@ test("a purchase records its currency's scale, outside its digest", () => {
 test('AMOUNT_SCALE decides alone', () => {
   assert.equal(intakeOf('JPY', { AMOUNT_SCALE: '1' }).amountScale, 1)
   assert.equal(intakeOf('EUR', { AMOUNT_SCALE: '25' }).amountScale, 25)
+  // The shop has converted its amounts itself, so the profiles must not convert them again.
+  assert.equal(intakeOf('JPY', { AMOUNT_SCALE: '1' }).currencyScale, undefined)
 })
 
 test('each unknown currency gets one warning, up to a limit, and none with AMOUNT_SCALE', async t => {
