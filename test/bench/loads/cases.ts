@@ -87,7 +87,7 @@ export const CASES: Readonly<Record<string, Case>> = {
 
 /** The argument of program.ts. */
 export interface Setting extends Case {
-  /** A built checkout or an installed package of Perdure. */
+  /** A built checkout of Perdure. */
   readonly build: string
   readonly path: string
   readonly servers?: string | undefined

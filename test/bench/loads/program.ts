@@ -7,9 +7,15 @@ import type { Setting } from './cases.js'
 const FROM_BUILD = ['perdure', 'xstate', '@xstate/store']
 
 const setting: Setting = JSON.parse(process.argv[2]!)
-const parentURL = pathToFileURL(join(setting.build, 'package.json')).href
-const resolve: ResolveHookSync = (specifier, context, next) =>
-  next(specifier, FROM_BUILD.includes(specifier) ? { ...context, parentURL } : context)
+const urlInBuild = (path: string): string => pathToFileURL(join(setting.build, path)).href
+const resolve: ResolveHookSync = (specifier, context, next) => {
+  if (FROM_BUILD.includes(specifier))
+    return next(specifier, { ...context, parentURL: urlInBuild('package.json') })
+  // Each build runs its own actors of the order service, since newer ones may use options that it does not know.
+  if (specifier.startsWith('#apps/'))
+    return next(specifier, { ...context, parentURL: urlInBuild('dist/package.json') })
+  return next(specifier, context)
+}
 registerHooks({ resolve })
 
 const { measure } = await import('./measure.js')
