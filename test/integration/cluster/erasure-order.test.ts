@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Wakeup } from '#actors/util/listeners.js'
 import { Arrivals } from '#cluster/inbox/stream-inbox.js'
-import { StreamErasure } from '#cluster/index.js'
+import { LogFloors, StreamErasure } from '#cluster/index.js'
 import { CheckpointKeeper } from '#runtime/hosts/member/shards/checkpoint-keeper.js'
 import { owningAll } from '#test/support/members.js'
 import { person } from '#test/support/note-taker.js'
@@ -86,4 +86,33 @@ test("an erasure purges only after the event log, the shard's inbox and the stan
   assert.equal(purgesMeanwhile, 0, 'the erasure has not waited for the standby')
   assert.deepEqual(await erased, { existed: true })
   assert.equal(purges.callCount(), 1)
+})
+
+test("an erasure purges the log only once the standby's file has the purged commits", async t => {
+  const fixture = await RepairFixture.open(t, [person])
+  const limits = { ...inspectionLimits, leaseMs: TIMEOUT_MS }
+  const members = [await fixture.start('a', {}, limits), await fixture.start('b', {}, limits)]
+  await owningAll(...members)
+  const standby = await until(() =>
+    members.flatMap(({ shards }) => shards).find(shard => !shard.isOwned && shard.journal),
+  )
+  const ann = members[0]!.actor(person, 'ann')
+  await ann.send({ type: 'NOTE', text: 'secret' })
+
+  // A copy keeps its latest commits in memory, where a kill of the member would lose them.
+  const journal = standby.journal!
+  const flush = journal.flush.bind(journal)
+  let flushedTo = 0
+  t.mock.method(journal, 'flush', () => {
+    flush()
+    flushedTo = journal.logPosition!.sequence
+  })
+  const { raise } = LogFloors.prototype
+  const gaps: number[] = []
+  t.mock.method(LogFloors.prototype, 'raise', function (this: LogFloors, ...given: Parameters<typeof raise>) {
+    gaps.push(Math.max(0, given[1].log.sequence - flushedTo))
+    return raise.apply(this, given)
+  })
+  await ann.erase({ wait: true })
+  assert.deepEqual(gaps, [0])
 })
