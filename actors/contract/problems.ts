@@ -139,7 +139,9 @@ const KeptActors = object(
 )
 export type KeptActors = Described<typeof KeptActors>
 
-/** The beginning of a shard's history, which only a stopped member may have. The shard's log is not purged meanwhile. */
+/**
+ * The beginning of a shard's history, which only a stopped member may have. The shard's log is not purged meanwhile.
+ */
 const MissingHistory = object({
   shard: integer,
   /** The position at which the history on the running members begins. */

@@ -83,8 +83,8 @@ async function stopAndExit(): Promise<void> {
 }
 
 /**
- * Ends the process with the runtime's failure as an uncaught error, so that a supervisor starts a new one. A test runner
- * or a development server goes on, since it has no supervisor, and the failure is in the log.
+ * Ends the process with the runtime's failure as an uncaught error, so that a supervisor starts a new one. A test
+ * runner or a development server goes on, since it has no supervisor, and the failure is in the log.
  * @param isReloaded whether the runtime was started as for a hot reload
  */
 export function exitWithFailure(error: Error, isReloaded: boolean): void {

@@ -1,6 +1,6 @@
 /**
- * A doubtful order goes to a language model. Unless that answers clearly within two minutes, a person is asked. The AI SDK
- * is slow to load, so main.ts loads this module only if a model is configured. It exports all definitions, for
+ * A doubtful order goes to a language model. Unless that answers clearly within two minutes, a person is asked. The AI
+ * SDK is slow to load, so main.ts loads this module only if a model is configured. It exports all definitions, for
  * `perdure verify DIR --actors`.
  */
 import { createOpenAICompatible } from '@ai-sdk/openai-compatible'

@@ -332,7 +332,9 @@ function activitiesOf({ invocations }: ActorRecord) {
   return itemsOf(invocations).filter(({ src }) => src === 'work' || src === 'awaitedWork' || src === 'inline')
 }
 
-/** A run that has returned fails nevertheless if a loser's refund has failed. It succeeds once that refund is retried. */
+/**
+ * A run that has returned fails nevertheless if a loser's refund has failed. It succeeds once that refund is retried.
+ */
 function hasReturned({ record }: ActorInstance): boolean {
   const { status, error } = readWorkflowState(joined(record.state)).data
   const hasOnlyFailedRefund = error?.code === 'CompensationFailed' && !('runError' in Object(error.details))

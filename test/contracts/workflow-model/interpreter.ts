@@ -597,7 +597,9 @@ class Actor {
     this.#answerCallers()
   }
 
-  /** Stops the tasks of a run that has returned, or a `finally` block that waits for an event. Returns whether it did. */
+  /**
+   * Stops the tasks of a run that has returned, or a `finally` block that waits for an event. Returns whether it did.
+   */
   #stopWaiting(): boolean {
     if (this.#tasksAtReturn === 'running') {
       this.#tasksAtReturn = 'stopped'

@@ -23,8 +23,10 @@ export type Operation =
   | { kind: 'all' | 'allSettled' | 'race' | 'shield' | 'saga'; of: Operation[]; concurrency: number }
 
 export type Statement =
-  /** Logs its label with the result of the operation. With `answer` that is a `receive`, and the label is the reply or error.
-   * With `isSilent` it logs nothing. */
+  /**
+   * Logs its label with the result of the operation. With `answer` that is a `receive`, and the label is the reply or
+   * error. With `isSilent` it logs nothing.
+   */
   | { kind: 'await'; label: string; operation: Operation; answer: Answer; isSilent?: boolean }
   /** Begins a task, whose name is visible in the block. */
   | { kind: 'begin'; name: string; operation: Operation; block: Block }

@@ -1,4 +1,6 @@
-/** A workflow that pays in the obvious way which its input names, and must keep the money only if its trip is booked. */
+/**
+ * A workflow that pays in the obvious way which its input names, and must keep the money only if its trip is booked.
+ */
 import { type AnyDefinition, defineWorkflow, type Step, saga, step, undo } from 'perdure'
 import type { Outside } from '../outside.js'
 

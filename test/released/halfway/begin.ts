@@ -1,6 +1,6 @@
 /**
- * What 1.7 has left unfinished, in an embedded runtime with default options. Each order is in the situation that its key
- * says. `<path>.seen.json` gets the time of the kill.
+ * What 1.7 has left unfinished, in an embedded runtime with default options. Each order is in the situation that its
+ * key says. `<path>.seen.json` gets the time of the kill.
  */
 import { writeFileSync } from 'node:fs'
 import { createRuntime } from 'perdure'

@@ -1,4 +1,6 @@
-/** What 1.7 has decided about a stop or an end stays as it is, and what comes after the upgrade follows today's rules. */
+/**
+ * What 1.7 has decided about a stop or an end stays as it is, and what comes after the upgrade follows today's rules.
+ */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'

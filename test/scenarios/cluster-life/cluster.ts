@@ -1,4 +1,6 @@
-/** The processes of the cluster's life: a NATS server, and members that can be stopped, killed and given empty disks. */
+/**
+ * The processes of the cluster's life: a NATS server, and members that can be stopped, killed and given empty disks.
+ */
 import { rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'

@@ -12,7 +12,9 @@ const tally = defineTally(defineStore)
 const KEYS = Array.from({ length: 24 }, (_, n) => `t-${n}`)
 /** The pause between two rounds of the load, in each of which every actor gets one number. */
 const ROUND_PAUSE_MS = 400
-/** After this many rounds, each shard has had two further checkpoints, so its log is purged unless something holds it. */
+/**
+ * After this many rounds, each shard has had two further checkpoints, so its log is purged unless something holds it.
+ */
 const ROUNDS_FOR_A_PURGE = 10
 const RESTART_WAIT_MS = 120_000
 const DOCTOR_PAUSES_MS = { first: 500, last: 2_000, factor: 1.5 }
@@ -130,7 +132,9 @@ class Life {
     }
   }
 
-  /** Starts the stopped members, waits until each history is on two of them, and repeats the erasures that have failed. */
+  /**
+   * Starts the stopped members, waits until each history is on two of them, and repeats the erasures that have failed.
+   */
   async #heal(unerased: readonly string[]): Promise<void> {
     await this.#cluster.startAll()
     await this.#untilHealthy()

@@ -28,8 +28,8 @@ type CarrierReport = {
   readonly at: number
   readonly shipment?: string
   /**
-   * Set by the service's intake: a shipment that the purchase does not list opens a case. The events that were stored up
-   * to release 1.7 lack this field, and replay without a case.
+   * Set by the service's intake: a shipment that the purchase does not list opens a case. The events that were stored
+   * up to release 1.7 lack this field, and replay without a case.
    */
   readonly checksShipment?: boolean
 }

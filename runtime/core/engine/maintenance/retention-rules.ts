@@ -35,7 +35,9 @@ function periodSettingOf(type: string, period: Period): Setting {
   return { scope: `$${period} ${type}`, initial: '' }
 }
 
-/** Returns the option of a type's newest version. An erasure without definitions gets the one with which it last ran. */
+/**
+ * Returns the option of a type's newest version. An erasure without definitions gets the one with which it last ran.
+ */
 export function periodOf(
   { bindings, journal }: { readonly bindings: Bindings; readonly journal: Journal },
   type: string,

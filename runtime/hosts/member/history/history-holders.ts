@@ -72,7 +72,9 @@ export class HistoryHolders {
     this.#deps = deps
   }
 
-  /** Updates the record if the members or this member's journals have changed. Call it at each change, and regularly. */
+  /**
+   * Updates the record if the members or this member's journals have changed. Call it at each change, and regularly.
+   */
   review(): void {
     // The next call repeats a failed update. The member reports servers that are down or full elsewhere.
     if (this.#deps.membership.format >= FORMAT_OF.historyHolders) this.#storeSoon().catch(() => {})
@@ -112,7 +114,8 @@ export class HistoryHolders {
   async #mayHaveUnknownHolder(shard: number, floor: LogFloor | undefined, from: number): Promise<boolean> {
     if (floor === undefined || floor.areHoldersRecorded === true) return false
     if (floor.position < from) return true
-    // A checkpoint includes its latest entries. So even a journal that was made after the purge may begin before the floor.
+    // A checkpoint includes its latest entries. So even a journal that was made after the purge may begin before the
+    // floor.
     const start = await this.#deps.metadata.get<StoredStart>(startKey(shard))
     return start?.floor === floor.log.sequence && start.from <= from
   }
