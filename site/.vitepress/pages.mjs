@@ -6,6 +6,7 @@ import { fileURLToPath } from 'node:url'
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 const HOME = 'site/home.md'
 const INDEX = 'docs/README.md'
+const ORDERS_INDEX = 'docs/orders/README.md'
 const OWN_PLACES = { [HOME]: 'index.md', [INDEX]: 'manual.md' }
 const IMAGE = /\.(png|svg)$/
 /** Code, which stays as it is, or the path of a link without a scheme. */
@@ -36,17 +37,25 @@ export function copyLlmsText(folder) {
   for (const path of ['llms.txt', 'docs']) cpSync(join(ROOT, path), join(folder, path), { recursive: true })
 }
 
-/** A group for each section of the index, with the pages of its table. */
+/** A group for each section of the manual's index, and one for the index of the order service. */
 export function sidebar() {
-  const [, ...sections] = markdownOf(INDEX).split(/^## /m)
-  return sections.map(section => ({
-    text: section.split('\n')[0],
+  const [, ...sections] = markdownOf(INDEX).split(/^(?=## )/m)
+  return [
+    ...sections.map(section => groupOf(section, INDEX)),
+    groupOf(markdownOf(ORDERS_INDEX), ORDERS_INDEX),
+  ]
+}
+
+/** The heading of a section of an index, with the pages of its table. */
+function groupOf(section, index) {
+  return {
+    text: /^#+ (.+)/.exec(section)[1],
     collapsed: false,
-    items: [...section.matchAll(/^\| \[(.+?)\]\((.+?)\.md\)/gm)].map(([, text, page]) => ({
+    items: [...section.matchAll(/^\| \[(.+?)\]\((.+?\.md)\)/gm)].map(([, text, page]) => ({
       text,
-      link: `/${placeOf(posix.join('docs', `${page}.md`)).replace(/\.md$/, '')}`,
+      link: `/${placeOf(posix.join(posix.dirname(index), page)).replace(/\.md$/, '')}`,
     })),
-  }))
+  }
 }
 
 function placeOf(path) {

@@ -1,4 +1,4 @@
-/** Runs the files of "Recipes for long jobs", and the manual's parent that follows its child's state. */
+/** Runs the recipes for long jobs, and the manual's parent that follows its child's state. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ActorDefinition } from 'perdure'
@@ -14,7 +14,7 @@ const page = await importPage<
     archive: { copy(page: number): unknown }
     newsletter: { send(key: string): unknown }
   }
->('docs/guides/long-jobs.md')
+>('docs/guides/recipes.md')
 
 test('a vendor is polled less and less often, until it has the result', async () => {
   await using runtime = await createTestRuntime({ actors: [page.report] })

@@ -97,7 +97,7 @@ const CONDITIONS: Record<string, readonly [Change, Change]> = {
 }
 
 const [head, _, ...rows] = /^\| sent by .*(\n\|.*)+/m
-  .exec(readPage('docs/reference/operations.md').text)![0]
+  .exec(readPage('docs/operate/troubleshooting.md').text)![0]
   .split('\n')
   .map(line =>
     line

@@ -7,14 +7,18 @@ import { child, children, nameOf, parseSource } from '../syntax.js'
 /** In the format of llmstxt.org. Its links lead to the pages in the package. */
 export function llmsText(): Page {
   const { description } = JSON.parse(readPage('package.json').text)
-  const lines = readPage('docs/README.md')
+  const lines = [...linesOfIndex('docs'), '', '## The order service', '', ...linesOfIndex('docs/orders')]
+  return { path: 'llms.txt', text: ['# Perdure', '', `> ${description}`, ...lines, ''].join('\n') }
+}
+
+function linesOfIndex(folder: string): string[] {
+  return readPage(`${folder}/README.md`)
     .text.split('\n')
     .flatMap(line => {
       const [, title, target, about] = /^\| \[(.+?)\]\((.+?)\) \| (.+) \|$/.exec(line) ?? []
-      if (title !== undefined) return `- [${title}](docs/${target}): ${about}`
+      if (title !== undefined) return `- [${title}](${folder}/${target}): ${about}`
       return line.startsWith('## ') ? ['', line, ''] : []
     })
-  return { path: 'llms.txt', text: ['# Perdure', '', `> ${description}`, ...lines, ''].join('\n') }
 }
 
 /** Without comments, and sorted, so that only a change of the types changes it. */
