@@ -51,7 +51,6 @@ import {
   writeAroundState,
   writeRecord,
 } from './rows.js'
-import { idCountIn, rowWithAllIds } from './spliced-ids.js'
 
 const SEQ_BYTES = 8
 const SECTION_HEAD_BYTES = 4
@@ -129,40 +128,25 @@ class StoredBase implements StateAt {
   recent(): Ids {
     return this.#recent ?? (unpackAround(this.#bytes).recent as Ids)
   }
-
-  /** Returns the stored bytes of a base, if their row has all its ids and its lists. */
-  static wholeRowOf(base: StateAt): Buffer | undefined {
-    return #bytes in base && (base.#recent ?? base.#lists) === undefined ? base.#bytes : undefined
-  }
-}
-
-/** Returns the number of a record's command ids, if possible without decoding them. */
-export function idCountOf(base: StateAt): number {
-  const row = StoredBase.wholeRowOf(base)
-  return (row && idCountIn(row)) ?? base.recent!().length
 }
 
 /** The state, lists and ids of the patched record with that `seq`; undefined if `base` is not its base. */
 export function applyPatch(bytes: Buffer, seq: number, base: StateAt): StateAt | undefined {
   if (patchedSeq(bytes) !== base.seq) return undefined
   let at = stateAt(bytes) + SEQ_BYTES
-  const nextSection = (): Buffer => {
+  const nextSection = (): unknown => {
     const start = at + SECTION_HEAD_BYTES
     at = start + bytes.readUInt32LE(at)
-    return bytes.subarray(start, at)
+    return decode(bytes.subarray(start, at))
   }
   let lists: RecordLists | undefined
   let recent: Ids | undefined
   if (hasChangedLists(bytes)) {
-    lists = base.lists && withChanges(base.lists(), decode(nextSection()) as ChangedLists)
+    lists = base.lists && withChanges(base.lists(), nextSection() as ChangedLists)
     if (lists === undefined) return undefined
   }
   if (hasNewIds(bytes)) {
-    const changes = nextSection()
-    const baseRow = lists === undefined ? StoredBase.wholeRowOf(base) : undefined
-    const row = baseRow && rowWithAllIds(bytes, changes, baseRow)
-    if (row !== undefined) return new StoredBase(seq, patchedState(base.state, bytes.subarray(at)), row)
-    recent = base.recent && withNewIds(base.recent(), decode(changes) as NewIds)
+    recent = base.recent && withNewIds(base.recent(), nextSection() as NewIds)
     if (recent === undefined) return undefined
   }
   return new StoredBase(seq, patchedState(base.state, bytes.subarray(at)), bytes, lists, recent)
@@ -185,19 +169,18 @@ const wholeRecords = plainWriter()
 
 /** A patched record as `writeRecord` would have written it. @param applied the result of its patch */
 export function withoutPatch(bytes: Buffer, applied: StateAt): Buffer {
-  const row = hasChangedLists(bytes) || hasNewIds(bytes) ? StoredBase.wholeRowOf(applied) : bytes
-  if (row === undefined)
+  if (hasChangedLists(bytes) || hasNewIds(bytes))
     try {
       writeRecord(wholeRecords, unpackPatched(bytes, applied))
       return wholeRecords.since(0)
     } finally {
       wholeRecords.truncate(0)
     }
-  // The row lacks nothing. So it is kept, and its prefix is written again without the flags.
+  // Only the state was patched. So the stored row is kept, and its prefix is written again without the flags.
   const { state } = applied
   const parts = state instanceof SplitBytes ? [state.head.bytes, state.tail] : [state]
-  const whole = Buffer.concat([row.subarray(0, stateAt(row)), ...parts])
-  whole.writeUInt32LE(stateAt(row) - RECORD_HEAD_BYTES, 0)
+  const whole = Buffer.concat([bytes.subarray(0, stateAt(bytes)), ...parts])
+  whole.writeUInt32LE(stateAt(bytes) - RECORD_HEAD_BYTES, 0)
   return whole
 }
 

@@ -1,4 +1,4 @@
-/** New ids that are copied into a stored record give the bytes that the whole record would have. */
+/** A record that is stored with only its new ids gives the bytes that the whole record would have. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { plainWriter } from '#actors/codec/codec.js'
@@ -9,7 +9,6 @@ import {
   baseIn,
   hasChangedLists,
   hasNewIds,
-  idCountOf,
   withoutPatch,
   writePatchedRecord,
 } from '#journal/segment/patched-record.js'
@@ -43,12 +42,11 @@ const CASES = {
 }
 
 for (const [name, { specialChance, chainChance }] of Object.entries(CASES))
-  test(`${name} give each record's bytes`, t => {
+  test(`${name} give each record's bytes`, () => {
     const random = new Random(1)
     const special = () => (random.chance(0.5) ? new Date(-5) : new Map([[-1, 2]]))
     let before: ActorRecord = { ...FIRST.record, recent: Array.from({ length: 9 }, (_, seq) => idOf(seq)) }
     let base: StateAt = baseIn(wholeBytes(before), before.seq)
-    const decoding = t.mock.method(Object.getPrototypeOf(base), 'recent')
     for (let seq = before.seq + 1, ids = 9; seq < 400; seq++) {
       const added = Array.from({ length: random.between(0, 3) }, () => {
         const details = { value: random.chance(specialChance / 4) ? special() : -1 }
@@ -66,12 +64,10 @@ for (const [name, { specialChance, chainChance }] of Object.entries(CASES))
       assert.ok(hasNewIds(patch))
       const applied = applyPatch(patch, seq, base)!
       assert.deepEqual(withoutPatch(patch, applied), wholeBytes(record))
-      assert.equal(idCountOf(applied), record.recent.length)
       // The next base is in a memtable, or in the actor's row.
       base = random.chance(chainChance) ? applied : baseIn(wholeBytes(record), seq)
       before = record
     }
-    assert.equal(decoding.mock.callCount() > 0, specialChance + chainChance > 0, 'whether ids were decoded')
   })
 
 test('a patch with new ids and changed children gives both', () => {
