@@ -17,7 +17,8 @@ export const withdrawal = defineWorkflow({
   version: '1',
   types: { events: {} as AnyEventObject },
   *run({ receive }) {
-    const transfer = (): void => {
+    // On the real clock, the call is paused before or after its first attempt. Either way, it shows its key.
+    const transfer = ({ idempotencyKey: _ }: { idempotencyKey: string }): void => {
       throw new Error('the bank responded with 504')
     }
     yield* receive('GO')

@@ -6,7 +6,7 @@ export const payout = defineWorkflow({
   type: 'payout',
   version: '1',
   *run(_, name: string) {
-    const transfer = (): { receipt: string } => {
+    const transfer = ({ idempotencyKey: _ }: { idempotencyKey: string }): { receipt: string } => {
       throw Object.assign(new Error('the bank responded with 500'), { name: 'BankError' })
     }
     return (yield* step(name, transfer, { retry: { initialMs: 5, pauseAfterMs: 1 } })).receipt

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
 import { createMachine } from 'xstate'
-import { DROPPED } from '#actors/model/debt.js'
 import {
   type ActivityOptions,
   type AnyDefinition,
@@ -195,7 +194,7 @@ suite("onStop: 'wait'", () => {
       assert.deepEqual(await finish(), ['a began', 'a aborted', 'a ended', 'release'])
       assert.deepEqual(
         lines.map(line => Object(line)[1]),
-        'once' in options ? [DROPPED, 'a call is in doubt'] : [DROPPED],
+        'once' in options ? ['a call is in doubt'] : [],
       )
     })
 

@@ -97,6 +97,12 @@ test('an operation that drops nothing says nothing', async t => {
   assert.deepEqual(logger.matching(DROPPED), [])
 })
 
+test('a paused call is named without a key that none of its attempts has read', async t => {
+  const { payoutOf } = await start(t)
+  const { dropped } = await (await payoutOf('paused')).terminate('r')
+  assert.deepEqual(dropped?.at(-1), { actor: 'payout/p', kind: 'call', call: 'transfer' })
+})
+
 test('the debts of children are named as far as their stop drops them', async t => {
   const { payrollOf, debts, logger } = await start(t)
   const plans: Plan[] = ['free', 'shielded', 'paused']
