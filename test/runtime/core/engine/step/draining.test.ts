@@ -18,7 +18,8 @@ function invoking(id: string, work: AnyActorLogic) {
     id,
     initial: 'working',
     states: {
-      working: { invoke: { src: 'work', onDone: 'done' }, on: { SKIP: 'done' } },
+      working: { invoke: { src: 'work', onDone: 'done' }, on: { SKIP: 'done', VOID: 'voiding' } },
+      voiding: { after: { 1000: 'done' } },
       done: { type: 'final' },
     },
   })
@@ -26,6 +27,9 @@ function invoking(id: string, work: AnyActorLogic) {
 
 const machine = (id: string, work: AnyActorLogic) =>
   defineMachine({ version: '1', machine: invoking(id, work) })
+
+const cancelable = (id: string, charge: () => Promise<void>, type: string) =>
+  defineMachine({ version: '1', machine: invoking(id, activity(charge)), cancelEvent: { type } })
 
 /** The first definition is the one that the order starts. */
 type Payment = (charge: () => Promise<void>) => readonly AnyDefinition[]
@@ -83,6 +87,35 @@ for (const [name, payment] of Object.entries(PAYMENTS))
     await runtime.advance(0)
     assert.deepEqual([done, (await started.getSnapshot())?.status], [['charge', 'refund'], 'stopped'])
   })
+
+const CANCELABLE: Readonly<Record<string, Payment>> = {
+  'a started machine': charge => [cancelable('payment', charge, 'SKIP')],
+  'the child machine of a started workflow': charge => [
+    defineWorkflow({
+      type: 'payment',
+      version: '1',
+      actors: { card: cancelable('card', charge, 'SKIP') },
+      *run({ card }) {
+        yield* card(undefined)
+      },
+    }),
+  ],
+}
+
+for (const [name, payment] of Object.entries(CANCELABLE))
+  test(`a refund waits for the charge of ${name} that its cancelEvent ends at once`, async t => {
+    const { runtime, started, done, answer } = await cancelDuringCharge(t, payment)
+    assert.deepEqual(done, [])
+    answer()
+    await runtime.advance(0)
+    const status = name === 'a started machine' ? 'done' : 'stopped'
+    assert.deepEqual([done, (await started.getSnapshot())?.status], [['charge', 'refund'], status])
+  })
+
+test('a machine that cleans up in a state of its own gets its cancelEvent at once', async t => {
+  const { started } = await cancelDuringCharge(t, charge => [cancelable('payment', charge, 'VOID')])
+  assert.equal((await started.getSnapshot())?.value, 'done')
+})
 
 test('a machine that waits for its charge runs no code, and refuses events', async t => {
   const { runtime, started, answer } = await cancelDuringCharge(t, PAYMENTS['a started machine']!)
