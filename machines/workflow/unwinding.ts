@@ -19,7 +19,9 @@ import { contains, type TryStatement } from './try-statements.js'
 import type { Step, StepRequest } from './types.js'
 
 export type Completion =
-  { readonly ok: true; readonly value: unknown } | { readonly ok: false; readonly error: unknown }
+  /** `isLate` marks the result of a call that has succeeded after its stop (late-results.ts). */
+  | { readonly ok: true; readonly value: unknown; readonly isLate?: boolean }
+  | { readonly ok: false; readonly error: unknown }
 
 /** How a generator is resumed: with the result of its step, or to end it. */
 export type Resumption = Completion | 'stop'

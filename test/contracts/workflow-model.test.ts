@@ -13,7 +13,7 @@ import { generateProgram } from './workflow-model/programs.js'
 /** These are known to meet the rare cases by the rules of format 12, some of which today's rules no longer have. */
 const HELD_SEEDS = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 12, 13, 19, 23, 27, 44, 60, 67]
 /** These come next, since they are known to meet the other rare cases. Outside the soak usually no other runs. */
-const FIRST_SEEDS = [3, 17, 21, 29, 32, 40, 73, 120]
+const FIRST_SEEDS = [3, 17, 21, 29, 32, 40, 65, 73, 120]
 const ALL_SEEDS = [...new Set([...FIRST_SEEDS, ...Array.from({ length: 500 }, (_, at) => at + 1)])]
 const PART_SEEDS = 9
 

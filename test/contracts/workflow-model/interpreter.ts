@@ -41,6 +41,11 @@ export const MISTAKES = {
 
 class Mistake extends Error {}
 
+/** Stopped code has got a late result, and has then ended by itself. It must not have got that far. */
+class Overrun extends Error {
+  undosAdded = 0
+}
+
 export interface ActorView {
   name: string
   /** The labels in the inputs of those in progress, in the order in which they began. */
@@ -64,7 +69,7 @@ export function isCall({ number }: Event): boolean {
 
 /** `events` are those in the value that no code has seen. */
 type Completion =
-  | { type: 'normal' | 'return'; value: unknown; events?: Event[] }
+  | { type: 'normal' | 'return'; value: unknown; events?: Event[]; isLate?: boolean }
   | { type: 'throw'; error: string }
   | { type: 'stop' }
 
@@ -92,6 +97,8 @@ interface Finishing {
   isThrown?: boolean
   /** The `finally` block that was running when the stop came, for as long as the code is in it. */
   heldBy?: { call: Call; statement: Try } | undefined
+  /** Whether the code has gone on with the result of a call that has succeeded after the stop. */
+  isLate?: boolean | undefined
   /** Whether a group gets no result from the thread, even if its code returns. */
   dropsResult?: boolean
   /** Set for the main thread: whether it would succeed if its code returned now. */
@@ -122,6 +129,8 @@ export const met = {
   heldStopsEndedByEvents: 0,
   lateCancellations: 0,
   lateResults: 0,
+  withheldLateResults: 0,
+  haltsAtUndos: 0,
   awaitedFirstAttempts: 0,
   undoneBranches: 0,
   returnedEvents: 0,
@@ -184,7 +193,9 @@ interface Thread {
   isObserved?: boolean
   finishing?: Finishing | undefined
   /** Its result, if that comes from a shield. */
-  kept?: { value: unknown; events: Event[] } | undefined
+  kept?: { value: unknown; events: Event[]; isLate?: boolean | undefined } | undefined
+  /** Whether its present turn has begun with a late result. */
+  actsOnLateResult?: boolean
   /** Whether `continueAsNew` has dropped its code. */
   isDropped?: boolean
   /** That code, and the result of a shield that it has not got. */
@@ -258,15 +269,27 @@ export class ReferenceSystem implements System {
   /** The length of the log when the present step began. */
   committed = 0
   changed: string | undefined
-  readonly root: Actor
+  root!: Actor
+  /** For the steps in which code has overrun, by their number: how many compensations its actor had added then. */
+  readonly #halts = new Map<number, number>()
+  #stepNumber = 0
+  /** What the test has done so far. All of it is done again after an overrun. */
+  readonly #inputs: (() => void)[] = []
 
   /** False for the rules of format 12. */
   readonly finishesWork: boolean
 
   constructor(program: Program, finishesWork: boolean) {
     this.finishesWork = finishesWork
-    this.root = new Actor(this, program, () => {})
-    this.#handle(() => this.root.start(0))
+    this.#give(() => {
+      this.root = new Actor(this, program, () => {})
+      this.#handle(() => this.root.start(0))
+    })
+  }
+
+  /** In the present step, code with a late result runs only until its actor has added this many compensations. */
+  get halt(): number | undefined {
+    return this.#halts.get(this.#stepNumber)
   }
 
   actors(): ActorView[] {
@@ -278,23 +301,27 @@ export class ReferenceSystem implements System {
   }
 
   send(actor: number, event: Event): void {
-    this.#handle(() => this.active[actor]!.take(event))
+    this.#give(() => this.#handle(() => this.active[actor]!.take(event)))
   }
 
   finish(actor: number, activity: number, outcome: { output: string } | { error: string }): void {
-    const target = this.active[actor]!
     const completion: Completion =
       'error' in outcome ? { type: 'throw', error: outcome.error } : { type: 'normal', value: outcome.output }
-    this.#handle(() => target.complete(target.activities[activity]!, completion))
+    this.#give(() => {
+      const target = this.active[actor]!
+      this.#handle(() => target.complete(target.activities[activity]!, completion))
+    })
   }
 
   fire(actor: number, timer: number): void {
-    const target = this.active[actor]!
-    this.#handle(() => target.complete(target.timers[timer]!, NORMAL))
+    this.#give(() => {
+      const target = this.active[actor]!
+      this.#handle(() => target.complete(target.timers[timer]!, NORMAL))
+    })
   }
 
   cancel(): void {
-    this.#handle(() => this.root.cancel())
+    this.#give(() => this.#handle(() => this.root.cancel()))
   }
 
   /** The first actor with a failed compensation whose retry this interpreter can predict, or -1. */
@@ -303,21 +330,40 @@ export class ReferenceSystem implements System {
   }
 
   retry(actor: number): void {
-    this.active[actor]!.retry()
+    this.#give(() => this.active[actor]!.retry())
   }
 
   overflow(actor: number): void {
-    this.#handle(() => this.active[actor]!.overflow())
+    this.#give(() => this.#handle(() => this.active[actor]!.overflow()))
   }
 
   deploy(changed: string): void {
-    this.changed = changed
+    this.#give(() => {
+      this.changed = changed
+    })
+  }
+
+  #give(input: () => void): void {
+    const unreadLog = [...this.log]
+    try {
+      input()
+      this.#inputs.push(input)
+    } catch (error) {
+      if (!(error instanceof Overrun)) throw error
+      this.#halts.set(this.#stepNumber, error.undosAdded)
+      this.active.length = this.messages.length = this.#stepNumber = 0
+      this.changed = undefined
+      for (const earlier of this.#inputs) earlier()
+      this.log = unreadLog
+      this.#give(input)
+    }
   }
 
   #handle(first: () => void): void {
     try {
       for (let next: (() => void) | undefined = first; next !== undefined; next = this.messages.shift()) {
         this.committed = this.log.length
+        this.#stepNumber++
         next()
       }
     } catch (error) {
@@ -491,7 +537,7 @@ class Actor {
     if (wait.givesResult && completion.type === 'normal') {
       met.lateResults++
       this.#waits = this.#waits.filter(other => other !== wait)
-      this.#giveToStopped(thread, { type: 'normal', value: completion.value }, [], true, true)
+      this.#giveToStopped(thread, { type: 'normal', value: completion.value, isLate: true }, [], true, true)
     } else if (wait.isCancelled && wait.delaysUndo) this.#waits = this.#waits.filter(other => other !== wait)
     else this.#resume(wait, wait.isCancelled ? { type: 'stop' } : completion)
     this.#run()
@@ -641,6 +687,14 @@ class Actor {
     return (thread.scope?.undos ?? this.#undos).filter(undo => lineOf(undo.thread).includes(thread))
   }
 
+  #actsAsSaga(thread: Thread): boolean {
+    if (thread === this.#main) return this.#isSaga && !thread.isDropped
+    return (
+      thread.parent?.operation.kind === 'saga' ||
+      (thread.hasLost === true && this.#undosIn(thread).length > 0)
+    )
+  }
+
   /** Whether the thread of a call that is being stopped still gets its result. */
   #givesResult({ thread, operation, isCovered }: Wait): boolean {
     const isWaitedFor = operation.kind === 'start' ? operation.cancel === 'wait' : operation.kind === 'child'
@@ -648,9 +702,7 @@ class Actor {
     const line = lineOf(thread)
     const firstOther = line.findIndex(one => !isStopping(one) && !hasEndedBadly(one))
     const stopped = firstOther === -1 ? line : line.slice(0, firstOther)
-    const actsAsSaga = (one: Thread) =>
-      one === this.#main ? this.#isSaga && !one.isDropped : one.hasLost && this.#undosIn(one).length > 0
-    if (stopped.some(one => one.parent?.operation.kind === 'saga' || actsAsSaga(one))) return !isCovered
+    if (stopped.some(one => this.#actsAsSaga(one))) return !isCovered
     const isOfReturn =
       this.#tasksAtReturn === 'stopped' && stopped.length > 0 && line[firstOther] === this.#main
     if (isOfReturn) met.awaitedFirstAttempts++
@@ -833,6 +885,11 @@ class Actor {
     thread.first = thread.resumed = undefined
     thread.isFailureDue = false
     let completion = resumed ?? this.#perform(thread, first!)
+    thread.actsOnLateResult = resumed?.type === 'normal' && resumed.isLate === true && thread.hasCode
+    if (this.#isHalted(thread)) {
+      met.withheldLateResults++
+      completion = stopHere(thread)
+    }
     if (resumed?.type === 'stop') {
       thread.isUnwinding = true
       thread.surfaced = thread.failure
@@ -857,6 +914,10 @@ class Actor {
       if (frame === undefined) return this.#codeEnded(thread, completion)
       completion = this.#leave(thread, frame, completion)
     }
+  }
+
+  #isHalted({ actsOnLateResult }: Thread): boolean {
+    return actsOnLateResult === true && this.#undosAdded >= (this.#system.halt ?? Number.POSITIVE_INFINITY)
   }
 
   /** Passes a completion to a frame. Returns the completion for the next frame, or undefined if the thread waits. */
@@ -944,7 +1005,9 @@ class Actor {
       }
       case 'undo':
         this.#addUndo(thread, statement.block)
-        return NORMAL
+        if (!thread.finishing || !this.#isHalted(thread)) return NORMAL
+        met.haltsAtUndos++
+        return stopsAtStep(thread) ? stopHere(thread) : void this.#schedule(thread, NORMAL)
       case 'bug':
         this.#bugs.add(statement.label)
         return { type: 'throw', error: statement.label }
@@ -1183,12 +1246,14 @@ class Actor {
     if (thread.owner !== undefined && given.type === 'normal' && !thread.hasCode && this.#system.finishesWork)
       for (const event of given.events ?? []) if (!isCall(event)) this.#unread.add(event)
     const { finishing } = thread
+    if (finishing && thread.actsOnLateResult && (given.type === 'throw' || this.#actsAsSaga(thread)))
+      throw Object.assign(new Overrun(), { undosAdded: this.#undosAdded })
     const isTooLate = given.type === 'normal' && finishing?.maySucceed?.() === true
     if (isTooLate) met.lateCancellations++
     const keepsError = finishing && (finishing.mayFail || !finishing.replacesError)
     if (keepsError && given.type === 'throw' && given !== THROWN_STOP) thread.failure = given.error
     if (finishing && given.type === 'normal' && !finishing.isThrown && !finishing.dropsResult)
-      thread.kept = { value: given.value, events: [] }
+      thread.kept = { value: given.value, events: [], isLate: finishing.isLate }
     const own: Completion = finishing && !isTooLate ? { type: 'stop' } : given
     thread.completion = thread.failure === undefined ? own : { type: 'throw', error: thread.failure }
     if (thread.completion.type === 'throw' && this.#bugs.has(thread.completion.error))
@@ -1299,7 +1364,7 @@ class Actor {
   /** The code, or else the group around it, gets the result of a shield. An error is one of the clean-up. */
   #endStoppedGroup(group: Group): void {
     const { thread, operation, decision, events, failure } = group
-    const result = operation.kind === 'shield' ? decision : lateResultOf(group)
+    const result = operation.kind === 'shield' ? decision : markedIfLate(group, lateResultOf(group))
     thread.failure = result?.type === 'throw' ? result.error : (failure ?? thread.failure)
     if (result?.type === 'normal' && thread.stack.length > 0)
       met[operation.kind === 'shield' ? 'shieldResults' : 'joinedShieldResults']++
@@ -1317,12 +1382,14 @@ class Actor {
   ): void {
     if (result?.type === 'normal' && thread.stack.length > 0) {
       finish(thread, finallyBlocksOf(thread.stack))
+      thread.finishing!.isLate = result.isLate
       return this.#schedule(thread, { ...result, events })
     }
     if (thread.skipped && result?.type === 'normal' && isWhole && events.length === 0)
       thread.skipped.result = result
     const isPassedOn = thread.parent !== undefined && !thread.isDropped && isClean
-    if (result?.type === 'normal' && isPassedOn) thread.kept = { value: result.value, events }
+    if (result?.type === 'normal' && isPassedOn)
+      thread.kept = { value: result.value, events, isLate: result.isLate }
     else this.#free.push(...events)
     this.#schedule(thread, { type: 'stop' })
   }
@@ -1524,6 +1591,14 @@ function lateResultOf(group: Group): Completion | undefined {
   if (operation.kind === 'all' && results.size < operation.of.length) return undefined
   const ends = operation.of.map((_, index) => results.get(members[index]!) ?? THROWN_STOP)
   return { type: 'normal', value: ends.map(operation.kind === 'all' ? valueIn : settledIn) }
+}
+
+/** The result of a stopped group is late unless a shield has a part in it. */
+function markedIfLate({ members, ended }: Group, result: Completion | undefined): Completion | undefined {
+  const hasShieldResult = members.some(
+    one => one.kept && !one.kept.isLate && ended.get(one)?.type !== 'throw',
+  )
+  return result?.type === 'normal' && !hasShieldResult ? { ...result, isLate: true } : result
 }
 
 function isShielded({ parent }: Thread): boolean {
