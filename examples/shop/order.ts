@@ -102,7 +102,6 @@ export const order = defineMachine({
     status: ({ value, context: { dueCents, tracking } }) => ({ state: value, dueCents, tracking }),
   },
   cancelEvent: { type: 'CANCEL' }, // so that `perdure cancel` releases the stock too
-  defer: ['PAYMENT'], // after an outage, it may come while the order is still reserving
 })
 
 export const actors = [order, shipment]

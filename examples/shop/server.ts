@@ -44,6 +44,6 @@ const server = serve({ fetch: app.fetch, hostname: '127.0.0.1', port: Number(por
 
 await new Promise(stop => process.on('SIGINT', stop).on('SIGTERM', stop))
 server.close()
-await runtime.stop({ graceMs: '5s' })
+await runtime.stop()
 stock.close()
 process.exit()

@@ -61,7 +61,7 @@ test("the starter's order ends the same if its cancellation comes during an outa
       activities: { charge: async () => ({ receipt: 'r-1' }) },
       async scenario(runtime) {
         const handle = runtime.actor(order, 'o-1')
-        await handle.start({ product: 'tea', cents: 900 })
+        await handle.start({ product: 'tea', cents: 900 }, { until: 'approval' })
         await handle.send({ type: 'APPROVE', by: 'ann' })
         await runtime.advance('1m')
         await handle.send({ type: 'CANCEL' }).catch(error => assert.equal(error.code, 'NotHandled'))

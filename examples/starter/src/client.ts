@@ -8,7 +8,7 @@ const key = process.argv[2] ?? `o-${Date.now()}`
 await using client = await connect({ actors: [order], servers })
 const handle = client.actor(order, key)
 
-await handle.start({ product: 'tea', cents: 900 })
+await handle.start({ product: 'tea', cents: 900 }, { until: 'approval' })
 const { snapshot } = await handle.ask(
   { type: 'APPROVE', by: 'ann' },
   { id: 'approval', until: 'done' },

@@ -23,7 +23,10 @@ async function ask(event: object, options: Record<string, string> = {}) {
   return reply.snapshot
 }
 
-await ask({ type: '$start', input: { product: 'tea', cents: 900 } })
+await ask(
+  { type: '$start', input: { product: 'tea', cents: 900 } },
+  { 'Perdure-Until': 'approval' },
+)
 const snapshot = await ask(
   { type: 'APPROVE', by: 'ann' },
   { 'Perdure-Command-Id': 'approval', 'Perdure-Until': 'done' },

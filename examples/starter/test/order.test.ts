@@ -34,7 +34,7 @@ test('a charge is retried with the same key until the gateway is back', async ()
     },
   })
   const handle = runtime.actor(order, 'o-1')
-  await handle.start(tea)
+  await handle.start(tea, { until: 'approval' })
   await handle.send({ type: 'APPROVE', by: 'ann' })
   await runtime.advance('1m')
 
@@ -69,7 +69,7 @@ test('whatever goes wrong, an item leaves the stock only if it is paid', async (
         },
         async scenario(runtime) {
           const handle = runtime.actor(order, 'o-1')
-          await handle.start(tea)
+          await handle.start(tea, { until: 'approval' })
           await handle.ask({ type: 'APPROVE', by: 'ann' }, { until: 'done' })
         },
         async check(runtime) {
