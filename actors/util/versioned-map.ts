@@ -141,8 +141,7 @@ export class VersionedMap<Key, Value> {
   mapGroups<Result>(map: (values: readonly Value[], keys: readonly Key[]) => Result): readonly Result[] {
     const table = this.#table
     table.mapped ??= new Map()
-    const mapped = table.mapped.get(map) ?? { version: this.#version, results: [] }
-    table.mapped.set(map, mapped)
+    const mapped = table.mapped.getOrInsert(map, { version: this.#version, results: [] })
     const { version, results } = mapped
     // The cached results belong to `version`, which may be older or newer than this map.
     const changed = table.log.slice(Math.min(version, this.#version), Math.max(version, this.#version))

@@ -156,9 +156,7 @@ export async function fetchAfter(
     const pending = (await consumer.info()).num_pending
     if (pending === 0) return { messages: [], isLast: true }
     const max_messages = Math.min(pending, await messagesAtOnce(consumer, PAGE_MESSAGES_MAX))
-    const messages: JsMsg[] = []
-    for await (const message of await consumer.fetch({ max_messages, expires: PULL_MS }))
-      messages.push(message)
+    const messages = await Array.fromAsync(await consumer.fetch({ max_messages, expires: PULL_MS }))
     return { messages, isLast: messages.length === pending }
   } finally {
     release()

@@ -27,9 +27,7 @@ type Deletion = () => Promise<unknown>
 const consumersByConnection = new WeakMap<NatsConnection, OwnConsumers>()
 
 export function consumersOf(nc: NatsConnection): OwnConsumers {
-  const consumers = consumersByConnection.get(nc) ?? new OwnConsumers(nc)
-  consumersByConnection.set(nc, consumers)
-  return consumers
+  return consumersByConnection.getOrInsertComputed(nc, () => new OwnConsumers(nc))
 }
 
 class OwnConsumers {

@@ -83,9 +83,7 @@ function rankOf({ options }: Entry): number {
 const subscriptionsByConnection = new WeakMap<NatsConnection, Subscriptions>()
 
 export function subscriptionsOf(nc: NatsConnection): Subscriptions {
-  const subscriptions = subscriptionsByConnection.get(nc) ?? new Subscriptions(nc)
-  subscriptionsByConnection.set(nc, subscriptions)
-  return subscriptions
+  return subscriptionsByConnection.getOrInsertComputed(nc, () => new Subscriptions(nc))
 }
 
 class Subscriptions {

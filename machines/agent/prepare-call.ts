@@ -64,8 +64,7 @@ export async function prepareCall(
     await history.convert(given.tools)
     return { settings: given }
   }
-  const cache = caches.get(given) ?? new Map<string, Cached>()
-  caches.set(given, cache)
+  const cache = caches.getOrInsert(given, new Map())
   const { id: answerId, steps, repeat } = history.answer
   const actor = actorOf(call)
   let cached = cache.get(actor)

@@ -73,9 +73,8 @@ export class IgnoredFields {
 
   /** @param definition an object that is the same for all calls of the agent's definition */
   constructor(definition: object, log: Logger) {
-    this.#warned = warned.get(definition) ?? new Set()
+    this.#warned = warned.getOrInsert(definition, new Set())
     this.#log = log
-    warned.set(definition, this.#warned)
   }
 
   warnOfTools(tools: ToolSet): void {

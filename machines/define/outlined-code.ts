@@ -35,18 +35,16 @@ export function outlinedCode(
   // An outline with a `kind` is that of a source that Perdure has made, such as an activity, an `each` or a store as a
   // child. It does not show the source's own states or context.
   if (typeof outline !== 'object' || outline.kind !== undefined) return undefined
-  if (!known.has(outline))
-    known.set(outline, {
-      kind: outline.config ? 'machine' : outline.workflow ? 'workflow' : 'store',
-      machine: machineIn(outline),
-      context: partOf(outline.config ?? outline, 'context'),
-      // The event types are the keys of a store's config, or the items of a list if the store was made by
-      // `createStore`.
-      storeEvents: Object.entries(outline.on ?? {}).map(([key, value]) => textOf(value) ?? key),
-      entryOf: path => entryIn(outline, path),
-      source: src => sourceFrom(sourceOutline(outline, src)),
-    })
-  return known.get(outline)
+  return known.getOrInsertComputed(outline, () => ({
+    kind: outline.config ? 'machine' : outline.workflow ? 'workflow' : 'store',
+    machine: machineIn(outline),
+    context: partOf(outline.config ?? outline, 'context'),
+    // The event types are the keys of a store's config, or the items of a list if the store was made by
+    // `createStore`.
+    storeEvents: Object.entries(outline.on ?? {}).map(([key, value]) => textOf(value) ?? key),
+    entryOf: path => entryIn(outline, path),
+    source: src => sourceFrom(sourceOutline(outline, src)),
+  }))
 }
 
 /** Adds the machine and the sources of that code to a logic that only reads a stored state. */

@@ -145,8 +145,7 @@ class UnusedOutcomes {
       const name = nameOf(outcome.id)
       const event = name === 'receive' && 'output' in outcome ? (outcome.output as ActorEvent) : undefined
       const key = event === undefined ? name : `receive ${event.type}`
-      if (!this.#byName.has(key)) this.#byName.set(key, [])
-      this.#byName.get(key)!.push(outcome)
+      this.#byName.getOrInsert(key, []).push(outcome)
     }
   }
 

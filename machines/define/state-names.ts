@@ -47,11 +47,8 @@ function tagsIn(node: AnyStateNode): string[] {
 function eventsIn(root: AnyStateNode): ReadonlyMap<string, readonly string[]> {
   const handlers = new Map<string, string[]>()
   const visit = (node: AnyStateNode) => {
-    for (const type of Object.keys(node.config.on ?? {})) {
-      const paths = handlers.get(type)
-      if (paths === undefined) handlers.set(type, [node.path.join('.')])
-      else paths.push(node.path.join('.'))
-    }
+    for (const type of Object.keys(node.config.on ?? {}))
+      handlers.getOrInsert(type, []).push(node.path.join('.'))
     for (const child of regionsOf(node)) visit(child)
   }
   visit(root)

@@ -55,12 +55,11 @@ export function machineLogic(machine: AnyStateMachine): ActorLogic {
 
 /** Logic that lets XState compute the steps of the machine and its children. Tests compare the compiled logic with it. */
 export function referenceLogic(machine: AnyStateMachine): ActorLogic {
-  const known = byReference.get(machine)
-  if (known !== undefined) return known
-  const logic = new ReferenceLogic(machine, referenceLogic) as ActorLogic
-  rememberMachine(logic, machine)
-  byReference.set(machine, logic)
-  return logic
+  return byReference.getOrInsertComputed(machine, () => {
+    const logic = new ReferenceLogic(machine, referenceLogic) as ActorLogic
+    rememberMachine(logic, machine)
+    return logic
+  })
 }
 
 /** Why a machine cannot be compiled, with the location; undefined when it can. */

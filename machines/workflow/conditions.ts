@@ -61,11 +61,7 @@ export function accepts({ id, where }: Wait, event: ActorEvent): boolean {
 }
 
 function frozenCopy(event: ActorEvent): ActorEvent {
-  const known = copies.get(event)
-  if (known !== undefined) return known
-  const copy = freezeDeep(copyKnown(event))
-  copies.set(event, copy)
-  return copy
+  return copies.getOrInsertComputed(event, () => freezeDeep(copyKnown(event)))
 }
 
 function refuse(what: string): never {

@@ -30,12 +30,7 @@ export interface BlobReference {
 const found = new WeakMap<PackedSegment, readonly BlobReference[]>()
 
 export function blobReferencesIn(segment: PackedSegment): readonly BlobReference[] {
-  let references = found.get(segment)
-  if (references === undefined) {
-    references = [...inEntries(segment), ...inRecords(segment)]
-    found.set(segment, references)
-  }
-  return references
+  return found.getOrInsertComputed(segment, () => [...inEntries(segment), ...inRecords(segment)])
 }
 
 function* inEntries({ entries, first, number }: PackedSegment): Generator<BlobReference> {

@@ -269,8 +269,7 @@ class Entry {
   }
 
   #entersWithin(region: AnyStateNode): boolean {
-    for (const state of this.states) if (isDescendant(state, region)) return true
-    return false
+    return this.states.values().some(state => isDescendant(state, region))
   }
 }
 
@@ -315,17 +314,12 @@ function removeConflictingTransitions<Some extends TransitionEdge>(
   )
   const filtered = new Set<Some>()
   for (const transition of enabled) {
-    const conflicts = [...filtered].filter(other => intersects(exits.get(transition)!, exits.get(other)!))
+    const conflicts = [...filtered].filter(other => !exits.get(transition)!.isDisjointFrom(exits.get(other)!))
     if (conflicts.some(conflict => !isDescendant(transition.source, conflict.source))) continue
     for (const conflict of conflicts) filtered.delete(conflict)
     filtered.add(transition)
   }
   return [...filtered]
-}
-
-function intersects(a: ReadonlySet<AnyStateNode>, b: ReadonlySet<AnyStateNode>): boolean {
-  for (const state of a) if (b.has(state)) return true
-  return false
 }
 
 /** Raises SCXML's `done.state.id` event for the state `id`, with the output of its final child. */

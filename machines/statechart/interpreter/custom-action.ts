@@ -112,9 +112,7 @@ class ActionArguments {
 
   #bind(reference: Reference): Reference {
     this.#bound ??= new Map()
-    const bound = this.#bound.get(reference) ?? new ActionReference(reference, this.#sender)
-    this.#bound.set(reference, bound)
-    return bound
+    return this.#bound.getOrInsertComputed(reference, () => new ActionReference(reference, this.#sender))
   }
 
   #self(self: SelfReference): Reference {

@@ -84,8 +84,7 @@ function byActor(hits: Iterable<MentionHit>): Pick<Mentions, 'actors' | 'otherHi
   for (const hit of hits) {
     const root = hit.address && rootOf(hit.address)
     if (root === undefined) otherHits.push(hit)
-    else if (byRoot.has(root)) byRoot.get(root)!.push(hit)
-    else byRoot.set(root, [hit])
+    else byRoot.getOrInsert(root, []).push(hit)
   }
   const actors = [...byRoot.keys()].sort().map(root => ({ ...identityOf(root), hits: byRoot.get(root)! }))
   return { actors, otherHits }

@@ -50,10 +50,9 @@ export class CommandOrder {
   }
 
   async #request(root: Address, wire: WireRequest): Promise<WireReply> {
-    const unread = this.#unread.get(root) ?? []
+    const unread = this.#unread.getOrInsert(root, [])
     const command: Unread = { name: '', followsLoss: false }
     unread.push(command)
-    this.#unread.set(root, unread)
     // Called if the runtime was unavailable for this command. If a later command is then refused as too early, it fails
     // too instead of being sent again here, where it would overtake the caller's repeat of this command.
     const lost = () => {

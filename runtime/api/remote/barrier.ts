@@ -33,8 +33,7 @@ export class Barrier {
   async passed(address: Address): Promise<void> {
     if (!this.isClosed(address)) return
     const { turn, leave } = this.#actors.enter(address)
-    const waiters = this.#waiters.get(address) ?? new Set()
-    this.#waiters.set(address, waiters)
+    const waiters = this.#waiters.getOrInsert(address, new Set())
     const waiter: Waiter = { since: this.#clock.elapsed(), reject: nothing }
     waiters.add(waiter)
     try {

@@ -30,8 +30,7 @@ export class RepeatedFailures {
   }
 
   failed(work: string, error: unknown): void {
-    const failures = this.#failing.get(work) ?? { count: 0 }
-    this.#failing.set(work, failures)
+    const failures = this.#failing.getOrInsert(work, { count: 0 })
     const { message: reason } = toErrorValue(error)
     if (++failures.count < FAILURES_MIN || reason === failures.logged) return
     failures.logged = reason

@@ -31,9 +31,9 @@ export class StorageHealth {
 
   /** Reports that commits cannot be stored. @param shard whose commits they are, in a cluster. */
   fails(location: StorageLocation, reason: string, shard?: number): void {
-    const known = this.#problems.get(location) ?? new Map<number | undefined, string>()
+    const known = this.#problems.getOrInsert(location, new Map())
     const [isFirst, isNew] = [known.size === 0, !known.has(shard)]
-    this.#problems.set(location, known.set(shard, reason))
+    known.set(shard, reason)
     if (isFirst)
       this.#logger.error(
         { place: location, reason },

@@ -372,8 +372,7 @@ export class Coordinator {
   /** Uses up one start under each of the rate limits, and returns true. If one has no start left, it uses up none. */
   #takeStart(rates: readonly Limit[], round: Round): boolean {
     for (const { key, perSecond } of rates) {
-      if (!this.#rates.has(key)) this.#rates.set(key, new RateLimiter())
-      const nextAt = this.#rates.get(key)!.nextAt(perSecond)
+      const nextAt = this.#rates.getOrInsertComputed(key, () => new RateLimiter()).nextAt(perSecond)
       if (nextAt <= round.now) continue
       round.wakeAt = Math.min(round.wakeAt, nextAt)
       return false

@@ -93,8 +93,11 @@ export class KeyTurns {
           this.#set(line, { key, waiting: 0, running: 0, waitedMs: 0 }, now)
     for (const { activity, keys = [] } of backlogs) {
       if (keys.length === 0) continue
-      const line = lines.get(activity.id) ?? { activity, keys: new Map(), candidates: heapOf([]) }
-      lines.set(activity.id, line)
+      const line = lines.getOrInsertComputed(activity.id, () => ({
+        activity,
+        keys: new Map(),
+        candidates: heapOf([]),
+      }))
       for (const backlog of keys) this.#set(line, backlog, now)
     }
     for (const [id, line] of lines) if (line.keys.size === 0) lines.delete(id)

@@ -14,7 +14,7 @@ export function countAhead(places: readonly QueuePlace[], offers: Iterable<Offer
   /** For each key its places in order, each with the offers between it and the one before. */
   const lines = new Map<string, { readonly place: QueuePlace; between: number }[]>()
   for (const place of places.toSorted((a, b) => compare(a.rank, b.rank)))
-    lines.set(place.key, [...(lines.get(place.key) ?? []), { place, between: 0 }])
+    lines.getOrInsert(place.key, []).push({ place, between: 0 })
   for (const offer of offers) {
     const line = lines.get(offer.key)
     if (line === undefined || offer.state !== 'waiting') continue

@@ -84,12 +84,11 @@ export class SlotPools {
   of(actor: Address): SlotPool {
     if (!isBuiltIn(actor)) return this.users
     const type = typeOf(actor)
-    let pool = this.#builtIn.get(type)
-    if (pool === undefined) {
-      pool = new SlotPool(this.#limits.builtInActivitiesRunningMax, this.#limits.dispatchQueueMax)
-      this.#builtIn.set(type, pool)
-    }
-    return pool
+    const { builtInActivitiesRunningMax, dispatchQueueMax } = this.#limits
+    return this.#builtIn.getOrInsertComputed(
+      type,
+      () => new SlotPool(builtInActivitiesRunningMax, dispatchQueueMax),
+    )
   }
 
   all(): SlotPool[] {

@@ -125,8 +125,7 @@ export class CallList implements Extension {
       const page = this.#journal.callsInDoubt(this.#lastRead, PAGE_CALLS)
       for (const stored of page) {
         const { target } = stored.command
-        const letters = this.#letters.get(rootOf(target)) ?? new Map<string, string>()
-        this.#letters.set(rootOf(target), letters.set(nameOf(target, stored.call.id), stored.id))
+        this.#letters.getOrInsert(rootOf(target), new Map()).set(nameOf(target, stored.call.id), stored.id)
         this.#lastRead = stored.id
         this.#onListed(stored)
       }

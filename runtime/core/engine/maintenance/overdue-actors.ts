@@ -26,8 +26,8 @@ export class OverdueActors {
 
   noteKeptByLetters(root: Address): void {
     const type = typeOf(root)
-    const roots = this.#keptByLetters.get(type) ?? new Set()
-    if (roots.size < COUNTED_MAX) this.#keptByLetters.set(type, roots.add(root))
+    const roots = this.#keptByLetters.getOrInsert(type, new Set())
+    if (roots.size < COUNTED_MAX) roots.add(root)
   }
 
   list(): KeptActors[] {

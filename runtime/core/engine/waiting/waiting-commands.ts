@@ -149,9 +149,8 @@ export class WaitingCommands implements Extension {
     let entry: Waiting
     if ('rank' in heldFor) {
       const { event, ask } = command as MessageCommand
-      const queue = this.queues.get(target) ?? new EventQueue(target)
+      const queue = this.queues.getOrInsertComputed(target, () => new EventQueue(target))
       entry = { reason: 'room', queue, type: event.type, replyTo: ask?.replyTo, ...heldFor, ...common }
-      this.queues.set(target, queue)
       queue.add(entry)
     } else {
       const tree = this.trees.get(rootOf(target)) ?? { commands: new Set(), internal: 0 }

@@ -61,7 +61,7 @@ export function graphOf(chart: ChartState): Graph {
   const draw = (source: Box, target: Box, labels: string[], own: readonly Link[]) =>
     arrows.push({ id: `a${arrows.length}`, source, target, labels, links: own })
   const write = (link: Link, text: string) => link.source.lines.push({ text, link })
-  for (const [target, incoming] of groupBy(links, link => link.target)) {
+  for (const [target, incoming] of Map.groupBy(links, link => link.target)) {
     // A link from a state to itself, to an ancestor or to a descendant is written as a line, and never drawn.
     const isNested = ({ source }: Link) => contains(source, target) || contains(target, source)
     const others = incoming.filter(link => !isNested(link))
@@ -74,7 +74,7 @@ export function graphOf(chart: ChartState): Graph {
     for (const link of others) write(link, `→ ${target.state.key}`)
     // Many states lead to this target, so it gets a single arrow. The sources are grouped by the outermost state around
     // them that does not contain the target, and the arrow begins at the state with the largest group.
-    const groups = [...groupBy(others, link => outermostWithout(link.source, target))]
+    const groups = [...Map.groupBy(others, link => outermostWithout(link.source, target))]
     const [source, own] = groups.reduce((most, group) => (group[1].length >= most[1].length ? group : most))
     draw(source, target, own.length > 1 ? [`from ${own.length} states`] : labelsOf(own[0]!), own)
   }
@@ -103,7 +103,7 @@ function linksOf(boxes: readonly Box[]): Link[] {
     const pairs = source.state.transitions.flatMap(transition =>
       transition.targets.flatMap(path => (byPath.has(path) ? { transition, path } : [])),
     )
-    return [...groupBy(pairs, pair => pair.path)].map(([path, own]) => ({
+    return [...Map.groupBy(pairs, pair => pair.path)].map(([path, own]) => ({
       source,
       target: byPath.get(path)!,
       transitions: own.map(pair => pair.transition),
@@ -138,15 +138,6 @@ function outermostWithout(box: Box, other: Box): Box {
   return box.parent === undefined || contains(box.parent, other) ? box : outermostWithout(box.parent, other)
 }
 
-function groupBy<Item, Key>(items: readonly Item[], keyOf: (item: Item) => Key): Map<Key, Item[]> {
-  const groups = new Map<Key, Item[]>()
-  for (const item of items) {
-    const key = keyOf(item)
-    if (groups.get(key)?.push(item) === undefined) groups.set(key, [item])
-  }
-  return groups
-}
-
 /** The states of these paths, with their ancestors. */
 export function boxesAt({ boxes }: Graph, paths: readonly string[]): Set<Box> {
   const found = new Set<Box>()
@@ -169,7 +160,7 @@ export interface Trail {
 export function trailOf(graph: Graph, steps: readonly (readonly string[])[]): Trail {
   const visited = new Set<Box>()
   const taken = new Set<Link>()
-  const outgoing = groupBy(graph.links, link => link.source)
+  const outgoing = Map.groupBy(graph.links, link => link.source)
   const seen = new Set<string>()
   for (const [index, paths] of steps.entries()) {
     // An actor in a loop repeats the same change of states, which needs to be examined only once.
@@ -202,7 +193,7 @@ function waysBetween(before: Set<Box>, after: Set<Box>, outgoing: Map<Box, Link[
   let ways = [...before].flatMap(box => (outgoing.get(box) ?? []).filter(leaves).map(link => [link]))
   for (let hops = 0; hops <= TRANSIENT_STATES_MAX; hops++) {
     const next: Link[][] = []
-    for (const [target, own] of groupBy(ways, way => way.at(-1)!.target)) {
+    for (const [target, own] of Map.groupBy(ways, way => way.at(-1)!.target)) {
       if (reached.has(target)) continue
       reached.add(target)
       if (own.length > 1) continue
