@@ -5,6 +5,11 @@ export function sleep(clock: Pick<Clock, 'after'>, ms: number): Promise<void> {
   return new Promise(resolve => clock.after(ms, resolve))
 }
 
+/** Lets timers, input and output run before the caller goes on. */
+export function nextTurn(clock: Pick<Clock, 'soon'>): Promise<void> {
+  return new Promise(resolve => clock.soon(resolve))
+}
+
 /** Runs `work` again and again, each time after a pause of `ms`. It must not reject. Returns a function that stops this. */
 export function repeat(
   clock: Pick<Clock, 'after'>,

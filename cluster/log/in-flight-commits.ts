@@ -76,26 +76,22 @@ export class InFlightCommit implements Append {
   waitsForSpace = false
   /** Whether an attempt to write it has failed, and was reported to `stalls`. The append itself goes on. */
   hasFailed = false
-  #resolve: (appendOutcome: AppendOutcome) => void = () => {}
-  #reject: (error: Error) => void = () => {}
+  readonly #outcome = Promise.withResolvers<AppendOutcome>()
 
   constructor({ prepared, follows }: Append) {
     this.prepared = prepared
     this.follows = follows
-    this.outcome = new Promise((resolve, reject) => {
-      this.#resolve = resolve
-      this.#reject = reject
-    })
+    this.outcome = this.#outcome.promise
   }
 
   resolve(appendOutcome: AppendOutcome): void {
     this.isOver = true
-    this.#resolve(appendOutcome)
+    this.#outcome.resolve(appendOutcome)
   }
 
   fail(error: Error): void {
     this.isOver = true
-    this.#reject(error)
+    this.#outcome.reject(error)
   }
 
   /** Reports an error because nobody waits any more. The commit may still be written. */

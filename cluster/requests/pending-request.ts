@@ -98,15 +98,11 @@ export class ExpectedReply implements AwaitedReply, FeedListener {
   /** Set right after construction. */
   feed!: PendingRequest
   readonly #what: string
-  #resolve: (reply: Uint8Array) => void = () => {}
-  #reject: (error: unknown) => void = () => {}
+  readonly #reply = Promise.withResolvers<Uint8Array>()
 
   constructor(what: string) {
     this.#what = what
-    this.reply = new Promise((resolve, reject) => {
-      this.#resolve = resolve
-      this.#reject = reject
-    })
+    this.reply = this.#reply.promise
     // After `cancel` nobody handles the rejection.
     this.reply.catch(() => {})
   }
@@ -118,13 +114,13 @@ export class ExpectedReply implements AwaitedReply, FeedListener {
   next(body: Uint8Array): void {
     this.isOver = true
     this.feed.end()
-    this.#resolve(body)
+    this.#reply.resolve(body)
   }
 
   lost(error: unknown, hasNoResponder: boolean): void {
     this.isOver = true
     this.hasNoResponder = hasNoResponder
-    this.#reject(error)
+    this.#reply.reject(error)
   }
 
   cancel(): void {
@@ -132,7 +128,7 @@ export class ExpectedReply implements AwaitedReply, FeedListener {
     if (this.isOver) return
     this.isOver = true
     this.feed.end()
-    this.#reject(new UnavailableError(`the wait for ${this.#what} was cancelled`))
+    this.#reply.reject(new UnavailableError(`the wait for ${this.#what} was cancelled`))
   }
 }
 

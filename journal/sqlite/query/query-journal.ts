@@ -5,9 +5,11 @@
  * single executable uses a thread instead. That thread cannot be interrupted, so both the `AbortSignal` and
  * `process.exit` wait for the query to end.
  */
+
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { SetupError } from '#actors/errors/errors.js'
+import { limitConcurrency } from '#actors/util/concurrency-limit.js'
 import { journalFiles } from '../../files/directory.js'
 import { inChildProcess } from '../../threads/child-process.js'
 import { queryByThread } from '../../threads/reading-threads.js'
@@ -16,8 +18,7 @@ import type { SqlJob, SqlResult } from './sql-job.js'
 
 /** The most queries that run at once. Each takes about 60 MB, and a service may query once for each request. */
 const RUNNING_MAX = 4
-let running = 0
-const waiting = new Set<() => void>()
+const inTurn = limitConcurrency(RUNNING_MAX)
 
 /**
  * Runs one `SELECT` on the SQL views `history` and `actors` of a data directory, and returns the rows. Values are not
@@ -44,7 +45,8 @@ export async function queryJournal<Row = Record<string, unknown>>(
     throw new TypeError('queryJournal: expected an AbortSignal after the parameters')
   // The parameters and the working directory may change while the query waits.
   const job: SqlJob = { kind: 'sql', directory: resolve(path), sql, parameters: structuredClone(parameters) }
-  const result = await runInTurn(job, signal)
+  // This registers the query as a reader of the directory, and delays it while a compaction needs the files.
+  const result = await inTurn(() => queryByThread(job.directory, () => run(job, signal)), signal)
   if ('refused' in result) throw new TypeError(`queryJournal: ${result.refused}`)
   return result.rows as Row[]
 }
@@ -62,37 +64,4 @@ async function run(job: SqlJob, signal: AbortSignal | undefined): Promise<SqlRes
   if (result !== undefined && 'done' in result) return result.done
   // A thread shares the runtime's copy of SQLite, and so can read even without locks. It reports any lasting failure.
   return await inWorker<SqlResult>('copy', job, 'a query', signal)
-}
-
-function turn(signal: AbortSignal | undefined): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const leave = () => {
-      waiting.delete(begin)
-      reject(signal?.reason)
-    }
-    const begin = () => {
-      signal?.removeEventListener('abort', leave)
-      resolve()
-    }
-    waiting.add(begin)
-    signal?.addEventListener('abort', leave, { once: true })
-  })
-}
-
-async function runInTurn(job: SqlJob, signal: AbortSignal | undefined): Promise<SqlResult> {
-  signal?.throwIfAborted()
-  if (running < RUNNING_MAX) running++
-  else await turn(signal)
-  try {
-    // This registers the query as a reader of the directory, and delays it while a compaction needs the files.
-    return await queryByThread(job.directory, () => run(job, signal))
-  } finally {
-    // The next waiting query takes over this one's place, so `running` stays as it is.
-    const [next] = waiting
-    if (next === undefined) running--
-    else {
-      waiting.delete(next)
-      next()
-    }
-  }
 }

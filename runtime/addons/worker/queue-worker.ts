@@ -9,7 +9,7 @@ import { toErrorValue } from '#actors/codec/codec.js'
 import type { Api } from '#actors/contract/contract.js'
 import type { LeasedTask } from '#actors/contract/queues.js'
 import type { ActivitySource } from '#actors/model/logic.js'
-import { within } from '#actors/ports/timers.js'
+import { nextTurn, within } from '#actors/ports/timers.js'
 import { ListenerList } from '#actors/util/listeners.js'
 import { KEPT_SLOT_MS } from '#runtime/core/engine/index.js'
 import { reconnectDelayMs } from '#runtime/core/util/backoff.js'
@@ -138,7 +138,7 @@ export class QueueWorker {
         failures = 0
         if (this.#wanted === 0) await this.#pause(limits.queueRefreshMs)
         // One poll for all slots that become free in this turn.
-        await new Promise<void>(resolve => clock.soon(resolve))
+        await nextTurn(clock)
       } catch (error) {
         if (this.#isStopping) break
         // An outage is logged once, at its second failure.

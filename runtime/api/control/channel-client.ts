@@ -4,13 +4,13 @@
  */
 
 import type { Socket } from 'node:net'
-import { decodeReceived, encode } from '#actors/codec/codec.js'
+import { encode } from '#actors/codec/codec.js'
 import type { Api } from '#actors/contract/contract.js'
 import type { Limits } from '#actors/limits/limits.js'
 import type { Clock } from '#actors/ports/clock.js'
 import { ConnectionLostError, type ControlConnection, SilentError } from './connection.js'
 import { BYTES_MAX_HEADER, CHANNEL_TARGET, type ChannelVerb, readFrames, writeFrame } from './frames.js'
-import { errorIn } from './wire-reply.js'
+import { successIn } from './wire-reply.js'
 
 type Verbs = Pick<Api, ChannelVerb>
 
@@ -62,9 +62,7 @@ export function overChannel(connection: ControlConnection, byHttp: Verbs, option
     }
     const body = encode({ verb, input })
     if (body.length > channel.bytesMax) return instead()
-    const response = Object(decodeReceived(await channel.request(body, waitMs + limits.remoteReplyMsMax)))
-    if (response.ok !== true) throw errorIn(response)
-    return response.result
+    return successIn<Result>(await channel.request(body, waitMs + limits.remoteReplyMsMax)).result
   }
   return {
     poll: input => request('poll', input, input.timeoutMs ?? limits.askTimeoutMs, () => byHttp.poll(input)),

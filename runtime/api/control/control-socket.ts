@@ -6,6 +6,7 @@
  * without a control socket if none can be created.
  */
 
+import { once } from 'node:events'
 import { chmodSync, mkdirSync, renameSync, rmdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import type { IncomingMessage, RequestListener, Server } from 'node:http'
 import type { Socket } from 'node:net'
@@ -182,15 +183,9 @@ async function publishSocket(server: Server, made: string, destination: string):
   renameSync(made, destination)
 }
 
-function listening(server: Server, path: string): Promise<void> {
-  return new Promise((resolve, reject) => {
-    server.once('error', reject)
-    // Without `exclusive`, the primary of node:cluster would own the socket, and keep it after this worker's end.
-    server.listen({ path, exclusive: true }, () => {
-      server.off('error', reject)
-      resolve()
-    })
-  })
+async function listening(server: Server, path: string): Promise<void> {
+  // Without `exclusive`, the primary of node:cluster would own the socket, and keep it after this worker's end.
+  await once(server.listen({ path, exclusive: true }), 'listening')
 }
 
 function socketOn(

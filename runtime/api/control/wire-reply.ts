@@ -12,6 +12,13 @@ export function decodeReply(reply: WireReply): Record<string, unknown> {
   throw errorIn(value, reply.status)
 }
 
+/** Decodes the reply of a shard's owner or of a worker's channel, or throws the error that it holds. */
+export function successIn<Result>(bytes: Uint8Array): { result: Result; isFull?: boolean | undefined } {
+  const response = Object(decodeReceived(bytes))
+  if (response.ok !== true) throw errorIn(response)
+  return response
+}
+
 /** The error in a response's body. */
 export function errorIn(value: unknown, status?: number): PerdureError | SetupError {
   const { error } = (value ?? {}) as { error?: unknown }

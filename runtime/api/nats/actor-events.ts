@@ -10,7 +10,7 @@ import type { Limits } from '#actors/limits/limits.js'
 import { type Address, typeOf } from '#actors/model/address.js'
 import type { ActorEvent } from '#actors/model/command.js'
 import type { WarningLogger } from '#actors/options/option-names.js'
-import { sleep } from '#actors/ports/timers.js'
+import { nextTurn, sleep } from '#actors/ports/timers.js'
 import { onAbort } from '#actors/util/listeners.js'
 import type { ClusterClient } from '#cluster/index.js'
 import { type EventOrigin, EventQueue, resumedEvents } from '#runtime/core/handle/events.js'
@@ -173,8 +173,7 @@ class EventFollower {
   #enqueue(event: ActorEvent, origin: EventOrigin): void {
     this.#queued = this.#queued.then(async () => {
       this.#queue.push(event, origin)
-      if (++this.#queuedCount % EVENTS_PER_TURN === 0)
-        await new Promise<void>(resolve => this.#deps.client.clock.soon(resolve))
+      if (++this.#queuedCount % EVENTS_PER_TURN === 0) await nextTurn(this.#deps.client.clock)
     })
   }
 

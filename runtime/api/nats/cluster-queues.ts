@@ -1,6 +1,6 @@
 /** Queues in a cluster: polls go to the coordinator, reports to the owners of their actors, and shards reach each other. */
 
-import { decodeReceived, encode } from '#actors/codec/codec.js'
+import { encode } from '#actors/codec/codec.js'
 import type { Api } from '#actors/contract/contract.js'
 import type { LeasedTask, ReportResult } from '#actors/contract/queues.js'
 import { UnavailableError } from '#actors/errors/errors.js'
@@ -23,7 +23,7 @@ import {
   releaseAll,
   releaseOf,
 } from '#runtime/features/queues/worker-verbs.js'
-import { errorIn } from '../control/wire-reply.js'
+import { successIn } from '../control/wire-reply.js'
 import { isAway } from '../remote/reconnecting.js'
 import type { ShardRequests } from './shard-requests.js'
 
@@ -47,10 +47,8 @@ export function queueNetwork(shard: number, client: ClusterClient, limits: Limit
       const mayGoToNextOwner = message.type === 'changed' || message.grants.length === 0
       const ask = async (): Promise<SyncReply | undefined> => {
         const how = { timeoutMs: limits.shardAwayMsMax, isRead: mayGoToNextOwner }
-        const response = decodeReceived(await client.owners.ask(to, QUEUE_VERB, encode(message), how))
-        const { ok, result } = response as { ok: boolean; result: SyncReply | undefined }
-        if (!ok) throw errorIn(response)
-        return result
+        return successIn<SyncReply | undefined>(await client.owners.ask(to, QUEUE_VERB, encode(message), how))
+          .result
       }
       // A grant with `leaseMs` is for a worker, which gets its attempts only through the reply. So such a sync is
       // repeated during an outage, and the shard answers a repetition with the same reply.

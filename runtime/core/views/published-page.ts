@@ -12,6 +12,7 @@ import type { Limits } from '#actors/limits/limits.js'
 import type { Address } from '#actors/model/address.js'
 import type { Clock } from '#actors/ports/clock.js'
 import type { Journal } from '#actors/ports/journal.js'
+import { nextTurn } from '#actors/ports/timers.js'
 import { assertHistoryAfter, lastRemovalOf } from './views.js'
 
 export interface PublishedDeps {
@@ -52,7 +53,7 @@ export async function publishedPage(
       if (events.length >= eventsMax || bytes >= pageBytesMax || seq - after >= pageRowsMax)
         return { ...page, next: seq }
     }
-    await new Promise<void>(resolve => clock.soon(resolve))
+    await nextTurn(clock)
   }
 }
 

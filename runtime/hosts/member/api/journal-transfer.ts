@@ -4,6 +4,7 @@
  *
  * Invariant: a member keeps a copy only while it is being fetched.
  */
+
 import { createHash } from 'node:crypto'
 import { mkdir, open, rm } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -13,7 +14,7 @@ import type { Limits } from '#actors/limits/limits.js'
 import type { Clock } from '#actors/ports/clock.js'
 import type { Journal } from '#actors/ports/journal.js'
 import { within } from '#actors/ports/timers.js'
-import { onAbort } from '#actors/util/listeners.js'
+import { unlessAborted } from '#actors/util/listeners.js'
 import type { ClusterClient, ClusterLayout } from '#cluster/index.js'
 import { backupJournal, journalFiles, manifestFile, readManifest } from '#journal/index.js'
 import { mintCommandId } from '#runtime/core/util/command-id.js'
@@ -218,10 +219,7 @@ async function ask(
   const subject = layout.names.member(member, TRANSFER_VERB)
   const timeoutMs = POLL_MS + limits.remoteReplyMsMax
   const pending = client.requests.ask(subject, `member ${member}`, encode(request), timeoutMs)
-  const bytes = await new Promise<Uint8Array>((resolve, reject) => {
-    pending.reply.then(resolve, reject).finally(signal && onAbort(signal, () => reject(signal.reason)))
-  })
-  const reply = decodeReceived(bytes) as Reply
+  const reply = decodeReceived(await unlessAborted(pending.reply, signal)) as Reply
   if (reply.ok) return reply.chunk
   throw new UnavailableError(
     `member ${member} cannot send its journal of shard ${request.shard}: ${reply.message}`,

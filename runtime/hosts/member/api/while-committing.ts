@@ -22,17 +22,15 @@ export function whileCommitting<Result>(
   subject: string,
   { storage, clock, limits }: CommitWatchDeps,
 ): Promise<Result> {
-  let stop = (): void => {}
-  const blocked = new Promise<never>((_, reject) => {
-    stop = repeat(clock, limits.streamsCheckMs, async () => {
-      // The NATS servers (`cluster`) or this member's disk (`journal`) may be out of space, or commits may hang
-      // (`stalled`).
-      const full = storage.problemAt('cluster') ?? storage.problemAt('journal')
-      const stall = storage.problemAt('stalled')
-      if (full !== undefined) reject(new JournalFullError(subject, full))
-      else if (stall !== undefined)
-        reject(new UnavailableError(`the erasure is not complete (${stall}): repeat it`, subject))
-    })
+  const { promise: blocked, reject } = Promise.withResolvers<never>()
+  const stop = repeat(clock, limits.streamsCheckMs, async () => {
+    // The NATS servers (`cluster`) or this member's disk (`journal`) may be out of space, or commits may hang
+    // (`stalled`).
+    const full = storage.problemAt('cluster') ?? storage.problemAt('journal')
+    const stall = storage.problemAt('stalled')
+    if (full !== undefined) reject(new JournalFullError(subject, full))
+    else if (stall !== undefined)
+      reject(new UnavailableError(`the erasure is not complete (${stall}): repeat it`, subject))
   })
   return Promise.race([work, blocked]).finally(stop)
 }
