@@ -30,23 +30,19 @@ const RECORDS_AT_ONCE = 1_000
 export function checkIntegrity(directory: string): JournalIntegrity {
   const files = journalFiles(directory)
   return translating(files.journal, () => {
-    const db = connect(files.journal, { readOnly: true, durability: 'full' })
-    try {
-      // On a read-only connection (`true`), this changes no file. It checks the schema, and makes an older one
-      // readable.
-      migrate(db, true)
-      db.exec('BEGIN')
-      const end = endOf(new SegmentTable(db).newest())
-      assertPagesIntact(db)
-      assertChainIntact(db, end)
-      const damagedRecords = findDamagedRecords(db)
-      return {
-        position: end.position,
-        damagedRecords,
-        ...spaceNeeded(db, files.journal, backlogBytes(db), limits),
-      }
-    } finally {
-      db.close()
+    using db = connect(files.journal, { readOnly: true, durability: 'full' })
+    // On a read-only connection (`true`), this changes no file. It checks the schema, and makes an older one
+    // readable.
+    migrate(db, true)
+    db.exec('BEGIN')
+    const end = endOf(new SegmentTable(db).newest())
+    assertPagesIntact(db)
+    assertChainIntact(db, end)
+    const damagedRecords = findDamagedRecords(db)
+    return {
+      position: end.position,
+      damagedRecords,
+      ...spaceNeeded(db, files.journal, backlogBytes(db), limits),
     }
   })
 }

@@ -180,26 +180,22 @@ export function inUse(file: string): SetupError {
 
 /** Adds to the copy what it still lacks: the last commits, new blobs, the metadata and the fingerprints. */
 function completeCopy(source: Connection, file: string): void {
-  const db = connect(file, { readOnly: false, durability: 'normal' })
-  try {
-    const [original, copied] = [new SegmentTable(source), new SegmentTable(db)]
-    const end = endOf(copied.newest())
-    if (end.number > 0 && original.header(end.number)?.hash.equals(end.hash) !== true)
-      throw new SetupError('JournalCorrupt', `${file} differs from the journal at commit ${end.number}`, {
-        file,
-      })
-    db.transaction(() => {
-      for (const segment of segmentsWithRecords(original, end.number)) copied.insert(segment)
-      copyNewBlobs(source, db)
-      writeMetadata(db, readMetadata(source))
-      const insert = db.prepare('INSERT OR IGNORE INTO fingerprint VALUES (?, ?, ?)')
-      for (const row of source.prepare('SELECT * FROM fingerprint').raw().all()) insert.run(row)
-    })()
-    if (!checkpointWal(db))
-      throw new SetupError('JournalFull', `not enough disk space to finish the compacted copy ${file}`, {
-        file,
-      })
-  } finally {
-    db.close()
-  }
+  using db = connect(file, { readOnly: false, durability: 'normal' })
+  const [original, copied] = [new SegmentTable(source), new SegmentTable(db)]
+  const end = endOf(copied.newest())
+  if (end.number > 0 && original.header(end.number)?.hash.equals(end.hash) !== true)
+    throw new SetupError('JournalCorrupt', `${file} differs from the journal at commit ${end.number}`, {
+      file,
+    })
+  db.transaction(() => {
+    for (const segment of segmentsWithRecords(original, end.number)) copied.insert(segment)
+    copyNewBlobs(source, db)
+    writeMetadata(db, readMetadata(source))
+    const insert = db.prepare('INSERT OR IGNORE INTO fingerprint VALUES (?, ?, ?)')
+    for (const row of source.prepare('SELECT * FROM fingerprint').raw().all()) insert.run(row)
+  })()
+  if (!checkpointWal(db))
+    throw new SetupError('JournalFull', `not enough disk space to finish the compacted copy ${file}`, {
+      file,
+    })
 }

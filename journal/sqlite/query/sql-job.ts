@@ -22,12 +22,8 @@ export function runSql(job: SqlJob): SqlResult {
   const { journal } = journalFiles(job.directory)
   // The `-shm` file, the index of the write-ahead log, shows that a runtime may have the journal open.
   if (job.hasOwnProcess && !IS_WINDOWS && existsSync(`${journal}-shm`)) return besideWriter(journal, job)
-  const db = connect(journal, READING)
-  try {
-    return select(db, job)
-  } finally {
-    db.close()
-  }
+  using db = connect(journal, READING)
+  return select(db, job)
 }
 
 /**
@@ -40,14 +36,10 @@ export function runSql(job: SqlJob): SqlResult {
  */
 function besideWriter(journal: string, job: SqlJob): SqlResult {
   const before = generationOf(journal)
-  const db = connect(`${pathToFileURL(journal)}?readonly_shm=1`, READING)
-  try {
-    // The pragma starts the read, which then stays open until the connection is closed, also during a repetition.
-    const result = select(db.exec('BEGIN; PRAGMA schema_version'), job)
-    return generationOf(journal) === before ? result : besideWriter(journal, job)
-  } finally {
-    db.close()
-  }
+  using db = connect(`${pathToFileURL(journal)}?readonly_shm=1`, READING)
+  // The pragma starts the read, which then stays open until the connection is closed, also during a repetition.
+  const result = select(db.exec('BEGIN; PRAGMA schema_version'), job)
+  return generationOf(journal) === before ? result : besideWriter(journal, job)
 }
 
 /** Changes when the log is restarted, or a compaction replaces the file. */

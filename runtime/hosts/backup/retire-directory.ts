@@ -1,7 +1,6 @@
 /** Retires the data directory of a stopped runtime, and undoes that. */
 import { SetupError, UnavailableError } from '#actors/errors/errors.js'
 import { sourcesIn } from '#actors/model/source.js'
-import type { Journal } from '#actors/ports/journal.js'
 import {
   assertNotHeldElsewhere,
   backupJournal,
@@ -55,23 +54,19 @@ export async function unretireDirectory(path: string, deps: RebuildDeps & Retire
 }
 
 function readFacts(path: string): Omit<Move, 'runId'> {
-  const journal: Journal = openJournal({ path, readOnly: true })
-  try {
-    if (journal.logPosition !== undefined)
-      throw new SetupError('InvalidDefinition', `${path} is one shard of a cluster: retire it with --nats`, {
-        path,
-      })
-    const deadlines = new PendingDeadlines()
-    deadlines.addJournal(journal)
-    // A source goes on after the move only if it has run in this very directory, which its marker file shows, and does
-    // not still wait for an operator after an earlier restore.
-    const sources = [...sourcesIn(journal.taken())]
-      .filter(([name, { isRestored }]) => !isRestored && sourceMarker(path, name).exists())
-      .map(([name]) => name)
-    return { sources, pause: readPause(path), deadlines: deadlines.list(), warnings: [] }
-  } finally {
-    journal.close()
-  }
+  using journal = openJournal({ path, readOnly: true })
+  if (journal.logPosition !== undefined)
+    throw new SetupError('InvalidDefinition', `${path} is one shard of a cluster: retire it with --nats`, {
+      path,
+    })
+  const deadlines = new PendingDeadlines()
+  deadlines.addJournal(journal)
+  // A source goes on after the move only if it has run in this very directory, which its marker file shows, and does
+  // not still wait for an operator after an earlier restore.
+  const sources = [...sourcesIn(journal.taken())]
+    .filter(([name, { isRestored }]) => !isRestored && sourceMarker(path, name).exists())
+    .map(([name]) => name)
+  return { sources, pause: readPause(path), deadlines: deadlines.list(), warnings: [] }
 }
 
 async function whileLocked<Result>(

@@ -123,13 +123,9 @@ export class JournalTransfers {
     // the copying has failed.
     if (!(await within(clock, POLL_MS, () => transfer.copied.then(noop, noop)))) return undefined
     await transfer.copied
-    const handle = await open(FILES[file](transfer.directory))
-    try {
-      const { buffer, bytesRead } = await handle.read(new Uint8Array(CHUNK_BYTES), 0, CHUNK_BYTES, offset)
-      return buffer.subarray(0, bytesRead)
-    } finally {
-      await handle.close()
-    }
+    await using handle = await open(FILES[file](transfer.directory))
+    const { buffer, bytesRead } = await handle.read(new Uint8Array(CHUNK_BYTES), 0, CHUNK_BYTES, offset)
+    return buffer.subarray(0, bytesRead)
   }
 
   #begin(id: string, shard: number): Transfer {
@@ -181,20 +177,16 @@ export async function fetchJournal(
   try {
     const hash = createHash('sha256')
     for (const file of Object.keys(FILES) as (keyof typeof FILES)[]) {
-      const handle = await open(FILES[file](to), 'wx')
-      try {
-        for (let offset = 0, isEnd = false; !isEnd;) {
-          deps.signal?.throwIfAborted()
-          const chunk = await request({ file, offset })
-          if (chunk === undefined) continue
-          await handle.writeFile(chunk)
-          if (file === 'journal') hash.update(chunk)
-          deps.onBytes?.(chunk.length)
-          offset += chunk.length
-          isEnd = chunk.length === 0
-        }
-      } finally {
-        await handle.close()
+      await using handle = await open(FILES[file](to), 'wx')
+      for (let offset = 0, isEnd = false; !isEnd;) {
+        deps.signal?.throwIfAborted()
+        const chunk = await request({ file, offset })
+        if (chunk === undefined) continue
+        await handle.writeFile(chunk)
+        if (file === 'journal') hash.update(chunk)
+        deps.onBytes?.(chunk.length)
+        offset += chunk.length
+        isEnd = chunk.length === 0
       }
     }
     if (hash.digest('hex') !== readManifest(to).sha256)

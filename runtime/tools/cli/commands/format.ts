@@ -93,13 +93,9 @@ async function directoryFormat(action: Action, flags: SourceFlags): Promise<Form
     )
   if (shardsIn(path).length > 0 && !existsSync(journalFiles(path).journal)) throw partOfCluster()
   await assertNotHeldElsewhere(path)
-  const journal = openReadOnly(path)
-  try {
-    if (journal.logPosition !== undefined) throw partOfCluster()
-    if (action === 'hold') writeFormatHold(path, readFormatHold(path, journal) ?? new SystemClock().now())
-    if (action === 'release') writeFormatHold(path, undefined)
-    return { written: journal.format, heldSince: readFormatHold(path, journal) }
-  } finally {
-    journal.close()
-  }
+  using journal = openReadOnly(path)
+  if (journal.logPosition !== undefined) throw partOfCluster()
+  if (action === 'hold') writeFormatHold(path, readFormatHold(path, journal) ?? new SystemClock().now())
+  if (action === 'release') writeFormatHold(path, undefined)
+  return { written: journal.format, heldSince: readFormatHold(path, journal) }
 }

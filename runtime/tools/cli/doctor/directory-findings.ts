@@ -182,15 +182,11 @@ interface JournalCheck {
 /** Checks one journal for damage. If it can be read, `more` is called while it is open, and adds further findings. */
 function checkJournal(about: string, path: string, more: (journal: Journal) => Finding[]): JournalCheck {
   try {
-    const journal = openReadOnly(path)
-    try {
-      const integrity = checkIntegrity(path)
-      const found = `intact up to position ${integrity.position}, ${formatBytes(journal.bytes())}`
-      const findings: Finding[] = [{ about, verdict: 'good', found }, ...recordFindings(about, integrity)]
-      return { findings: [...findings, ...more(journal)], integrity }
-    } finally {
-      journal.close()
-    }
+    using journal = openReadOnly(path)
+    const integrity = checkIntegrity(path)
+    const found = `intact up to position ${integrity.position}, ${formatBytes(journal.bytes())}`
+    const findings: Finding[] = [{ about, verdict: 'good', found }, ...recordFindings(about, integrity)]
+    return { findings: [...findings, ...more(journal)], integrity }
   } catch (error) {
     if (!(error instanceof SetupError) || error.code === 'JournalMissing') throw error
     // An old journal is not damaged: the next runtime that starts on it migrates it.

@@ -66,13 +66,9 @@ async function* clusterBackupPages(
 }
 
 async function* journalPages(path: string, texts: readonly string[], clock: Clock): Pages {
-  const journal = openReadOnly(path, clock)
-  try {
-    const perdure = packageVersion()
-    yield* mentionPages(offlineApi({ journal, path, clock, limits, perdure, bindings: undefined }), texts)
-  } finally {
-    journal.close()
-  }
+  using journal = openReadOnly(path, clock)
+  const perdure = packageVersion()
+  yield* mentionPages(offlineApi({ journal, path, clock, limits, perdure, bindings: undefined }), texts)
 }
 
 async function* filePages(

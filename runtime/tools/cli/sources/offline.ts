@@ -41,16 +41,12 @@ export async function withJournal<Result>(
 ): Promise<Result> {
   const bindings = actors === undefined ? undefined : await bindingsOf(actors)
   await assertNotHeldElsewhere(path)
-  const journal = openReadOnly(path, clock)
-  try {
-    if (bindings !== undefined) bindHistories(bindings, journal)
-    const perdure = packageVersion()
-    const holderPid = runningHolder(path)?.pid
-    const reads = offlineApi({ journal, path, clock, limits, perdure, bindings, holderPid })
-    return await use(holderPid === undefined ? { ...reads, ...offlineWrites(path, clock, journal) } : reads)
-  } finally {
-    journal.close()
-  }
+  using journal = openReadOnly(path, clock)
+  if (bindings !== undefined) bindHistories(bindings, journal)
+  const perdure = packageVersion()
+  const holderPid = runningHolder(path)?.pid
+  const reads = offlineApi({ journal, path, clock, limits, perdure, bindings, holderPid })
+  return await use(holderPid === undefined ? { ...reads, ...offlineWrites(path, clock, journal) } : reads)
 }
 
 /** The definitions of a module, and the built-in ones. @throws SetupError */
