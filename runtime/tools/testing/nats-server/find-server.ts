@@ -3,10 +3,9 @@
  * the official release. Installs nothing and writes only to the cache.
  */
 
-import { chmod, mkdir, mkdtemp, open, readdir, readFile, rename, rm } from 'node:fs/promises'
+import { chmod, mkdir, mkdtempDisposable, readdir, rename } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { delimiter, join } from 'node:path'
-import { setTimeout as delay } from 'node:timers/promises'
 import { UnavailableError } from '#actors/errors/errors.js'
 import { fetchRelease, releasesUrl } from './download.js'
 import { run } from './programs.js'
@@ -83,20 +82,15 @@ function reason(error: unknown): string {
   return `${error.message.split('\n', 1).join()}${cause}`
 }
 
-const lockMsMax = 300_000
-const pollMs = 50
-
 /**
  * The user's cache of nats-server binaries, one file per version: `nats-server-2.15.1`. A file gets its final name only
- * when it is complete. One process downloads at a time; the others wait and use the result.
+ * when it is complete, so several processes may download it at the same time.
  */
 export class BinaryCache {
   readonly folder: string
-  readonly #lock: string
 
   constructor(folder: string) {
     this.folder = folder
-    this.#lock = join(folder, 'nats-server.lock')
   }
 
   async newest(): Promise<FoundServer | undefined> {
@@ -115,20 +109,9 @@ export class BinaryCache {
    */
   async fill(fetch: (folder: string) => Promise<string | undefined>): Promise<FoundServer | undefined> {
     await mkdir(this.folder, { recursive: true })
-    await this.#acquireLock()
-    try {
-      const cached = await this.newest()
-      if (cached !== undefined) return cached
-      const folder = await mkdtemp(join(this.folder, 'fetching-'))
-      try {
-        const binary = await fetch(folder)
-        return binary === undefined ? undefined : await this.#install(binary)
-      } finally {
-        await rm(folder, { recursive: true, force: true })
-      }
-    } finally {
-      await rm(this.#lock, { force: true })
-    }
+    await using download = await mkdtempDisposable(join(this.folder, 'fetching-'))
+    const binary = await fetch(download.path)
+    return binary === undefined ? undefined : await this.#install(binary)
   }
 
   async #install(binary: string): Promise<FoundServer | undefined> {
@@ -138,38 +121,6 @@ export class BinaryCache {
     const path = join(this.folder, `nats-server-${server.version}`)
     await rename(binary, path)
     return { path, version: server.version }
-  }
-
-  async #acquireLock(): Promise<void> {
-    const until = Date.now() + lockMsMax
-    for (;;) {
-      try {
-        const file = await open(this.#lock, 'wx')
-        await file.writeFile(String(process.pid))
-        await file.close()
-        return
-      } catch (error) {
-        if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error
-      }
-      // The lock file exists. If its owner has died, it is removed, and the next round tries again.
-      if (!(await this.#isLocked())) await rm(this.#lock, { force: true })
-      else if (Date.now() > until)
-        throw new UnavailableError(`${this.#lock}: another process has held it for ${lockMsMax} ms`)
-      else await delay(pollMs)
-    }
-  }
-
-  /** Whether the lock's owner is alive. A lock that was just created has no pid yet. */
-  async #isLocked(): Promise<boolean> {
-    const text = await readFile(this.#lock, 'utf8').catch(() => '')
-    if (text === '') return true
-    try {
-      // Signal 0 only tests whether the process exists. `EPERM` means that it does, but belongs to another user.
-      process.kill(Number(text), 0)
-      return true
-    } catch (error) {
-      return (error as NodeJS.ErrnoException).code === 'EPERM'
-    }
   }
 }
 
