@@ -12,7 +12,7 @@ import type { ActorEvent } from '#actors/model/command.js'
 import { parseDuration } from '#actors/options/duration.js'
 import { SystemClock } from '#runtime/core/util/system-clock.js'
 import type { InspectQuery } from '#runtime/hosts/inspector-options.js'
-import { jsonHelp, shellOf } from '../output/json-help.js'
+import { QUOTE_JSON } from '../output/json-help.js'
 import { printError } from '../output/output.js'
 
 /** Parses `500ms`, `10s`, `5m`, `1.5h` or `2d` to milliseconds. */
@@ -63,8 +63,7 @@ export function json(text: string): unknown {
     if (path !== undefined) printError(`warning: ${path === '' ? text.trim() : `'${path}'`} ${ROUNDED}`)
     return value
   } catch (error) {
-    const shell = shellOf(process.env, process.platform)
-    throw new InvalidArgumentError(jsonHelp(text, toErrorValue(error).message, shell))
+    throw new InvalidArgumentError(`expected JSON: ${toErrorValue(error).message}. ${QUOTE_JSON}`)
   }
 }
 
