@@ -3,14 +3,7 @@
  * reply of a workflow, and `sends` does not wait.
  */
 
-import {
-  type AnyActorLogic,
-  type EventFromLogic,
-  type EventObject,
-  fromPromise,
-  type InputFrom,
-  type PromiseActorLogic,
-} from 'xstate'
+import type { AnyActorLogic, EventFromLogic, EventObject, InputFrom, PromiseActorLogic } from 'xstate'
 import { SetupError } from '#actors/errors/errors.js'
 import { TIMEOUT_MS_MAX } from '#actors/limits/limits.js'
 import { behavior } from '#actors/model/definition.js'
@@ -18,7 +11,7 @@ import type { Duration } from '#actors/options/duration.js'
 import { OptionNames } from '#actors/options/option-names.js'
 import type { AnyDefinition } from '../common/definition-types.js'
 import { number } from '../invoke/activity-policy.js'
-import { tagged } from '../invoke/source-tag.js'
+import { runtimeLogic } from '../invoke/source-tag.js'
 import type { Call, CallLogic } from '../workflow/types.js'
 
 export interface CallsOptions {
@@ -61,15 +54,9 @@ export function calls(called: AnyDefinition | string, options: CallsOptions = {}
         type: actorType,
       },
     )
-  // A runtime acts on the `source` with which the logic is tagged below, and never runs this function.
-  const logic = fromPromise<unknown, Call<EventObject>>(() => {
-    const unreachable = `calls('${actorType}') needs a Perdure runtime: under plain createActor, provide() another logic in its place`
-    return Promise.reject(new Error(unreachable))
-  })
   // The default is the longest possible time, and the minimum is 1 ms.
   const timeoutMs = number('timeoutMs', options.timeoutMs, TIMEOUT_MS_MAX, 1)
-  const source = { kind: 'ask', actorType, timeoutMs } as const
-  return tagged(logic, source, source)
+  return runtimeLogic(`calls('${actorType}')`, { kind: 'ask', actorType, timeoutMs })
 }
 
 /**
@@ -87,10 +74,6 @@ export function sends<Receiver extends AnyDefinition>(
 export function sends<Event extends EventObject>(type: string): PromiseActorLogic<void, Call<Event>>
 export function sends(target: AnyDefinition | string): AnyActorLogic {
   const actorType = typeof target === 'string' ? target : target.type
-  const logic = fromPromise<void, Call<EventObject>>(() => {
-    const unreachable = `sends('${actorType}') needs a Perdure runtime: under plain createActor, provide() another logic in its place`
-    return Promise.reject(new Error(unreachable))
-  })
   const source = { kind: 'ask', actorType, timeoutMs: TIMEOUT_MS_MAX, isOneWay: true } as const
-  return tagged(logic, source, source)
+  return runtimeLogic(`sends('${actorType}')`, source)
 }

@@ -5,7 +5,7 @@
  * A **source** tells the engine what an invocation runs: an activity with its policy, a request to another actor, or
  * the logic of a child.
  */
-import type { AnyActorLogic } from 'xstate'
+import { type AnyActorLogic, fromPromise } from 'xstate'
 import type { Source } from '#actors/model/logic.js'
 
 const tag: unique symbol = Symbol.for('perdure.source')
@@ -17,6 +17,16 @@ const structureTag: unique symbol = Symbol.for('perdure.structure')
  */
 export function tagged<Logic extends AnyActorLogic>(logic: Logic, source: Source, structure: object): Logic {
   return Object.defineProperties(logic, { [tag]: { value: source }, [structureTag]: { value: structure } })
+}
+
+/**
+ * Makes logic that reaches another actor. A runtime acts on its source, and never runs its function.
+ * @param call how the user has made the logic, such as `sends('order')`
+ */
+export function runtimeLogic(call: string, source: Source, structure: object = source): AnyActorLogic {
+  const unreachable = `${call} needs a Perdure runtime: under plain createActor, provide() another logic in its place`
+  const logic = fromPromise(() => Promise.reject(new Error(unreachable)))
+  return tagged(logic, source, structure)
 }
 
 /** Gives a machine of Perdure's own a fixed structure for fingerprints, so that its implementation may change. */
