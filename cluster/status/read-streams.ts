@@ -21,9 +21,6 @@ export interface StreamRow {
   readonly bytes: number
   /** Absent: no limit of its own. */
   readonly bytesMax?: number
-  readonly ageMsMax?: number
-  readonly firstSequence: number
-  readonly lastSequence: number
   readonly isAsynchronous: boolean
 }
 
@@ -69,9 +66,6 @@ function streamRow({ config, state, cluster }: StreamInfo): StreamRow {
     messages: state.messages,
     bytes: state.bytes,
     ...(config.max_bytes > UNBOUNDED ? { bytesMax: config.max_bytes } : {}),
-    ...(config.max_age > UNBOUNDED ? { ageMsMax: config.max_age / 1e6 } : {}),
-    firstSequence: state.first_seq,
-    lastSequence: state.last_seq,
     isAsynchronous: config.persist_mode === 'async',
   }
 }

@@ -65,10 +65,6 @@ export class MemTables {
     )
   }
 
-  get isEmpty(): boolean {
-    return this.#first === undefined
-  }
-
   /** Number of the oldest commit here. All earlier commits are materialized. */
   get firstNumber(): number {
     return this.#first?.number ?? Number.MAX_SAFE_INTEGER
