@@ -63,8 +63,6 @@ export function calls(called: AnyDefinition | string, options: CallsOptions = {}
  * Creates logic that sends an event to another actor, once and in order, without waiting for that actor. Invoke the
  * logic with `{ key, event }`. Add `start` to start or reopen the receiving actor. If the receiver cannot take the
  * event, the event becomes a dead letter.
- *
- * Unlike `sendTo`, `sends` is recorded as a step, so a replay notices if a code change has moved or altered it.
  * @example
  * const actors = { tellOrder: sends(order) }
  */
