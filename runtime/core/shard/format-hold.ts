@@ -7,12 +7,12 @@
  * file stays when the hold ends.
  */
 
-import { existsSync, readFileSync, renameSync } from 'node:fs'
-import { isJournalFull, SetupError } from '#actors/errors/errors.js'
+import { isJournalFull } from '#actors/errors/errors.js'
 import { CURRENT_FORMAT } from '#actors/model/formats.js'
 import type { Journal } from '#actors/ports/journal.js'
-import { journalFiles, type SqliteJournal, syncDirectory, writePrivateFile } from '#journal/index.js'
+import { journalFiles, type SqliteJournal } from '#journal/index.js'
 import { readSetting, type Setting, storeSetting } from '../util/stored-setting.js'
+import { readStateFile, writeStateFile } from './state-file.js'
 
 const HOLD: Setting = { scope: '$formatHold', initial: '{}' }
 
@@ -22,26 +22,15 @@ const HOLD: Setting = { scope: '$formatHold', initial: '{}' }
  */
 export function readFormatHold(directory: string, journal: Journal): number | undefined {
   const file = journalFiles(directory).formatHold
-  const text = existsSync(file) ? readFileSync(file, 'utf8') : readSetting(journal, HOLD)
-  try {
-    const { heldSince } = JSON.parse(text) as { readonly heldSince?: number }
-    if (heldSince === undefined || Number.isFinite(heldSince)) return heldSince
-  } catch {
-    // Reported below.
-  }
-  throw new SetupError(
-    'JournalCorrupt',
-    `${file} is damaged: remove it, and check the hold with 'perdure format'`,
-    { file },
-  )
+  const isValid = ({ heldSince }: { heldSince?: number }) =>
+    heldSince === undefined || Number.isFinite(heldSince)
+  const hold = readStateFile(file, isValid, "remove it, and check the hold with 'perdure format'")
+  return (hold ?? JSON.parse(readSetting(journal, HOLD))).heldSince
 }
 
 /** Holds the directory's format, or releases it if `heldSince` is undefined. A running runtime does not notice that. */
 export function writeFormatHold(directory: string, heldSince: number | undefined): void {
-  const file = journalFiles(directory).formatHold
-  writePrivateFile(`${file}.new`, JSON.stringify({ heldSince }), { flush: true })
-  renameSync(`${file}.new`, file)
-  syncDirectory(file)
+  writeStateFile(journalFiles(directory).formatHold, { heldSince })
 }
 
 export interface ChosenFormat {

@@ -1,11 +1,11 @@
 /** The pause of an embedded runtime is a file in its data directory. So it outlasts the process, and is in no backup. */
 
-import { existsSync, readFileSync, renameSync, rmSync } from 'node:fs'
+import { existsSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Pause } from '#actors/contract/views.js'
-import { SetupError } from '#actors/errors/errors.js'
 import type { Journal } from '#actors/ports/journal.js'
-import { manifestFile, readManifest, syncDirectory, writePrivateFile } from '#journal/index.js'
+import { manifestFile, readManifest, syncDirectory } from '#journal/index.js'
+import { readStateFile, writeStateFile } from './state-file.js'
 
 const FILE = 'paused.json'
 
@@ -14,16 +14,8 @@ const FILE = 'paused.json'
  * @throws SetupError `JournalCorrupt`
  */
 export function readPause(directory: string): Pause | undefined {
-  const file = join(directory, FILE)
-  if (!existsSync(file)) return undefined
-  const text = readFileSync(file, 'utf8')
-  try {
-    const pause = JSON.parse(text) as Pause
-    if (Number.isFinite(pause.since)) return pause
-  } catch {
-    // Reported below.
-  }
-  throw new SetupError('JournalCorrupt', `${file} is damaged: remove it, which ends the pause`, { file })
+  const isValid = ({ since }: Pause) => Number.isFinite(since)
+  return readStateFile(join(directory, FILE), isValid, 'remove it, which ends the pause')
 }
 
 /**
@@ -33,10 +25,7 @@ export function readPause(directory: string): Pause | undefined {
 export function writePause(directory: string, wanted: Pause | undefined): Pause | undefined {
   const file = join(directory, FILE)
   if (wanted === undefined) rmSync(file, { force: true })
-  else if (!existsSync(file)) {
-    writePrivateFile(`${file}.new`, JSON.stringify(wanted), { flush: true })
-    renameSync(`${file}.new`, file)
-  }
+  else if (!existsSync(file)) writeStateFile(file, wanted)
   syncDirectory(file)
   return readPause(directory)
 }

@@ -2,10 +2,11 @@
  * Reads and writes `move.json`. That file marks a backup as the last one of a retired data directory or cluster, and
  * has what `restore --move` needs to know.
  */
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+
+import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Pause } from '#actors/contract/views.js'
-import { SetupError } from '#actors/errors/errors.js'
+import { readStateFile } from '#runtime/core/shard/state-file.js'
 import type { PendingDeadline } from './pending-deadlines.js'
 
 const FILE = 'move.json'
@@ -35,19 +36,12 @@ export function removeMove(backup: string): void {
 
 /** Returns undefined for an ordinary backup, which has no such file. @throws SetupError `JournalCorrupt` */
 export function readMove(backup: string): Move | undefined {
-  const file = join(backup, FILE)
-  if (!existsSync(file)) return undefined
-  const text = readFileSync(file, 'utf8')
-  try {
-    const move = JSON.parse(text) as Move
-    const hasLists = [move.sources, move.deadlines, move.warnings].every(Array.isArray)
-    const hasValidPause = move.pause === undefined || Number.isFinite(move.pause.since)
-    // The names become parts of file names.
-    if (hasLists && hasValidPause && !move.sources.some(name => /[/\\]/.test(name))) return move
-  } catch {
-    // Reported below.
-  }
-  throw new SetupError('JournalCorrupt', `${file} is damaged: repeat the backup into a new directory`, {
-    file,
-  })
+  return readStateFile(join(backup, FILE), isValid, 'repeat the backup into a new directory')
+}
+
+function isValid({ sources, deadlines, warnings, pause }: Move): boolean {
+  const hasLists = [sources, deadlines, warnings].every(Array.isArray)
+  const hasValidPause = pause === undefined || Number.isFinite(pause.since)
+  // The names become parts of file names.
+  return hasLists && hasValidPause && !sources.some(name => /[/\\]/.test(name))
 }
