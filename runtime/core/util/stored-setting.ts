@@ -6,8 +6,10 @@
 import type { Journal } from '#actors/ports/journal.js'
 
 export interface Setting {
-  /** The scope of its rows. It begins with `$`, unlike any actor type. */
+  /** The scope of its rows: an actor type, or a name that begins with `$`, as no actor type does. */
   readonly scope: string
+  /** What precedes the number in the key of each row. */
+  readonly prefix?: string
   /** Its value while the journal has no row. */
   readonly initial: string
 }
@@ -19,15 +21,15 @@ export function readSetting(journal: Journal, setting: Setting): string {
 /** Stores the value if it has changed. */
 export function storeSetting(journal: Journal, setting: Setting, value: string): void {
   const { count, last } = rowsOf(journal, setting)
-  if (last !== value) journal.putMetadataOnce(setting.scope, String(count), value)
+  if (last !== value) journal.putMetadataOnce(setting.scope, `${setting.prefix ?? ''}${count}`, value)
 }
 
 function rowsOf(
   journal: Journal,
-  { scope, initial }: Setting,
+  { scope, prefix = '', initial }: Setting,
 ): { readonly count: number; readonly last: string } {
   for (let count = 0, last = initial; ; count++) {
-    const next = journal.getMetadata(scope, String(count))
+    const next = journal.getMetadata(scope, `${prefix}${count}`)
     if (next === undefined) return { count, last }
     last = next
   }

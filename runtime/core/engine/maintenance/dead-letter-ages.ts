@@ -3,13 +3,16 @@
  * introduction, so that an upgrade deletes nothing at once. The journal also notes the age limit of its last
  * runtime, for a `doctor` that has only the files.
  */
+
 import { limits } from '#actors/limits/limits.js'
 import type { Command } from '#actors/model/command.js'
 import type { Journal, StoredDeadLetter } from '#actors/ports/journal.js'
+import { readSetting, type Setting, storeSetting } from '../../util/stored-setting.js'
 import { awaits } from '../step/apply-result.js'
 
 /** The scope of this module's values in the journal's metadata. */
 const METADATA_SCOPE = '$deadLetters'
+const AGE_MS: Setting = { scope: METADATA_SCOPE, prefix: 'age ', initial: String(limits.deadLetterAgeMsMax) }
 const WARNING_MS = 7 * 86_400_000
 /** How many letters `expiresSoonAt` reads at most, while it skips awaited ones. */
 const SEARCHED_MAX = 100
@@ -50,12 +53,10 @@ export class DeadLetterAges {
     const since = runtime
       ? journal.putMetadataOnce(METADATA_SCOPE, 'limited since', first)
       : journal.getMetadata(METADATA_SCOPE, 'limited since')
-    const noted = notedAge(journal)
     this.#journal = journal
     this.#since = JSON.parse(since ?? first)
-    this.#ageMs = runtime?.ageMs ?? noted.ageMs
-    if (this.#ageMs !== noted.ageMs)
-      journal.putMetadataOnce(METADATA_SCOPE, `age ${noted.count}`, `${this.#ageMs}`)
+    this.#ageMs = runtime?.ageMs ?? Number(readSetting(journal, AGE_MS))
+    if (runtime) storeSetting(journal, AGE_MS, String(runtime.ageMs))
     // The first period begins before any position, so the letters that exist already age from this start.
     this.#periods = runtime?.isEventTime ? [{ from: -1, began: now, ended: now }] : undefined
   }
@@ -113,17 +114,4 @@ export class DeadLetterAges {
 /** `expiresSoonAt` for a journal that is only read. */
 export function lettersExpireAt(journal: Journal, now: number): number | undefined {
   return new DeadLetterAges(journal, now).expiresSoonAt(now)
-}
-
-/**
- * Returns the age limit that the journal noted last, and the number of stored limits. A stored limit cannot be changed,
- * so each change of the limit adds one.
- */
-function notedAge(journal: Journal): { readonly ageMs: number; readonly count: number } {
-  let ageMs: number = limits.deadLetterAgeMsMax
-  for (let count = 0; ; count++) {
-    const stored = journal.getMetadata(METADATA_SCOPE, `age ${count}`)
-    if (stored === undefined) return { ageMs, count }
-    ageMs = Number(stored)
-  }
 }
