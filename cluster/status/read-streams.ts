@@ -7,7 +7,7 @@ import type { Clock } from '#actors/ports/clock.js'
 import { CheckpointStore, type StoredCheckpoint } from '../checkpoints/checkpoint-store.js'
 import { type LogFloor, LogFloors } from '../checkpoints/log-floor.js'
 import type { ClusterConnection } from '../connection/connection.js'
-import type { Names } from '../connection/names.js'
+import { type Names, streamNames } from '../connection/names.js'
 import { type LogDeps, lastMessage } from '../log/stream-reads.js'
 import { unlessGone } from '../streams/check-streams.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
@@ -39,16 +39,8 @@ export interface ServerRow {
 const UNBOUNDED = 0
 
 export async function readStreams({ jsm }: ClusterConnection, names: Names): Promise<readonly StreamRow[]> {
-  const streams = [
-    names.commandsStream,
-    names.journalStream,
-    names.eventsStream,
-    names.checkpointsStream,
-    `KV_${names.membersBucket}`,
-    `KV_${names.shardsBucket}`,
-  ]
   const infos = await Promise.all([
-    ...streams.map(stream => jsm.streams.info(stream)),
+    ...streamNames(names).map(stream => jsm.streams.info(stream)),
     // It is created for the first blob.
     unlessGone(jsm.streams.info(`OBJ_${names.blobsBucket}`)),
   ])

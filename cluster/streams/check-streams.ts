@@ -13,6 +13,7 @@ import { RequestError, TimeoutError } from '@nats-io/transport-node'
 import { UnavailableError } from '#actors/errors/errors.js'
 import { type ClusterConnection, whileConnected } from '../connection/connection.js'
 import { messageOf } from '../connection/message-of.js'
+import { streamNames } from '../connection/names.js'
 import { isClosed, retiredMessage } from './retirement.js'
 import type { ClusterLayout } from './stream-plans.js'
 
@@ -93,13 +94,7 @@ export async function lostStreams(
   names: ClusterLayout['names'],
 ): Promise<LostStream[]> {
   const essential = [names.commandsStream, names.journalStream]
-  const streams = [
-    ...essential,
-    names.eventsStream,
-    names.checkpointsStream,
-    `KV_${names.membersBucket}`,
-    `KV_${names.shardsBucket}`,
-  ]
+  const streams = streamNames(names)
   const infos = await Promise.all(streams.map(stream => unlessGone(jsm.streams.info(stream))))
   return streams
     .filter((_, index) => infos[index] === undefined)

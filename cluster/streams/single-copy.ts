@@ -1,6 +1,7 @@
 /** Recognizes a cluster that keeps one copy of its log, although NATS has the servers for three. */
 
 import type { ClusterConnection } from '../connection/connection.js'
+import { streamNames } from '../connection/names.js'
 import type { ClusterLayout } from './stream-plans.js'
 
 /** Returns the command that repairs such a cluster, or undefined if the cluster is not one. */
@@ -10,14 +11,7 @@ export function repairOfSingleCopy(
 ): string | undefined {
   if (durability.replicas > 1 || !hasThreeServers(connection)) return undefined
   // The members give the blobs as many replicas as the log has.
-  const streams = [
-    names.commandsStream,
-    names.journalStream,
-    names.eventsStream,
-    names.checkpointsStream,
-    `KV_${names.shardsBucket}`,
-    `KV_${names.membersBucket}`,
-  ]
+  const streams = streamNames(names)
   return `for stream in ${streams.join(' ')}; do nats stream edit $stream --replicas 3 --force; done`
 }
 
