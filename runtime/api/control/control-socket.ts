@@ -13,18 +13,16 @@ import type { Socket } from 'node:net'
 import { dirname, join } from 'node:path'
 import { decodeReceived, encode, toErrorValue } from '#actors/codec/codec.js'
 import { PerdureError } from '#actors/errors/errors.js'
-import type { Limits } from '#actors/limits/limits.js'
 import type { Command, InvocationToken } from '#actors/model/command.js'
-import type { Clock } from '#actors/ports/clock.js'
 import { type AttemptStanding, isOfAttempt } from '#runtime/core/engine/index.js'
-import type { HostLogger } from '#runtime/core/util/default-logger.js'
+import type { HostDeps } from '#runtime/core/util/host-deps.js'
 import { http } from '#runtime/core/util/node-http.js'
 import { DETACHED_PATH, HANDOVER_PATH, PROCESS_HEADER, STANDINGS_PATH } from '../http/paths.js'
 import { type ChannelDeps, ChannelServer } from './channel-server.js'
 import { inRequestOrder } from './request-order.js'
 import { type ControlFiles, controlFiles, fitsSocket, makeTempDirectory, pipeOf } from './socket-path.js'
 
-export interface ControlOptions {
+export interface ControlOptions extends HostDeps {
   /** The data directory, owned by this runtime. */
   readonly directory: string
   readonly handler: RequestListener
@@ -36,9 +34,6 @@ export interface ControlOptions {
   readonly submitDetached?: ((command: Command) => Promise<unknown>) | undefined
   /** Whether the actor still waits for such an attempt. Absent: that route does not exist. */
   readonly standingOf?: ((token: InvocationToken) => AttemptStanding) | undefined
-  readonly clock: Clock
-  readonly limits: Limits
-  readonly logger: HostLogger
 }
 
 export interface ControlSocket {

@@ -13,8 +13,6 @@
 import TinyQueue from 'tinyqueue'
 import type { LeasedTask } from '#actors/contract/queues.js'
 import type { QueueState } from '#actors/contract/waits.js'
-import type { Limits } from '#actors/limits/limits.js'
-import type { Clock } from '#actors/ports/clock.js'
 import type {
   Backlog,
   Grant,
@@ -23,17 +21,14 @@ import type {
   SyncReply,
   SyncRequest,
 } from '#runtime/core/engine/index.js'
-import type { HostLogger } from '#runtime/core/util/default-logger.js'
+import type { HostDeps } from '#runtime/core/util/host-deps.js'
 import { RepeatedFailures } from '#runtime/core/util/repeated-failures.js'
 import { type Candidate, comparePrecedence, KeyTurns, type Precedence } from './key-turns.js'
 import { RateLimiter } from './rate-limiter.js'
 import { type Poll, WORKER_IDLE_MS, Workers } from './workers.js'
 
-export interface CoordinatorDeps {
+export interface CoordinatorDeps extends HostDeps {
   readonly shards: number
-  readonly clock: Clock
-  readonly limits: Limits
-  readonly logger: HostLogger
   sync(shard: number, request: SyncRequest): Promise<SyncReply>
 }
 

@@ -4,22 +4,17 @@
  */
 
 import { toErrorValue } from '#actors/codec/codec.js'
-import type { Limits } from '#actors/limits/limits.js'
-import type { Clock } from '#actors/ports/clock.js'
 import { type ClusterOptions, readTables } from '#cluster/index.js'
 import type { Holder } from '#journal/index.js'
 import type { Backup } from '#runtime/api/client/operations.js'
 import { openCluster } from '#runtime/api/nats/connect-cluster.js'
 import { mintCommandId } from '#runtime/core/util/command-id.js'
-import type { HostLogger } from '#runtime/core/util/default-logger.js'
+import type { HostDeps } from '#runtime/core/util/host-deps.js'
 import { copiesOf } from '../member/api/member-replies.js'
 import { backupCluster } from './cluster-backup.js'
 
-interface ClientBackupDeps {
+interface ClientBackupDeps extends HostDeps {
   readonly cluster: ClusterOptions
-  readonly clock: Clock
-  readonly limits: Limits
-  readonly logger: HostLogger
   readonly holder: Omit<Holder, 'since'>
   readonly signal: AbortSignal
 }

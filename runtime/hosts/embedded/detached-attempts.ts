@@ -11,15 +11,13 @@
  */
 
 import { toErrorValue } from '#actors/codec/codec.js'
-import type { Limits } from '#actors/limits/limits.js'
 import type { Command, MemberSession } from '#actors/model/command.js'
 import type { BlobStore } from '#actors/ports/blobs.js'
-import type { Clock } from '#actors/ports/clock.js'
 import { sleep, within } from '#actors/ports/timers.js'
 import { lockedSessions, lockSession } from '#journal/index.js'
 import type { ControlApi } from '#runtime/api/control/control-api.js'
 import type { ActivityRunner, Grace, Successor } from '#runtime/core/engine/index.js'
-import type { HostLogger } from '#runtime/core/util/default-logger.js'
+import type { HostDeps } from '#runtime/core/util/host-deps.js'
 
 const RESEND_MS = 50
 const POLL_MS = 200
@@ -28,11 +26,8 @@ const UNHEARD =
   'after the takeover, what activities emit in this process reaches no listener; their results are still stored'
 const STOPPING = 'the runtime is stopping'
 
-export interface DetachedDeps {
+export interface DetachedDeps extends HostDeps {
   readonly path: string
-  readonly clock: Clock
-  readonly limits: Limits
-  readonly logger: HostLogger
   readonly process: string
   readonly control: Pick<ControlApi, 'blobs' | 'sendDetached' | 'standingsOf'>
   mintId(): string

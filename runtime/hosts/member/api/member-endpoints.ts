@@ -3,8 +3,6 @@
  * about the member itself.
  */
 
-import type { Limits } from '#actors/limits/limits.js'
-import type { Clock } from '#actors/ports/clock.js'
 import { HEADER_RESERVE_BYTES } from '#cluster/connection/connection-settings.js'
 import {
   type ClusterClient,
@@ -13,14 +11,14 @@ import {
   PublicService,
 } from '#cluster/index.js'
 import type { Transport } from '#runtime/api/remote/transport.js'
-import type { HostLogger } from '#runtime/core/util/default-logger.js'
+import type { HostDeps } from '#runtime/core/util/host-deps.js'
 import type { Endpoint } from '../../embedded/embedded-runtime.js'
 import { type ClusterErasure, ERASURE_VERB } from './cluster-erasure.js'
 import { type JournalTransfers, TRANSFER_VERB } from './journal-transfer.js'
 import { handleMemberVerb, type MemberVerbDeps } from './member-verbs.js'
 import { WireService } from './wire-service.js'
 
-export interface MemberEndpointsDeps {
+export interface MemberEndpointsDeps extends HostDeps {
   /** The API of the whole cluster, since public requests may be about actors of any shard. */
   readonly api: Transport
   readonly verbs: MemberVerbDeps
@@ -33,9 +31,6 @@ export interface MemberEndpointsDeps {
   readonly connection: ClusterConnection
   readonly layout: ClusterLayout
   readonly client: ClusterClient
-  readonly clock: Clock
-  readonly limits: Limits
-  readonly logger: HostLogger
   mintId(): string
 }
 

@@ -16,12 +16,10 @@
  */
 
 import { toErrorValue } from '#actors/codec/codec.js'
-import type { Limits } from '#actors/limits/limits.js'
 import type { Command, MemberSession } from '#actors/model/command.js'
-import type { Clock } from '#actors/ports/clock.js'
 import { sleep, within } from '#actors/ports/timers.js'
 import { type ActivityRunner, NO_GRACE } from '#runtime/core/engine/index.js'
-import type { HostLogger } from '#runtime/core/util/default-logger.js'
+import type { HostDeps } from '#runtime/core/util/host-deps.js'
 
 /**
  * The time that a stopping member gets for giving attempts back, beyond what is left of their time to end. An attempt
@@ -29,10 +27,7 @@ import type { HostLogger } from '#runtime/core/util/default-logger.js'
  */
 const RETURN_MS_MIN = 4_000
 
-export interface DetachedAttemptsDeps {
-  readonly clock: Clock
-  readonly limits: Limits
-  readonly logger: HostLogger
+export interface DetachedAttemptsDeps extends HostDeps {
   /** Whether that session of this member has not ended, as far as is known here. */
   lasts(session: string): boolean
 }
