@@ -5,7 +5,8 @@ import type { DeadLetterView, ReceiptReply, SendReply } from '#actors/contract/v
 import { DOUBLE_CLICK, RETRY_ONE_BY_ONE } from '#actors/errors/double-click.js'
 import { DeadLetterNotFoundError, PerdureError } from '#actors/errors/errors.js'
 import { explained, nameOrCode } from '#actors/errors/wire-error.js'
-import { idOf } from '#actors/model/address.js'
+import { idOf, rootOf } from '#actors/model/address.js'
+import { limitConcurrency } from '#actors/util/concurrency-limit.js'
 import { nonEmpty, parseInteger, pastTime } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
@@ -24,6 +25,8 @@ interface Filter {
 
 /** How many letters are asked for in one request. Each letter may be as large as a payload. */
 const PAGE_LETTERS = 100
+/** How many actors get a letter at the same time. Their commands then share commits. */
+const ACTORS_AT_ONCE = 32
 
 export function deadCommand(): Command {
   const command = new Command('dead')
@@ -257,27 +260,39 @@ function printFailure(id: string, { code, message }: PerdureError, flags: Letter
 }
 
 /**
- * Applies the action to the matching letters one at a time, so that an actor gets its commands in their original order.
- * A letter that fails does not stop the rest.
+ * Applies the action to the matching letters. Several actors are served at once, but the letters of one actor and its
+ * children go one at a time, so that they keep their order. A letter that fails does not stop the rest.
  */
 async function applyToMatching(api: Api, flags: LetterActionFlags, how: LetterAction): Promise<void> {
-  // All ids are read first: a retry that fails makes a new letter, which would match again.
-  const errorNames = new Map<string, string>()
-  for await (const { id, error } of lettersOf(api, flags)) errorNames.set(id, error.name)
+  // All letters are read first: a retry that fails makes a new letter, which would match again.
+  const letters = await Array.fromAsync(lettersOf(api, flags), ({ id, address, error }) => ({
+    id,
+    root: rootOf(address),
+    isSkipped: how.skipsDoubleClicks === true && error.name === DOUBLE_CLICK,
+  }))
   let failed = 0
-  for (const [id, name] of errorNames) {
-    try {
-      if (how.skipsDoubleClicks && name === DOUBLE_CLICK)
-        throw new PerdureError('NotHandled', RETRY_ONE_BY_ONE)
-      await applyToOne(api, id, flags, how)
-    } catch (thrown) {
-      // A runtime that cannot be reached would fail all remaining letters too, so that error ends the command.
-      const isOfLetter =
-        thrown instanceof PerdureError && (thrown.code !== 'Unavailable' || thrown.actorId !== undefined)
-      if (!isOfLetter) throw thrown
-      failed++
-      printFailure(id, thrown, flags)
+  const fatalErrors: unknown[] = []
+  const applyInOrder = async (ofOneActor: typeof letters): Promise<void> => {
+    for (const { id, isSkipped } of ofOneActor) {
+      if (fatalErrors.length > 0) return
+      try {
+        if (isSkipped) throw new PerdureError('NotHandled', RETRY_ONE_BY_ONE)
+        await applyToOne(api, id, flags, how)
+      } catch (thrown) {
+        if (!isOfLetter(thrown)) return void fatalErrors.push(thrown)
+        failed++
+        printFailure(id, thrown, flags)
+      }
     }
   }
-  if (!flags.json) printLine(`${errorNames.size} matched, ${failed} failed`)
+  const limit = limitConcurrency(ACTORS_AT_ONCE)
+  const byActor = Map.groupBy(letters, ({ root }) => root).values()
+  await Promise.all(byActor.map(ofOneActor => limit(() => applyInOrder(ofOneActor))))
+  if (fatalErrors.length > 0) throw fatalErrors[0]
+  if (!flags.json) printLine(`${letters.length} matched, ${failed} failed`)
+}
+
+/** Returns false for an error that all remaining letters would get too, as from a runtime that cannot be reached. */
+function isOfLetter(thrown: unknown): thrown is PerdureError {
+  return thrown instanceof PerdureError && (thrown.code !== 'Unavailable' || thrown.actorId !== undefined)
 }
