@@ -27,6 +27,8 @@ import { releaseFile, syncWhileWriting } from './paced-io.js'
 
 const PREFIX = 'compacting-'
 const RETRY_MS = 60_000
+/** How long the compaction after an erasure waits for the caller who has asked for that erasure. */
+const ERASURE_WAIT_MS = 10_000
 
 /** Calls `rewrite` while no other program has the journal open. */
 export type AroundCompaction = (rewrite: () => Promise<void>) => Promise<void>
@@ -69,7 +71,8 @@ export class Compaction {
   #onCleaned: (() => void) | undefined
   /** Attributes backfilled during the copy. They are in no commit, so they are written to the new file afterwards. */
   #attributes: AttributeIndexPage[] | undefined
-  #retry: NodeJS.Timeout | undefined
+  /** While this timer runs, only `run` starts a compaction. */
+  #postponed: NodeJS.Timeout | undefined
   /** Descriptor of the journal's file. It stays open after a failed copy, since closing it would drop SQLite's locks. */
   #descriptor: number | undefined
   #isStopped = false
@@ -100,10 +103,21 @@ export class Compaction {
 
   /** Starts a compaction after an erasure, or when at least half of a large file is free. */
   runIfDue(): void {
-    if (this.#isStopped || this.#running !== undefined || this.#retry !== undefined) return
+    if (this.#isStopped || this.#running !== undefined || this.#postponed !== undefined) return
     const { bytes, freeBytes } = this.#deps.space()
     if (freeBytes >= Math.max(bytes / 2, this.#deps.limits.compactFreeBytesMin) || this.#deps.hasErasure())
       this.#running = this.#start()
+  }
+
+  /**
+   * Leaves the next compaction to a call of `run`, but no longer than `ms`. One erasure may take several commits, and a
+   * compaction that began after the first of them would have to be followed by another.
+   */
+  postpone(ms = ERASURE_WAIT_MS): void {
+    this.#postponed ??= setTimeout(() => {
+      this.#postponed = undefined
+      this.runIfDue()
+    }, ms).unref()
   }
 
   /** The writer has applied all removals that the running compaction waits for. */
@@ -122,7 +136,7 @@ export class Compaction {
 
   stop(): void {
     this.#isStopped = true
-    clearTimeout(this.#retry)
+    clearTimeout(this.#postponed)
     this.#onCleaned?.()
     // Windows removes no directory with open files. There the copy runs to its end, and is removed then.
     if (this.#running !== undefined && !IS_WINDOWS) this.#removeCopies()
@@ -137,8 +151,8 @@ export class Compaction {
   #start(): Promise<Compacted> {
     const upTo = this.#deps.end()
     this.materializesUpTo = upTo
-    clearTimeout(this.#retry)
-    this.#retry = undefined
+    clearTimeout(this.#postponed)
+    this.#postponed = undefined
     // Not at once: the caller may be in the middle of a commit.
     const done = Promise.resolve()
       .then(() => this.#compact(upTo))
@@ -158,10 +172,7 @@ export class Compaction {
   #retryLater(error: unknown): void {
     if (this.#isStopped) return
     this.#deps.onFailed(error)
-    this.#retry = setTimeout(() => {
-      this.#retry = undefined
-      this.runIfDue()
-    }, RETRY_MS).unref()
+    this.postpone(RETRY_MS)
   }
 
   async #compact(upTo: number): Promise<Compacted> {

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SegmentTable } from '#journal/sqlite/tables/segment-table.js'
+import { SegmentCleaner } from '#journal/sqlite/writer/segment-cleaner.js'
 import { CommitMaker, T0 } from '#test/support/journal-commits.js'
 import { openForTest, temporaryDirectory } from '#test/support/journal-files.js'
 
@@ -26,4 +27,34 @@ test('the events of commits that are not materialized come from memory, after th
   assert.equal(mock.callCount(), 0)
   assert.deepEqual(positionsAfter(0), [1, 2, 3, 4])
   assert.equal(mock.callCount(), 2)
+})
+
+test("a removed actor's events are left out at once, but not those of the next actor at its address", async t => {
+  const { path, remove } = temporaryDirectory()
+  const journal = openForTest(path)
+  t.after(() => {
+    journal.close()
+    remove()
+  })
+  const maker = new CommitMaker()
+  function publish(address: string) {
+    const published = [{ address, seq: 1, position: journal.position + 1, at: T0, event: { type: 'PAID' } }]
+    return journal.append(maker.make([{ address }], { published }))
+  }
+  const positions = () => [...journal.published(0)].flatMap(one => one.published.map(event => event.position))
+  await publish('order/1')
+  await publish('order/2')
+  journal.materialize()
+  await publish('order/1')
+  await journal.append(maker.make([], { removals: { roots: ['order/1'], bases: [], isErasure: false } }))
+  await publish('order/1')
+  assert.deepEqual(positions(), [2, 4])
+
+  t.mock.method(SegmentCleaner.prototype, 'slice', function (this: SegmentCleaner, materialized: number) {
+    this.cleanedUpTo = materialized
+    return false
+  })
+  journal.materialize()
+  assert.equal(journal.backlog().segments, 0)
+  assert.deepEqual(positions(), [2, 4], 'while the segments still have the entries')
 })

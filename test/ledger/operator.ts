@@ -128,8 +128,15 @@ export async function erase(scene: Scene, ...actors: Actor[]): Promise<string> {
       await outcomeOf(scene, scene.handle(actor).ask({ type: 'NOISE' }))
     scene.skippedCleanups.push(step => isPartOf(step, actor.key))
   }
+  // The erasures that follow must also remove the bytes that this one leaves in the file.
+  const [first, ...others] = actors
+  const isInTurn = others.length > 0 && scene.host.kind !== 'cluster'
+  if (isInTurn)
+    await scene.host.awaited(scene.host.retried(() => scene.handle(first!).erase({ compact: false })))
   await scene.host.awaited(
-    Promise.all(actors.map(actor => scene.host.retried(() => scene.handle(actor).erase()))),
+    Promise.all(
+      (isInTurn ? others : actors).map(actor => scene.host.retried(() => scene.handle(actor).erase())),
+    ),
   )
   for (const actor of actors) scene.erased.add(actor)
   await noteRemains(scene)

@@ -38,6 +38,9 @@ interface EndedOrder {
 /** Orders that are erased together. It bounds the requests that wait in the runtime. */
 const ordersMax = 500
 
+/** The customer's profile is erased last, and only that erasure rewrites the journal's file, for all of them. */
+const beforeLast = { wait: true, compact: false }
+
 /**
  * Erases a customer's orders, their after-sale actors and the risk profile. After an error the call can be repeated,
  * since what is left can still be found.
@@ -103,7 +106,7 @@ export async function eraseCustomer(
   // An id such as `guest` may have counted as an account when the order came. Its profile then has this purchase too,
   // and no new order reads that profile. It is erased first, since only the order leads to it.
   if (guestPurchase && isOfGuest(guestPurchase) && !guestPurchase.intake?.isGuest)
-    await client.actor(riskProfile, guestPurchase.customer).erase({ wait: true })
+    await client.actor(riskProfile, guestPurchase.customer).erase(beforeLast)
   while (ended.length > 0) {
     const orders = ended.splice(0, ordersMax)
     await recordErasing(client, customer, orders)
@@ -138,7 +141,7 @@ async function finishInterrupted(client: Client, customer: string): Promise<void
   await Promise.all(
     ids
       .flatMap(id => [client.actor(order, id), client.actor(afterSale, id)])
-      .map(async actor => (await actor.getSnapshot()) ?? (await actor.erase({ wait: true }))),
+      .map(async actor => (await actor.getSnapshot()) ?? (await actor.erase(beforeLast))),
   )
 }
 
@@ -148,25 +151,27 @@ function ignoreBrokenProfile(error: unknown): undefined {
 }
 
 /**
- * Erases in phases. The erasures of one phase share their rewrites of the journal, and their checkpoints.
+ * Erases in phases. In a cluster, the erasures of one phase share their rewrites and checkpoints.
  * Returns the ids whose after-sale actors stay.
  */
 async function eraseOrders(client: Client, orders: readonly EndedOrder[]): Promise<string[]> {
   // A language model's review can only be found through its order, so it is erased first. The API is used instead of a
   // handle, since the review's definition may not be loaded.
   const reviewed = orders.filter(({ hasReview }) => hasReview)
-  await Promise.all(reviewed.map(({ id }) => callApi(client, 'staff', ['review', id, 'erase?wait=true'])))
+  await Promise.all(
+    reviewed.map(({ id }) => callApi(client, 'staff', ['review', id, 'erase?wait=true&compact=false'])),
+  )
 
   const afterSales: Record<Closing, string[]> = { absent: [], closed: [], busy: [] }
   const erasures = orders.map(async ({ id, sale }) => {
-    await client.actor(order, id).erase({ wait: true })
+    await client.actor(order, id).erase(beforeLast)
     afterSales[await closeAfterSale(client, id, sale)].push(id)
   })
   // If one fails, the others are still finished, and its error follows.
   await Promise.allSettled(erasures)
 
   // An after-sale actor goes last: without it, its order could be refunded again.
-  await Promise.all(afterSales.closed.map(id => client.actor(afterSale, id).erase({ wait: true })))
+  await Promise.all(afterSales.closed.map(id => client.actor(afterSale, id).erase(beforeLast)))
   await Promise.all(erasures)
   return afterSales.busy
 }

@@ -124,9 +124,10 @@ export class MemTables {
   /**
    * Whether the rows at that address are to be ignored, because their actor was removed. A new actor may have the
    * address.
+   * @param position asks only about the actor that had the address at this position
    */
-  isRemoved(address: Address): boolean {
-    for (const memTable of this.#memTables) if (memTable.removes(address)) return true
+  isRemoved(address: Address, position?: number): boolean {
+    for (const memTable of this.#memTables) if (memTable.removes(address, position)) return true
     return false
   }
 
@@ -224,7 +225,7 @@ export class MemTables {
   /** The references to blobs that commits here have added and not released. */
   blobReferences(): BlobReference[] {
     const isReleased = ({ address, position, letter }: BlobReference) =>
-      this.isLetterRemoved(letter) || this.#memTables.some(memTable => memTable.removes(address, position))
+      this.isLetterRemoved(letter) || this.isRemoved(address, position)
     return this.#memTables
       .flatMap(({ segments }) => segments.flatMap(blobReferencesIn))
       .filter(item => !isReleased(item))

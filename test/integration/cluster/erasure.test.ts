@@ -33,10 +33,10 @@ const LIMITS = {
   commandsPurgeMs: 50,
 }
 
-function balanced(members: readonly ClusterMember[]): Promise<true> {
+function balanced(members: readonly ClusterMember[], shardCount = SHARDS.shards): Promise<true> {
   const isAsWanted = ({ membership, owned, shards }: ClusterMember) =>
     membership.members().length === members.length &&
-    shards.length === SHARDS.shards &&
+    shards.length === shardCount &&
     owned.toSorted().join() === [...membership.wanted().own].sort().join()
   return until(async () => members.every(isAsWanted) || undefined)
 }
@@ -105,6 +105,28 @@ test("an erasure with wait does not rely on a standby's journal to compact itsel
   await untilEqual(membersWithNote, ['a', 'b'])
   await a.actor(person, 'ann').erase({ wait: true })
   assert.deepEqual(membersWithNote(), [])
+})
+
+test('an erasure rewrites each copy of a shard once, also with a consumer group in that shard', async t => {
+  const { postpone } = Compaction.prototype
+  t.mock.method(Compaction.prototype, 'postpone', function (this: Compaction) {
+    postpone.call(this, NEVER_MS)
+  })
+  const fixture = await RepairFixture.open(t, [person])
+  const start = (id: string) => fixture.start(id, { shards: 1 }, inspectionLimits)
+  const [a, b] = [await start('a'), await start('b')]
+  await balanced([a, b], 1)
+  await giveUpEvents(a, 'mailer')
+  const rewrites = t.mock.method(Compaction.prototype, 'cleaned').mock
+  await a.actor(person, SECRET_KEY).erase({ wait: true })
+  assert.equal(rewrites.callCount(), 2)
+  assert.deepEqual(
+    ['a', 'b'].flatMap(id => filesWith(fixture.path(id), 'secret-')),
+    [],
+  )
+
+  await a.actor(person, 'bob').erase()
+  assert.equal(rewrites.callCount(), 3, "without `wait`, only the owner's")
 })
 
 test('an erasure with wait reaches the journal that a member has kept of a shard that has moved away', async t => {

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setup } from 'xstate'
 import { limits } from '#actors/limits/limits.js'
+import { Compaction } from '#journal/compaction/compaction.js'
 import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
 import { SystemClock } from '#runtime/core/util/system-clock.js'
 import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
@@ -13,6 +14,8 @@ import { sendUnawaited } from '#test/support/engine-fixture.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { person } from '#test/support/note-taker.js'
 import { filesWith } from '#test/support/stored-text.js'
+import { NEVER_MS } from '#test/support/timeouts.js'
+import { untilEqual } from '#test/support/until.js'
 
 const logger = { warn() {}, error: (_: object, message: string) => assert.fail(message) }
 
@@ -49,6 +52,30 @@ test('erases key, states, events, attributes, children and dead letters; other a
   assert.deepEqual(verifyJournal(journal, runtime.bindings, limits).differences, [])
   assert.deepEqual(await erased.erase(), { existed: false })
   assert.equal((await erased.ask({ type: 'NOTE', text: 'new' })).snapshot.context.notes, 1)
+})
+
+test('erasures with `compact: false` leave the rewrite to the next erasure, or else to the runtime', async t => {
+  const path = directory(t)
+  await using runtime = await createRuntime({ actors: [person], path, logger })
+  const keys = ['secret-a', 'secret-b', 'secret-c', 'forgotten']
+  for (const key of keys) await runtime.actor(person, key).send({ type: 'NOTE', text: key })
+  const rewrites = t.mock.method(Compaction.prototype, 'cleaned').mock
+  const { postpone } = Compaction.prototype
+  const waits = t.mock.method(Compaction.prototype, 'postpone', function (this: Compaction) {
+    postpone.call(this, NEVER_MS)
+  }).mock
+  await using client = await connect({ actors: [person], path })
+  for (const key of ['secret-a', 'secret-b']) await client.actor(person, key).erase({ compact: false })
+  assert.equal(await client.actor(person, 'secret-b').getSnapshot(), undefined)
+  await client.actor(person, 'secret-c').erase()
+  assert.deepEqual([rewrites.callCount(), filesWith(path, 'secret-')], [1, []])
+
+  waits.mockImplementation(function (this: Compaction) {
+    postpone.call(this, 1)
+  })
+  await client.actor(person, 'forgotten').erase({ compact: false })
+  await untilEqual(() => (runtime as EmbeddedRuntime).shard.journal.hasErasure, false)
+  assert.deepEqual(filesWith(path, 'forgotten'), [])
 })
 
 const host = defineMachine({

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { limits } from '#actors/limits/limits.js'
+import { Compaction } from '#journal/compaction/compaction.js'
 import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
 import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
 import { connect, createRuntime } from '#runtime/index.js'
@@ -35,7 +36,9 @@ test('letters, history, state and problems of a group, and a backup', async t =>
   const group = await giveUpEvents(client, 'mailer')
   // Moves the ids of the group's commands into the index.
   for (let count = 0; count < 70; count++) await client.consumerGroup('mailer', person)
+  const rewrites = t.mock.method(Compaction.prototype, 'cleaned').mock
   await client.actor(person, SECRET_KEY).erase()
+  assert.deepEqual([rewrites.callCount(), runtime.shard.journal.hasErasure], [1, false])
   await runtime.backup(join(root, 'backup'))
   assert.deepEqual(filesWith(root, 'secret-'), [])
   assert.doesNotMatch(JSON.stringify(await runtime.api.problems()), /secret/)
