@@ -29,6 +29,15 @@ export function addressesIn(next: AddressesAfter): AddressSource {
 
 type AddressesAfter = (after: Address, limit: number) => Address[]
 
+/** A row of an index that is read for an ordered list. */
+export interface OrderedRow extends SortKey {
+  /** If it is set, all rows that sort before this key have been read by now. */
+  readonly reached?: SortKey
+}
+
+/** The rows that each time slice reads. */
+export type OrderedRows = Generator<readonly OrderedRow[]>
+
 /** Values of an index under a name, from one to another inclusive. */
 export interface IndexRange {
   readonly name: unknown
@@ -80,16 +89,32 @@ export class SecondaryIndex {
     return (after, length) => this.#first(ranges, after, length)
   }
 
-  /** The rows of a range in the order of their values, one time slice at a time. */
-  *byValue(range: IndexRange, isDescending: boolean): Generator<readonly SortKey[]> {
+  /**
+   * Yields the rows of a range in the order of their values. A list sorts equal values by address, and the index does
+   * not, so a page would have to read all rows of a value. Therefore, while one value fills whole time slices, its rows
+   * are also looked for in address order. That finds a page sooner, the more actors have the value.
+   */
+  *byValue(
+    range: IndexRange,
+    isDescending: boolean,
+    inAddressOrder: (value: SortKey['value']) => OrderedRows,
+  ): OrderedRows {
     const sql = isDescending ? this.#sql.descending : this.#sql.ascending
-    let cursor: Cursor | undefined = isDescending
-      ? { value: range.to, no: Number.MAX_SAFE_INTEGER }
-      : { value: range.from, no: -1 }
+    const [firstNo, lastNo] = isDescending ? [Number.MAX_SAFE_INTEGER, -1] : [-1, Number.MAX_SAFE_INTEGER]
+    let cursor: Cursor | undefined = { value: isDescending ? range.to : range.from, no: firstNo }
+    let common: { readonly value: unknown; readonly rows: OrderedRows } | undefined
     while (cursor !== undefined) {
       const rows: (Cursor & SortKey)[] = this.#db.all(sql, { ...range, ...cursor })
+      const last = rows[SORTED_ROWS - 1]
+      cursor = last
+      if (last !== undefined && last.value === rows[0]!.value) {
+        const { value } = last
+        if (common?.value !== value) common = { value, rows: inAddressOrder(value) }
+        const found = common.rows.next()
+        if (found.done === true) cursor = { value, no: lastNo }
+        else yield found.value
+      }
       yield rows
-      cursor = rows[SORTED_ROWS - 1]
     }
   }
 

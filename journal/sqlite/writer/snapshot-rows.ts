@@ -11,27 +11,31 @@ import { recordIn, type StoredRow } from '../tables/actor-table.js'
 export function writeSnapshots(db: Connection, no: number, added: readonly KeptSnapshot[]): void {
   const insert = 'INSERT OR REPLACE INTO snapshot (actor, seq, checksum, record) VALUES (?, ?, ?, ?)'
   for (const { seq, record } of added) db.run(insert, no, seq, crc32(record), record)
-  const keep = added.at(-1)?.keep
-  const all = keep?.[1] ? withTimes(db, no) : withoutTimes(db, no)
-  const kept = new Set(keptSnapshots(all, keep))
+  const seqs = db.values<number>('SELECT seq FROM snapshot WHERE actor = ? ORDER BY seq', no)
+  const all = seqs.map(seq => new SnapshotRow(db, no, seq))
+  const kept = new Set(keptSnapshots(all, added.at(-1)?.keep))
   for (const snapshot of all)
     if (!kept.has(snapshot)) db.run('DELETE FROM snapshot WHERE actor = ? AND seq = ?', no, snapshot.seq)
 }
 
-/** Only `keep.ms` needs the times of the snapshots, which must be read from their records. */
-function withTimes(db: Connection, no: number): SnapshotHead[] {
-  const rows = db.iterate<StoredRow>(
-    'SELECT seq, checksum, record FROM snapshot WHERE actor = ? ORDER BY seq',
-    no,
-  )
-  return Array.from(rows, row => {
-    const bytes = recordIn(row)
-    return { seq: row.seq, at: bytes === undefined ? 0 : recordHead(bytes).at }
-  })
-}
+/** Only `keep.ms` needs the time of a snapshot, which must be read from its record. So it is read on demand. */
+class SnapshotRow implements SnapshotHead {
+  readonly seq: number
+  readonly #db: Connection
+  readonly #no: number
+  #at: number | undefined
 
-function withoutTimes(db: Connection, no: number): SnapshotHead[] {
-  return db
-    .values<number>('SELECT seq FROM snapshot WHERE actor = ? ORDER BY seq', no)
-    .map(seq => ({ seq, at: 0 }))
+  constructor(db: Connection, no: number, seq: number) {
+    this.seq = seq
+    this.#db = db
+    this.#no = no
+  }
+
+  get at(): number {
+    if (this.#at !== undefined) return this.#at
+    const sql = 'SELECT seq, checksum, record FROM snapshot WHERE actor = ? AND seq = ?'
+    const bytes = recordIn(this.#db.get(sql, this.#no, this.seq) as StoredRow)
+    this.#at = bytes === undefined ? 0 : recordHead(bytes).at
+    return this.#at
+  }
 }

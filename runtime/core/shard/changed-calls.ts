@@ -7,16 +7,11 @@
  */
 
 import { PerdureError } from '#actors/errors/errors.js'
+import type { JournalEntry } from '#actors/model/commit.js'
 import type { Invocation } from '#actors/model/record.js'
 import { itemsOf } from '#actors/util/shared-list.js'
-import { type ActorInstance, keyHashesOf } from '../engine/index.js'
-import {
-  firstToReplay,
-  type History,
-  type ReplayedStep,
-  replacesState,
-  stepsBetween,
-} from './replayed-steps.js'
+import { type ActorInstance, effectsDiffer, keyHashesOf, type StepResult } from '../engine/index.js'
+import { type ReplayedStep, replacesState } from './replayed-steps.js'
 import { invocationOf, resultIn } from './retry/failure.js'
 
 /** A call that began in entry `seq`. Its `epoch` is its number among all the calls and children of the actor. */
@@ -47,7 +42,7 @@ export class ChangedCalls {
     this.#storeId = storeId
   }
 
-  add(step: ReplayedStep): void {
+  add(step: Pick<ReplayedStep, 'entry' | 'before' | 'after' | 'hasOtherEffects'>): void {
     const { entry, before, after, hasOtherEffects } = step
     const lastEpoch = before?.record.epoch ?? 0
     this.#renamedEpoch ??= lastEpoch
@@ -77,13 +72,10 @@ export class ChangedCalls {
 /**
  * Refuses a rebuilt state if today's code has given a finished call another input, or has added such a call.
  * @param then the earlier state, rebuilt from the history of `now`
+ * @param replayed the calls of the replay that has rebuilt `then`
  * @throws PerdureError `NotHandled`
  */
-export async function assertSameCalls(
-  then: ActorInstance,
-  now: ActorInstance,
-  history: History,
-): Promise<void> {
+export function assertSameCalls(then: ActorInstance, now: ActorInstance, replayed: ReplayedCalls): void {
   const { calls, reader } = then.binding.logic
   const isWorkflow = reader !== undefined
   // A workflow's logic has no `calls` if its definition accepts changed inputs.
@@ -100,7 +92,7 @@ export async function assertSameCalls(
       : isFinished || partlyDone.some(invocation => invocation.id === id)
   const changed = calls?.isSameRun(then.state, now.state)
     ? calls.changed(then.state, now.state, counts)
-    : await changedInHistory(then, partlyDone, history)
+    : replayed.firstChanged(then, partlyDone)
   if (changed === undefined) return
   const { address: actorId, seq } = then.record
   throw new PerdureError(
@@ -112,32 +104,44 @@ export async function assertSameCalls(
 }
 
 /**
- * Returns the id of a finished call that has changed, by replaying the history. This serves machines, and runs that a
- * workflow has left behind, as by `continueAsNew`.
+ * Follows the replay that rebuilds a state, to find a finished call that has changed. This serves machines, and runs
+ * that a workflow has left behind, as by `continueAsNew`.
  */
-async function changedInHistory(
-  { record, binding }: ActorInstance,
-  partlyDone: readonly Invocation[],
-  history: History,
-): Promise<string | undefined> {
-  const { seq, invocations, children } = record
-  const first = firstToReplay(record, seq, history)
-  if (first > seq) return undefined
-  // A call that is still running in the rebuilt state has given the actor no result, so it is allowed to differ.
-  const withoutResults = new Set([...invocations, ...children].map(({ epoch }) => epoch))
-  for (const { epoch } of partlyDone) withoutResults.delete(epoch)
-  const hasResults = ({ epoch }: { readonly epoch: number }) => !withoutResults.has(epoch)
-  const calls = new ChangedCalls(history.storeId)
-  for await (const step of stepsBetween(record, first, seq, history)) {
-    calls.add(step)
+export class ReplayedCalls {
+  readonly #storeId: string | undefined
+  #calls: ChangedCalls
+  /** The children that began in a step with other effects. */
+  #children: Pick<Begun, 'id' | 'epoch'>[] = []
+
+  constructor(storeId: string | undefined) {
+    this.#storeId = storeId
+    this.#calls = new ChangedCalls(storeId)
+  }
+
+  readonly add = (entry: JournalEntry, previous: ActorInstance | undefined, result: StepResult): void => {
+    const after = result.kind === 'applied' ? result.instance : previous
+    // The entries before an actor's first one are those of an earlier actor at its address.
+    const isFirst = entry.position === after?.record.incarnation
+    if (isFirst) [this.#calls, this.#children] = [new ChangedCalls(this.#storeId), []]
+    const before = isFirst ? undefined : previous
+    const hasOtherEffects = result.kind === 'applied' && effectsDiffer(entry, result.entry)
+    this.#calls.add({ entry, before, after, hasOtherEffects })
+    if (!hasOtherEffects) return
+    for (const child of after?.record.children ?? [])
+      if (child.epoch > (before?.record.epoch ?? 0)) this.#children.push(child)
+  }
+
+  /** Returns the id of the first changed call that has given the rebuilt actor a result. */
+  firstChanged({ record, binding }: ActorInstance, partlyDone: readonly Invocation[]): string | undefined {
+    // A call that is still running in the rebuilt state has given the actor no result, so it is allowed to differ.
+    const withoutResults = new Set([...record.invocations, ...record.children].map(({ epoch }) => epoch))
+    for (const { epoch } of partlyDone) withoutResults.delete(epoch)
     // Workflows and agents have a `reader`. Their children have no key to compare, so each finished child that began in
     // a step with other effects counts as changed.
-    if (binding.logic.reader === undefined || !step.hasOtherEffects) continue
-    const begun = itemsOf(step.after?.record.children ?? []).filter(
-      ({ epoch }) => epoch > (step.before?.record.epoch ?? 0),
+    const children = binding.logic.reader === undefined ? [] : this.#children
+    const { others, unkeyed, misdirected } = this.#calls
+    return (
+      [...children, ...others, ...unkeyed].find(({ epoch }) => !withoutResults.has(epoch))?.id ?? misdirected
     )
-    const finished = begun.find(hasResults)
-    if (finished !== undefined) return finished.id
   }
-  return [...calls.others, ...calls.unkeyed].find(hasResults)?.id ?? calls.misdirected
 }

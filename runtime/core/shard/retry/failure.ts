@@ -129,12 +129,17 @@ export function endsStoppedWork(step: ReplayedStep): boolean {
 }
 
 /** Returns the result that the step has applied, if it ends an attempt, an invocation or a child. */
-export function resultIn({ entry: { command, outcome } }: ReplayedStep): ResultCommand | undefined {
+export function resultIn({
+  entry: { command, outcome },
+}: Pick<ReplayedStep, 'entry'>): ResultCommand | undefined {
   const isApplied = outcome === 'applied' || outcome === 'unhandled'
   return isApplied && command.kind === 'result' && command.outcome.status !== 'snapshot' ? command : undefined
 }
 
-export function invocationOf({ entry: { command }, before }: ReplayedStep): Invocation | undefined {
+export function invocationOf({
+  entry: { command },
+  before,
+}: Pick<ReplayedStep, 'entry' | 'before'>): Invocation | undefined {
   if (command.kind !== 'result' || before === undefined) return undefined
   return invocationIn(before.record.invocations, command.token)
 }

@@ -3,14 +3,15 @@ import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import type { Where } from '#actors/model/attributes.js'
-import { AttributeOrder, positionOf } from '#actors/model/list.js'
-import type { ListedActor } from '#actors/ports/journal.js'
+import { AttributeOrder, orderOf, positionOf } from '#actors/model/list.js'
+import type { ListedActor, ListQuery } from '#actors/ports/journal.js'
 import { runToCompletion } from '#journal/common/query.js'
+import { Connection } from '#journal/files/database.js'
 import { orderedPage } from '#journal/sqlite/query/lists.js'
-import { CommitMaker } from '#test/support/journal-commits.js'
-import { openForTest } from '#test/support/journal-files.js'
+import { CommitMaker, T0 } from '#test/support/journal-commits.js'
+import { openForTest, temporaryDirectory } from '#test/support/journal-files.js'
 
 test('pages have each match once and in order, with ties and unmaterialized commits', async t => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-ordered-'))
@@ -88,4 +89,95 @@ function countReads(nth: number) {
 test('a page needs only the index if a third of the actors match, and little of the index if few do', () => {
   assert.equal(countReads(3).byFilter, 0)
   assert.ok(countReads(1_000).byIndex < 1_000)
+})
+
+/**
+ * Makes tickets with three priorities and scattered keys. A tenth of them end after a while, some without leaving
+ * their state. Returns what a plain sort needs.
+ */
+async function helpDesk(t: TestContext, size: number) {
+  const { path, remove } = temporaryDirectory()
+  const journal = openForTest(path)
+  t.after(() => {
+    journal.close()
+    remove()
+  })
+  const tickets = Array.from({ length: size }, (_, n) => ({
+    address: `ticket/t-${(n * 7_919) % size}`,
+    attributes: { priority: n % 3, isOpen: n % 10 !== 0, queue: n < 20 ? 'new' : 'main', stars: 4.5 },
+    startedAt: T0 + Math.floor(n / 2),
+    enteredAt: T0 + Math.floor(n / 2) + (n % 20 === 0 ? 15 + (n % 7) : 0),
+  }))
+  const maker = new CommitMaker()
+  const starts = tickets.map(({ address, attributes, startedAt }) => ({
+    address,
+    at: startedAt,
+    index: { attributes },
+  }))
+  await journal.append(maker.make(starts))
+  const ends = tickets
+    .filter(({ attributes }) => !attributes.isOpen)
+    .map(({ address, attributes, startedAt, enteredAt }) => ({
+      address,
+      index: { attributes },
+      record: { status: 'stopped' as const },
+      ...(enteredAt > startedAt ? { at: enteredAt, entry: { value: 'idle' } } : { at: startedAt + 500 }),
+    }))
+  await journal.append(maker.make(ends))
+  journal.materialize()
+  const list = (query: Partial<ListQuery>) =>
+    journal.list({ type: 'ticket', roots: true, limit: 20, ...query })
+  return { tickets, list }
+}
+
+test('pages by a common value, and of the longest with ended actors among them, are those of a plain sort', async t => {
+  const { tickets, list } = await helpDesk(t, 1_900)
+  const orderings = [
+    { order: 'longest' as const },
+    ...['priority', '-priority', '-isOpen', 'queue', 'stars'].map(orderBy => ({ orderBy })),
+  ]
+  for (const ordering of orderings)
+    for (const prefix of ['t', 't-1']) {
+      const found: string[] = []
+      const query = { ...ordering, prefix, limit: 170 }
+      for (
+        let page = list(query);
+        page.length > 0;
+        page = list({ ...query, after: positionOf(page.at(-1)!, ordering) })
+      )
+        found.push(...page.map(({ address }) => address))
+      const matching = tickets.filter(({ address }) => address.startsWith(`ticket/${prefix}`))
+      const sorted = orderOf(ordering)!.page(matching, tickets.length)
+      assert.deepEqual(
+        found,
+        sorted.map(({ address }) => address),
+        JSON.stringify(query),
+      )
+    }
+})
+
+test('such a page reads no more rows from ten times the actors', async t => {
+  const [small, large] = [await helpDesk(t, 1_000), await helpDesk(t, 10_000)]
+  const reads = [
+    t.mock.method(Connection.prototype, 'all').mock,
+    t.mock.method(Connection.prototype, 'get').mock,
+    t.mock.method(Connection.prototype, 'values').mock,
+  ]
+  function rowsRead(desk: typeof small, query: Partial<ListQuery>): number {
+    for (const read of reads) read.resetCalls()
+    assert.equal(desk.list(query).length, 20)
+    return reads.flatMap(({ calls }) => calls.flatMap(({ result }) => result)).length
+  }
+  const queries: Partial<ListQuery>[] = [
+    { order: 'longest' },
+    { order: 'longest', state: 'idle' },
+    { orderBy: '-priority' },
+    { orderBy: 'priority', after: 'ticket/t-5,1' },
+    { orderBy: 'priority', after: 'ticket/t-9999,0' },
+    { orderBy: 'queue' },
+  ]
+  for (const query of queries) {
+    const [few, many] = [rowsRead(small, query), rowsRead(large, query)]
+    assert.ok(many <= 1.5 * few, `${JSON.stringify(query)}: ${few} and ${many} rows`)
+  }
 })
