@@ -34,7 +34,8 @@ export function simulatedJournal(inner: Journal, deps: JournalDeps): Journal {
   const writes = new SimulatedWrites(inner, deps)
   return withOverrides(inner, {
     append: commit => writes.append(commit),
-    materialize: () => writes.materialize(),
+    materialize: () => writes.inPause(() => inner.materialize()),
+    useShortPause: () => writes.inPause(() => inner.useShortPause()),
     close: () => {
       if (deps.process.alive) inner.close()
     },
@@ -89,12 +90,12 @@ class SimulatedWrites {
     return new Promise(() => {})
   }
 
-  materialize(): void {
+  inPause(work: () => void): void {
     const { disk, process } = this.#deps
     if (!process.alive) return
     const fault = this.#deps.settleFault()
     if (fault === 'before') return this.#deps.die('before settling')
-    disk.unsynced(() => this.#inner.materialize())
+    disk.unsynced(work)
     if (fault === 'inside') this.#deps.die('inside settling')
     if (fault === 'after') {
       disk.synced()
