@@ -23,6 +23,7 @@ import { HEADER_RESERVE_BYTES } from '../connection/connection-settings.js'
 import { consumersOf } from '../connection/consumers.js'
 import { isRevisionConflict } from '../members/buckets.js'
 import { readObject } from '../members/member-record.js'
+import { findMessage, type MessageQuery } from '../streams/find-message.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 import { readerConfig } from '../streams/stream-session.js'
 
@@ -65,9 +66,9 @@ export class CheckpointStore {
     const checkpoints: StoredCheckpoint[] = []
     // Starts at the newest manifest, and goes back by `before`, the sequence of the previous one, which is 0 in the
     // first.
-    let query: { seq: number } | { last_by_subj: string } = { last_by_subj: subject }
+    let query: MessageQuery = { last_by_subj: subject }
     while (checkpoints.length < CHECKPOINTS_KEPT) {
-      const found = await connection.jsm.streams.getMessage(stream, query)
+      const found = await findMessage(connection.jsm.streams, stream, query)
       const checkpoint = found?.subject === subject ? readManifest(found.data, found.seq) : undefined
       if (checkpoint === undefined) break
       checkpoints.push(checkpoint)

@@ -10,6 +10,7 @@ import { LogMismatchError } from '#actors/errors/errors.js'
 import type { InboxPosition } from '#actors/model/commit.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import { messageOf } from '../connection/message-of.js'
+import { findMessage } from '../streams/find-message.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 import { HEADER, type RawHeaders } from '../wire/header.js'
 
@@ -129,7 +130,7 @@ export async function assertPosition(
   { sequence, hash: expected, index }: InboxPosition,
 ): Promise<void> {
   const where = { stream, shard }
-  const found = await jsm.streams.getMessage(stream, { seq: sequence })
+  const found = await findMessage(jsm.streams, stream, { seq: sequence })
   if (found !== null) {
     const hash = hashOf({
       subject: found.subject,

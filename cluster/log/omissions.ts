@@ -12,6 +12,7 @@ import { type Address, encodeToken, typeOf } from '#actors/model/address.js'
 import type { PublishedEvent } from '#actors/model/commit.js'
 import type { Clock } from '#actors/ports/clock.js'
 import { parseOffset, UNEXPORTED } from '#actors/ports/event-log.js'
+import { findMessage } from '../streams/find-message.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 import { HEADER, type LogMessage } from './log-message.js'
 import type { LogDeps } from './stream-reads.js'
@@ -130,7 +131,7 @@ export async function firstOmitted(
     seq: (parseOffset(after)[2] ?? 0) + 1,
     next_by_subj: names.event(noticeAddress(type), `${shard}`),
   }
-  const notice = await connection.jsm.streams.getMessage(names.eventsStream, next)
+  const notice = await findMessage(connection.jsm.streams, names.eventsStream, next)
   return notice === null ? undefined : Number(notice.header.get(HEADER.position))
 }
 

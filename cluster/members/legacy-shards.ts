@@ -3,8 +3,10 @@
  * Releases before format 5 did not store the number in their directories, and had another default for it. A cluster
  * that such a release has created must keep the former default.
  */
+
 import type { ClusterConnection } from '../connection/connection.js'
 import type { Names } from '../connection/names.js'
+import { findMessage } from '../streams/find-message.js'
 import { DEFAULT_SHARDS } from '../streams/setup.js'
 import type { ClusterMetadata } from './buckets.js'
 
@@ -19,7 +21,7 @@ export async function exceedsDefaultShards(
 ): Promise<boolean | undefined> {
   const wasOwned = async (shard: number) => {
     const last = { last_by_subj: names.commits(shard) }
-    if (hasLog && (await jsm.streams.getMessage(names.journalStream, last)) !== null) return true
+    if (hasLog && (await findMessage(jsm.streams, names.journalStream, last)) !== null) return true
     return (await metadata?.get(String(shard))) !== undefined
   }
   // Shards are numbered from 0, so the shard with the number `DEFAULT_SHARDS` exists only in a larger cluster. If shard

@@ -1,6 +1,7 @@
 /** Removes one message from the servers' files. */
 
 import type { StreamAPI } from '@nats-io/jetstream'
+import { findMessage } from './find-message.js'
 
 /** Has the servers overwrite the message. Another erasure or a sweep may have done so first, which is no error. */
 export async function eraseMessage(streams: StreamAPI, stream: string, seq: number): Promise<void> {
@@ -8,6 +9,6 @@ export async function eraseMessage(streams: StreamAPI, stream: string, seq: numb
     // With `true`, the servers overwrite the message instead of only marking it as deleted.
     await streams.deleteMessage(stream, seq, true)
   } catch (error) {
-    if ((await streams.getMessage(stream, { seq })) !== null) throw error
+    if ((await findMessage(streams, stream, { seq })) !== null) throw error
   }
 }

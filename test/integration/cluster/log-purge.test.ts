@@ -1,4 +1,5 @@
 /** A large log is purged without a filter as far as every shard allows, and with filters while one holds it back. */
+
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { type TestContext, test } from 'node:test'
@@ -13,6 +14,7 @@ import { commitsOf, connectionFor, memberFor } from '#test/support/cluster-log.j
 import { tally, tillOf } from '#test/support/faults/till.js'
 import { owningAll } from '#test/support/members.js'
 import { serverFor } from '#test/support/nats/nats-fixture.js'
+import { breakFirstFile, fillFirstFile } from '#test/support/nats/unreadable-stream.js'
 import { RepairFixture } from '#test/support/repair-fixture.js'
 import { until, untilEqual } from '#test/support/until.js'
 
@@ -22,9 +24,9 @@ const ROUNDS = 6
 
 /** A log in which two shards commit in turn. In each of `ROUNDS` rounds, the messages on `subjects` come first. */
 async function logWith(t: TestContext, ...subjects: string[]) {
-  const { url } = await serverFor(t)
+  const server = await serverFor(t)
   const limits = { largeLogBytesMin: 1, clusterLagMsMax: 1 }
-  const member = await memberFor(t, url, 'm1', { shape: { shards: SHARDS }, limits })
+  const member = await memberFor(t, server.url, 'm1', { shape: { shards: SHARDS }, limits })
   const floors = new LogFloors(member.connection, member.layout)
   const shards = [(await member.log.claim(0, 1, undefined))!, (await member.log.claim(1, 1, undefined))!]
   const makers = shards.map(() => commitsOf('order/o-1'))
@@ -38,7 +40,10 @@ async function logWith(t: TestContext, ...subjects: string[]) {
     })
   }
   return {
+    server,
     member,
+    shards,
+    makers,
     /** The sequence of the message on the first of `subjects` in a round. */
     otherIn: (round: number) => rounds[round]!.others[0]!,
     commitIn: (round: number, shard: number) => rounds[round]!.commits[shard]!,
@@ -114,6 +119,21 @@ test('events that are not copied yet stay, with the last copied one', async t =>
   assert.equal(await purge(0), 1)
   assert.equal(await purge(otherIn(2)), otherIn(2))
 })
+
+for (const [what, subject] of [
+  ['a message to a shard', names.sent(1, 0, 1)],
+  ['an event', names.published(1, 0, 'order/o-1', 'PAID')],
+] as const)
+  test(`${what} that the server cannot read prevents the purge`, async t => {
+    const { server, member, shards, makers, storeFloor, purge } = await logWith(t, subject)
+    await fillFirstFile(member.connection.nc, `${names.name}.j.padding`)
+    for (const shard of [0, 1])
+      await storeFloor(shard, 5, { log: await shards[shard]!.append(makers[shard]!()) })
+    // Its consumer would keep the file in the server's cache.
+    await member.jsm.streams.update(names.eventsStream, { sources: [] })
+    await breakFirstFile(server, member.connection.nc, names.journalStream)
+    await assert.rejects(purge(), /cannot read it/)
+  })
 
 test('a backup or a fetched journal prevents the purge', async t => {
   const { storeFloor, purge, commitIn } = await logWith(t)

@@ -90,7 +90,7 @@ export class HistoryHolders {
     const { acceptedHistories, metadata } = this.#deps
     if (from <= ((await acceptedHistories())?.[shard] ?? 1)) return undefined
     const floor = await this.#floorOf(shard)
-    const members = this.#holdersIn(await metadata.get<StoredHolders>(KEY))
+    const members = this.#holdersIn(await metadata.find<StoredHolders>(KEY))
       .filter(holder => (holder.histories[shard] ?? from) < from && !isOutdated(holder, floor))
       .map(holder => holder.member)
     const isHeld = members.length > 0 || (await this.#mayHaveUnknownHolder(shard, floor, from))
@@ -116,7 +116,7 @@ export class HistoryHolders {
     if (floor.position < from) return true
     // A checkpoint includes its latest entries. So even a journal that was made after the purge may begin before the
     // floor.
-    const start = await this.#deps.metadata.get<StoredStart>(startKey(shard))
+    const start = await this.#deps.metadata.find<StoredStart>(startKey(shard))
     return start?.floor === floor.log.sequence && start.from <= from
   }
 
