@@ -49,6 +49,7 @@ export async function serveInspector(
     sockets.handleUpgrade(request, socket, head, viewer => {
       // The socket is closed after any error.
       viewer.on('error', () => viewer.terminate())
+      viewer.on('message', data => inspector.relay(viewer, String(data)))
       const actor = new URLSearchParams(request.url?.split('?')[1]).get('actor')
       if (actor === null) inspector.join(viewer)
       else inspector.joinOne(viewer, rootOf(actor), sockets.clients.size)

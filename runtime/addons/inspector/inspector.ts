@@ -108,7 +108,6 @@ export class Inspector {
     }
     for (const text of this.#relayed) viewer.show(text)
     this.#viewers.set(socket, viewer)
-    socket.on('message', data => this.#relay(socket, String(data)))
     socket.on('close', () => {
       this.#viewers.delete(socket)
       if (this.#viewers.size === 0) this.#end()
@@ -218,8 +217,8 @@ export class Inspector {
   }
 
   /** Passes on what another program reports about its actors, as Stately's own relay does. */
-  #relay(from: WebSocket, text: string): void {
-    if (!isMessage(text)) return
+  relay(from: WebSocket, text: string): void {
+    if (!this.#viewers.has(from) || !isMessage(text)) return
     this.#relayed.push(text)
     if (this.#relayed.length > RELAYED_MESSAGES_MAX) this.#relayed.shift()
     for (const [socket, viewer] of this.#viewers) if (socket !== from) viewer.send(text)

@@ -26,8 +26,9 @@ export class Redactor {
     let why = 'cannot be encoded as JSON'
     try {
       const text = toJson(withoutUndefined(this.#redacted(message)))
-      if (text.length <= MESSAGE_BYTES_MAX) return text
-      why = `${text.length} characters`
+      const bytes = Buffer.byteLength(text)
+      if (bytes <= MESSAGE_BYTES_MAX) return text
+      why = `${bytes} bytes`
     } catch {
       // The viewer gets the reason in place of the payload.
     }
