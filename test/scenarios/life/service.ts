@@ -154,10 +154,12 @@ const usage = {
   outputTokens: { total: 1, text: 1, reasoning: 0 },
 }
 
-const model = new MockLanguageModelV4({
+const model: MockLanguageModelV4 = new MockLanguageModelV4({
   doStream: async () => ({
     stream: new ReadableStream({
       start(stream) {
+        // The mock would keep each call's whole conversation, for all lives of this process.
+        model.doStreamCalls.length = 0
         stream.enqueue({ type: 'text-start', id: '1' })
         stream.enqueue({ type: 'text-delta', id: '1', delta: 'Noted.' })
         stream.enqueue({ type: 'text-end', id: '1' })

@@ -11,7 +11,6 @@ import type { Limits } from '#actors/limits/limits.js'
 import { recordIdsMax } from '#actors/model/command-id.js'
 import type { Clock } from '#actors/ports/clock.js'
 import type { AppliedCommand, Delivery } from '#actors/ports/inbox.js'
-import { ListenerList } from '#actors/util/listeners.js'
 import { snapshotOf, withState } from '../step/actor-instance.js'
 import { matchesUntil } from '../step/until.js'
 import type { FollowedStep, Followers } from './followers.js'
@@ -24,15 +23,11 @@ interface WaitingRepliesDeps {
 
 export class WaitingReplies {
   readonly #deps: WaitingRepliesDeps
-  readonly #waits = new ListenerList<() => void>()
   #count = 0
   #bytes = 0
 
   constructor(deps: WaitingRepliesDeps) {
     this.#deps = deps
-    deps.followers.onEnd(() => {
-      for (const giveUp of this.#waits.all()) giveUp()
-    })
   }
 
   /** Replies now, or once the state matches. Call it before subscribers are notified of any later step. */
@@ -74,7 +69,7 @@ export class WaitingReplies {
     const stops = [
       followers.onStep(command.target, onStep),
       clock.after(limits.untilHeldMs, giveUp),
-      this.#waits.add(giveUp),
+      followers.onEnd(giveUp),
     ]
   }
 

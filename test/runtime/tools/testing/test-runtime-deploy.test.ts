@@ -1,7 +1,9 @@
 /** `deploy` in the test runtime. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { queryObjects } from 'node:v8'
 import { setup } from 'xstate'
+import { ShardHost } from '#runtime/core/engine/index.js'
 import { activity, defineMachine, defineStore, defineWorkflow, sleep } from '#runtime/index.js'
 import { createTestRuntime, explore } from '#runtime/tools/testing/index.js'
 
@@ -108,4 +110,14 @@ test('explore disturbs a scenario with a deploy', async () => {
       },
     }
   })
+})
+
+test('deploys and crashes leave no earlier engine in memory', async () => {
+  await using runtime = await createTestRuntime({ actors: [v1] })
+  const before = queryObjects(ShardHost)
+  for (let round = 0; round < 5; round++) {
+    await runtime.deploy({ actors: [v1] })
+    await runtime.crash()
+  }
+  assert.ok(queryObjects(ShardHost) <= before + 1)
 })
