@@ -105,6 +105,19 @@ test("in production, 'run' opens no server without tokens", async t => {
   }
 })
 
+test("'run' refuses a misspelled NODE_ENV, but not another environment", async t => {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  const refusalWith = async (NODE_ENV: string) => {
+    const running = new Running(path, ['run', 'missing.js', '--http', '0'], undefined, { NODE_ENV })
+    t.after(() => running.stop('SIGKILL'))
+    return (await running.ended()).stderr.replace(/\s+/g, ' ')
+  }
+  for (const name of ['prod', 'Production', 'porduction'])
+    assert.match(await refusalWith(name), /set NODE_ENV=production/)
+  assert.match(await refusalWith('staging'), /missing\.js/)
+})
+
 test('a server does not start beyond loopback without tokens, nor with invalid ones', () => {
   assert.throws(() => listeningOf({ host: '0.0.0.0' }), /set PERDURE_TOKENS/)
   assert.equal(listeningOf({ host: '::1' }).host, '::1')

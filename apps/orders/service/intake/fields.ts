@@ -53,7 +53,10 @@ export const signedMoney = numeric(amount.min(-1e9)).transform(roundToCents)
 /** The setting CURRENCY, which the training reads too. */
 export const currencyCodes = z
   .string()
-  .regex(/^[a-z]{3}(\s*,\s*[a-z]{3})*$/i, 'expected a code such as EUR, or a list such as EUR,USD')
+  .regex(/^[a-z]{3}(\s*,\s*[a-z]{3})*$/i, {
+    error: 'expected a code such as EUR, or a list such as EUR,USD',
+    abort: true,
+  })
   .transform(list => [...new Set(list.toUpperCase().split(/\s*,\s*/))])
 
 /** The setting AMOUNT_SCALE, which the training reads too. */
