@@ -25,24 +25,31 @@ interface Entered {
 }
 
 /**
- * Returns the delay for a timer that the machine has set with a delay of 0. It is negative if the timer is that of an
- * `after` whose date has passed, and if a stored event may still beat it. Otherwise it is 0.
+ * Returns a function that computes the delay of an `after` again. XState's interpreter does not tell how it has
+ * computed a delay, so on that interpreter only such a delay can be found, by its name.
  * @param args what the delay's function was called with
  */
-export function unclampedDelay(
-  { machine, step, next }: Entered,
+export function delayOfAfter(
+  { machine, next }: Entered,
   eventType: string,
   args: ListedAction['info'],
-): number {
-  if (!eventType.startsWith('xstate.after.')) return 0
+): (() => unknown) | undefined {
   const name = next._nodes.flatMap(node => node.after).find(after => after.eventType === eventType)?.delay
   const delay: unknown = typeof name === 'string' ? machine.implementations.delays[name] : undefined
-  if (typeof delay !== 'function') return 0
-  // If the machine takes no event here, the `after` is a pause and no deadline.
+  return typeof delay === 'function' ? () => delay(args) : undefined
+}
+
+/**
+ * Returns the delay for a timer that the machine has set with a delay of 0. It is negative if the timer's date has
+ * passed, and if a stored event may still beat it. Otherwise it is 0.
+ */
+export function unclampedDelay({ step, next }: Entered, recompute: (() => unknown) | undefined): number {
+  if (recompute === undefined) return 0
+  // If the machine takes no event here, the timer is a pause and no deadline.
   if (next._nodes.every(({ transitions }) => [...transitions.keys()].every(isReservedType))) return 0
   // `adoptsChange(OVERDUE_WAIT)` is true while the shard catches up. The entry records both answers for its replay.
   if (!step.formats?.adoptsChange(OVERDUE_WAIT) || !step.formats.mayUse(FORMAT_OF.clampedDelays)) return 0
-  const delayAt = (at: number): number => runDeterministically({ at, seed: step.seed }, () => delay(args))
+  const delayAt = (at: number): number => Number(runDeterministically({ at, seed: step.seed }, recompute))
   try {
     return (passedDate(delayAt, step.at) ?? step.at) - step.at
   } catch {

@@ -1,7 +1,7 @@
 /** The rules of catching up, in virtual time. The test plays the input; test/integration/downtime has real ones. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { setup } from 'xstate'
+import { createMachine, raise, sendTo, setup } from 'xstate'
 import type { Delivery } from '#actors/ports/inbox.js'
 import { Arrivals } from '#cluster/inbox/stream-inbox.js'
 import { MemoryInbox } from '#runtime/core/engine/index.js'
@@ -217,6 +217,72 @@ for (const { form, delayOf, executor } of DEADLINES)
     await rt.advance(0)
     assert.deepEqual(await states(), ['paid', 'expired', 'expired', 'expired'])
     assertReplays(rt)
+  })
+
+const clamped = {
+  delay: ({ context }: { context: { payBy: number } }) => Math.max(0, context.payBy - Date.now()),
+}
+const billWith = (entry: unknown) =>
+  defineMachine({
+    version: '1',
+    machine: createMachine({
+      id: 'bill',
+      context: ({ input }: { input: number }) => ({ payBy: input }),
+      initial: 'waiting',
+      states: { waiting: { entry, on: { PAID: 'paid', EXPIRE: 'expired' } }, paid: {}, expired: {} },
+    } as never),
+  })
+const OTHER_DEADLINES = {
+  'a clamped delay of raise': billWith(raise({ type: 'EXPIRE' }, clamped)),
+  'a clamped delay of sendTo': billWith(sendTo(({ self }) => self, { type: 'EXPIRE' }, clamped)),
+  'a negative timeoutMs': defineWorkflow({
+    type: 'bill',
+    types,
+    *run({ receive }, payBy: number) {
+      return (yield* receive('PAID', { timeoutMs: payBy - Date.now() })) ? 'paid' : 'expired'
+    },
+  }),
+  'a negative sleep in a race': defineWorkflow({
+    type: 'bill',
+    types,
+    *run({ receive, race, sleep }, payBy: number) {
+      return (yield* race({ paid: receive('PAID'), expired: sleep(payBy - Date.now()) })).first
+    },
+  }),
+}
+
+/** Starts three bills after their deadline, while the shard catches up. Returns how they end. */
+async function billsAfterDowntime(t: TestContext, bill: AnyDefinition, format?: () => number) {
+  const { rt, stored, report } = await fixture(t, [bill], {}, format)
+  const payBy = rt.clock.now() + HOUR_MS
+  const keys = ['in-time', 'late', 'unpaid']
+  await crashFor(rt, 2 * HOUR_MS)
+  for (const key of keys) {
+    const command = { kind: 'start', commandId: key, target: `bill/${key}`, input: payBy } as const
+    await new Promise(respond =>
+      rt.engine.shard.host.feed({
+        command,
+        bytes: 1,
+        storedAt: payBy - HOUR_MS,
+        wantsNoReply: true,
+        respond,
+      }),
+    )
+  }
+  await rt.advance('1s')
+  await rt.crash()
+  await stored('bill/in-time', HOUR_MS - 1)
+  await stored('bill/late', HOUR_MS)
+  await report('read')
+  assertReplays(rt)
+  const snapshots = await Promise.all(keys.map(key => rt.actor(bill, key).getSnapshot()))
+  return snapshots.map(snapshot => Object(snapshot).output ?? Object(snapshot).value)
+}
+
+for (const [form, bill] of Object.entries(OTHER_DEADLINES))
+  test(`${form} waits for the events that were in time, except under a hold`, async t => {
+    assert.deepEqual(await billsAfterDowntime(t, bill), ['paid', 'expired', 'expired'])
+    assert.deepEqual(await billsAfterDowntime(t, bill, () => 12), ['expired', 'expired', 'expired'])
   })
 
 test('a delay of 0 does not wait if it has no date, or if its state takes no event', async t => {
