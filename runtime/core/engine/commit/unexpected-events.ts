@@ -169,7 +169,10 @@ function reportDeferred(
   const message = `${actorId} had deferred '${event}', and then did not take it in state ${JSON.stringify(value)}`
   const error = new PerdureError('NotHandled', message, { actorId, details: { event, value } })
   if (command.redriven !== undefined) return { kind: 'refused', error }
-  addDeadLetter(open, command, toErrorValue(error))
+  // A machine may defer heartbeats in vain at each of its retries, so only the letters of `sends` have no limit.
+  if (command.kind === 'message' && command.mustArrive === true)
+    addDeadLetter(open, command, toErrorValue(error))
+  else addUnexpectedLetter(open, command, error)
   return step
 }
 

@@ -1,7 +1,7 @@
 /**
- * Makes the dead letters of events that a machine takes only in another state (commit/unexpected-events.ts), and of a
- * `sendTo` whose receiver has ended or has no code for it, and of the mailbox that a workflow leaves at its end
- * (commit/lost-messages.ts).
+ * Makes the dead letters of events that a machine takes only in another state, or has deferred in vain
+ * (commit/unexpected-events.ts). Also makes those of a `sendTo` whose receiver has ended or has no code for it, and of
+ * the mailbox that a workflow leaves at its end (commit/lost-messages.ts).
  *
  * A fleet's heartbeats could make such letters without end, so each actor type has at most `unexpectedLettersMax` in a
  * shard. Further events are only counted. The count is stored in one more dead letter, which is replaced as the count

@@ -152,7 +152,7 @@ test('a deferred event without an effect becomes a dead letter, unless an empty 
   await handle.send({ type: 'CANCEL' })
   await handle.cancel('too late')
   assert.equal((await recover()).value, 'frozen')
-  assert.deepEqual(letters(), ['NOTE PerdureError', 'CANCEL PerdureError', 'undefined PerdureError'])
+  assert.deepEqual(letters(), ['NOTE UnexpectedEvent', 'CANCEL UnexpectedEvent', 'undefined UnexpectedEvent'])
   await assert.rejects(rt.deadLetters.retry(deadLetters(rt)[1]!.id), /had deferred 'CANCEL'/)
 })
 
@@ -213,6 +213,22 @@ test('heartbeats get only their share of the letters, and the rest is counted in
   for (const { id } of deadLetters(rt)) await rt.deadLetters.drop(id)
   await beat(4)
   assert.deepEqual(letters(), notes(4))
+})
+
+test('heartbeats that were deferred in vain share that limit, but a message of sends keeps its letter', async t => {
+  const { rt, publish, recover, letters } = await charging(t, { limits: { unexpectedLettersMax: 4 } })
+  await publish('FREEZE')
+  for (let n = 0; n < 10; n++) await publish('NOTE', n)
+  const sent = { kind: 'message', commandId: 'sent', sender: 'other/o', target: 'booking/b' } as const
+  rt.engine.shard.host.submit({ ...sent, mustArrive: true, event: { type: 'NOTE', n: 10 } })
+  await rt.advance(0)
+  await recover()
+  assert.deepEqual(letters().toSorted(), [
+    'NOTE PerdureError',
+    'NOTE TooManyUnexpectedEvents',
+    'NOTE UnexpectedEvent',
+    'NOTE UnexpectedEvent',
+  ])
 })
 
 test('a runtime that stops stores the count at once', async t => {
