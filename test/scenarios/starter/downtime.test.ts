@@ -46,7 +46,7 @@ async function shopFor(t: TestContext) {
       GATEWAY_URL,
     })
     const [, api] = await service.shows(/API +(\S+)\n/)
-    const stateOf = async (id: string) => (await (await fetch(`${api}/orders/${id}`)).json()).state
+    const stateOf = async (id: string) => Object(await (await fetch(`${api}/orders/${id}`)).json()).state
     return {
       ...service,
       path,
@@ -88,7 +88,7 @@ test('SIGTERM and three days of downtime lose nothing and double nothing', async
   await untilEqual(() => later.statesOf('waiting', 'running'), ['canceled', 'paid'])
   // The failed charge may have taken effect, and its key may be forgotten by now, so it waits for an operator.
   const problems = async () => (await perdure(undefined, 'problems', 'list', '--path', later.path)).stdout
-  await untilMatches(problems, listed => /paused.*order\/failing/s.test(listed))
+  await untilMatches(problems, listed => /^paused-\S+ +1 +order +charge /m.test(listed))
   assert.deepEqual(gateway.charged, [300])
   await report('settle', 'order/failing', '0.order.charging', 'sameKey', 'not charged', '--path', later.path)
   await untilEqual(() => later.statesOf('failing'), ['paid'])

@@ -114,10 +114,10 @@ test('explore disturbs a scenario with a deploy', async () => {
 
 test('deploys and crashes leave no earlier engine in memory', async () => {
   await using runtime = await createTestRuntime({ actors: [v1] })
-  const before = queryObjects(ShardHost)
+  const before = queryObjects(ShardHost, { format: 'count' })
   for (let round = 0; round < 5; round++) {
     await runtime.deploy({ actors: [v1] })
     await runtime.crash()
   }
-  assert.ok(queryObjects(ShardHost) <= before + 1)
+  assert.ok(queryObjects(ShardHost, { format: 'count' }) <= before + 1)
 })
