@@ -23,10 +23,15 @@ export async function idsAtReset(
   toSeq: number,
   history: History,
 ): Promise<RestorePoint['ids']> {
-  let rows = await rowsAfter(address, toSeq, history)
+  let rows: Row[] = []
   // A reset after `toSeq` may have returned to an entry before `toSeq`. The events between those two entries now count
-  // again, so the whole history is read.
-  if (rows.some(row => 'toSeq' in row && row.toSeq < toSeq)) rows = await rowsAfter(address, 0, history)
+  // again, so they are read too, and so on for the resets among them.
+  for (let [after, upTo] = [toSeq, Number.POSITIVE_INFINITY]; after < upTo;) {
+    const earlier = await rowsBetween(address, after, upTo, history)
+    rows = [...earlier, ...rows]
+    upTo = after
+    for (const row of earlier) if ('toSeq' in row) after = Math.min(after, row.toSeq)
+  }
   const then = eventsInEffect(rows, toSeq)
   const now = eventsInEffect(rows, Number.POSITIVE_INFINITY)
   const freed = [...now.keys()].filter(id => !then.has(id)).slice(0, IDS_MAX)
@@ -34,9 +39,15 @@ export async function idsAtReset(
   return freed.length + restored.length === 0 ? undefined : { freed, restored: restored.reverse() }
 }
 
-async function rowsAfter(address: Address, afterSeq: number, history: History): Promise<Row[]> {
+async function rowsBetween(
+  address: Address,
+  afterSeq: number,
+  upTo: number,
+  history: History,
+): Promise<Row[]> {
   const rows: Row[] = []
   for await (const { command, outcome, seq, position, at } of history.entries(address, afterSeq)) {
+    if (seq > upTo) break
     if (outcome !== 'applied' && outcome !== 'unhandled') continue
     const { commandId } = command
     // A reset with `end` is a retry, which keeps all events.

@@ -60,6 +60,15 @@ test('a past state, a page of the timeline, a fork and a reset each replay at mo
   assert.equal((await actor.getSnapshot())?.context.cents, WORST_SEQ - 1)
 })
 
+test('a reset that undoes another reset reads the history only back to the entry that the other returned to', async t => {
+  const { journal, actor } = await withLongHistory(t)
+  await actor.reset({ toSeq: ENTRIES - 20, reason: 'too far back' })
+  const { mock } = t.mock.method(journal, 'entries')
+  await actor.reset({ toSeq: ENTRIES - 10, reason: 'a test' })
+  const read = mock.calls.flatMap(({ result }) => result).length
+  assert.ok(read < 1_000, `${read} entries`)
+})
+
 test('under `keep.ms`, a new snapshot does not read the snapshots of all earlier blocks', async t => {
   const { journal, send } = await withLongHistory(t, { keep: { ms: '30d' } })
   const { mock } = t.mock.method(Connection.prototype, 'get')
