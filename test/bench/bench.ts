@@ -22,9 +22,11 @@ export interface BenchOptions {
   readonly cases?: readonly string[]
   /** The setups of the service bench; all if absent. */
   readonly setups?: readonly string[]
+  /** The groups of the wide bench; all if absent. */
+  readonly groups?: readonly string[]
   /** How often the loads bench measures each case. */
   readonly rounds?: number
-  /** Multiplies the amount of work in the benches loads, peers, members and busy. */
+  /** Multiplies the amount of work in the benches loads, peers, members, busy and wide. */
   readonly scale?: number
   /** For the benches members and deploy: the sizes of the cluster, another built checkout, and whether V8 optimizes. */
   readonly members?: readonly number[]

@@ -44,6 +44,8 @@ import { searchBench } from './search.js'
 import { SETUPS, serviceBench, signalsBench } from './service.js'
 import { shopAgeBench } from './shop-age.js'
 import { sourceBench } from './source.js'
+import { GROUPS } from './wide/groups.js'
+import { wideBench } from './wide/wide.js'
 import { workflowBench } from './workflow.js'
 
 const benches: readonly Bench[] = [
@@ -68,6 +70,7 @@ const benches: readonly Bench[] = [
   searchBench,
   mentionsBench,
   commandsBench,
+  wideBench,
   migrateBench,
   queuesBench,
   workersBench,
@@ -124,8 +127,15 @@ const program = new Command('bench')
     ]),
   )
   .addOption(new Option('--setups <name...>', 'what to measure (service)').choices(Object.keys(SETUPS)))
+  .addOption(
+    new Option('--groups <name...>', 'what to measure (wide)').choices(GROUPS.map(({ name }) => name)),
+  )
   .option('--rounds <n>', 'measurements of each case (loads: 3)', positive)
-  .option('--scale <n>', 'multiplies the amount of work (loads, against, peers, members, busy)', positive)
+  .option(
+    '--scale <n>',
+    'multiplies the amount of work (loads, against, peers, members, busy, wide)',
+    positive,
+  )
   .option('--members <n...>', 'the sizes of the cluster (members: 1 2 4 8, deploy: 2 3 4)', addPositive)
   .option('--checkout <directory>', 'measure this built checkout instead (members, deploy)', builtCheckout)
   .option('--no-optimizers', "turn V8's optimizers off, so that the warm-up matters less (members)")
