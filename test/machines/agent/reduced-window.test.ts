@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { says, status } from '#examples/agents/model-server.js'
+import { reducedWindow } from '#machines/agent/reduced-window.js'
 import { refund, refusingChat } from '#test/support/refusing-chat.js'
 
 type Chat = Awaited<ReturnType<typeof refusingChat>>
@@ -82,6 +83,16 @@ test('a window that was too long comes back, and what a filter has masked meanwh
   const requests = await chat.say('Which cake?')
   assert.equal(requests.length, 1)
   assert.match(requests[0]!, FULL)
+})
+
+test('a stored form that only lacks the files of a message does not unmask what a filter has refused', async () => {
+  await using chat = await refusingChat('azure')
+  await show(chat, 'Bad', 'image/heic')
+  await chat.say('Well?')
+  const { reduced, ...full } = await chat.window()
+  assert.deepEqual(reduced?.window.exceptions, { 0: 'without-files' })
+  const masked = { ...full, exceptions: { 0: 'refused' } } as const
+  assert.deepEqual(reducedWindow(masked, reduced, 3).exceptions, { 0: 'refused' })
 })
 
 test('a refused message that a passing error has left behind does not keep the history out', async () => {

@@ -111,6 +111,22 @@ for (const [name, charge, isRefused] of [
     assert.equal(await charges(), isRefused ? 1 : 2)
   })
 
+test('a reset to before a call that has timed out needs rerun, since it may have charged', async t => {
+  const order = defineWorkflow({
+    type: 'order',
+    version: '1',
+    actors: { charge: activity(() => new Promise<void>(() => {}), { attemptMs: '1m', once: true }) },
+    *run({ charge }) {
+      yield* sleep('1m')
+      yield* charge(undefined)
+    },
+  })
+  const { actor, charges } = await after1h(t, order)
+  assert.equal(Object(await actor.getSnapshot()).error.code, 'Timeout')
+  await assert.rejects(actor.reset({ toSeq: 1, reason: 'once more' }), /'charge'.*rerun/)
+  assert.equal(await charges(), 1)
+})
+
 test('a reset that would only drop a compensation is refused, and a fork is not', async t => {
   const order = defineWorkflow({
     type: 'order',

@@ -5,9 +5,12 @@ import { tool } from 'ai'
 import { pino } from 'pino'
 import { z } from 'zod'
 import { type VerbName, verbOf } from '#actors/contract/contract.js'
+import { PerdureError } from '#actors/errors/errors.js'
 import { callsTools, modelAt, startModelServer } from '#examples/agents/model-server.js'
 import { defineAgent } from '#machines/agent/index.js'
 import { inStack, inText } from '#runtime/core/util/redacted-value.js'
+import { forwardingApi } from '#runtime/core/views/forwarding-api.js'
+import { redactingApi } from '#runtime/core/views/redaction.js'
 import { activity, defineWorkflow } from '#runtime/index.js'
 import { perdure } from '#test/scenarios/cli/terminal.js'
 import {
@@ -211,6 +214,20 @@ test('a failed workflow shows a redacted field by no route, in no export, and in
     Object.entries(shown).filter(([, text]) => text.includes(SECRET)),
     [],
   )
+})
+
+test('the error that ends a stream shows no redacted field', async () => {
+  const { message, details } = declined()
+  const failing = forwardingApi(async function* () {
+    yield { type: 'NOTED' }
+    throw new PerdureError('StepFailed', message, { details })
+  })
+  const events = redactingApi(failing, new Set(['card'])).events({ address: 'payment/p' })
+  await assert.rejects(Array.fromAsync(events), (error: PerdureError) => {
+    assert.match(error.message, /^declined: .*\[redacted\]/)
+    assert.doesNotMatch(JSON.stringify([error.message, error.details]), new RegExp(SECRET))
+    return true
+  })
 })
 
 test('a text loses the value of a field, and its rest only where that value has no certain end', () => {

@@ -51,6 +51,23 @@ test('an erasure keeps all ids of a busy actor, as hashes', async () => {
   assert.deepEqual(deadLetters(runtime), [])
 })
 
+test('the ids of an erased actor outlast those of a later actor with a shorter rememberIdsMs', async () => {
+  const remembering = (rememberIdsMs: '7d' | '1h') =>
+    defineWorkflow({ type: 'order', version: '1', rememberIdsMs, *run() {} })
+  const [before, after] = [remembering('7d'), remembering('1h')]
+  await using runtime = await createTestRuntime({ actors: [before] })
+  await runtime.actor(before, 'o').start(undefined, { id: 'first' })
+  await runtime.actor(before, 'o').erase()
+  await runtime.deploy({ actors: [after] })
+  const handle = runtime.actor(after, 'o')
+  await handle.start(undefined, { id: 'second' })
+  await handle.erase()
+
+  await runtime.advance('1d')
+  await assert.rejects(handle.start(undefined, { id: 'first' }), REPEAT)
+  assert.equal((await handle.start(undefined, { id: 'second' })).created, true)
+})
+
 test('a repeat that nobody waits for leaves a dead letter only if a new actor has the key', async () => {
   await using runtime = await engineFixture([wallet])
   const handle = runtime.actor(wallet, 'ann')

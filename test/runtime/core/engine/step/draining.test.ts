@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { type AnyActorLogic, fromPromise, setup } from 'xstate'
+import { CURRENT_FORMAT } from '#actors/model/formats.js'
 import {
   type AnyDefinition,
   activity,
@@ -34,7 +35,7 @@ const cancelable = (id: string, charge: () => Promise<void>, type: string) =>
 /** The first definition is the one that the order starts. */
 type Payment = (charge: () => Promise<void>) => readonly AnyDefinition[]
 
-async function cancelDuringCharge(t: TestContext, payment: Payment) {
+async function cancelDuringCharge(t: TestContext, payment: Payment, format = CURRENT_FORMAT) {
   const done: string[] = []
   const [began, answered] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
   const definitions = payment(async () => {
@@ -54,6 +55,7 @@ async function cancelDuringCharge(t: TestContext, payment: Payment) {
   const runtime = new VirtualTimeRuntime({
     actors: [order, ...definitions],
     logger: { warn() {}, error() {} },
+    format: () => format,
   })
   t.after(() => runtime.stop())
   await runtime.actor(order, 'o').start()
@@ -111,6 +113,25 @@ for (const [name, payment] of Object.entries(CANCELABLE))
     const status = name === 'a started machine' ? 'done' : 'stopped'
     assert.deepEqual([done, (await started.getSnapshot())?.status], [['charge', 'refund'], status])
   })
+
+test('a refund waits for the charge of a child whose parent its cancelEvent ends at once', async t => {
+  const { runtime, started, done, answer } = await cancelDuringCharge(t, charge => [
+    defineMachine({
+      version: '1',
+      machine: invoking('payment', invoking('card', activity(charge))),
+      cancelEvent: { type: 'SKIP' },
+    }),
+  ])
+  assert.deepEqual(done, [])
+  answer()
+  await runtime.advance(0)
+  assert.deepEqual([done, (await started.getSnapshot())?.status], [['charge', 'refund'], 'done'])
+})
+
+test('under a hold at format 12, a machine gets its cancelEvent at once, and is not terminated', async t => {
+  const { started, done } = await cancelDuringCharge(t, CANCELABLE['a started machine']!, 12)
+  assert.deepEqual([done, (await started.getSnapshot())?.status], [['refund'], 'done'])
+})
 
 test('a machine that cleans up in a state of its own gets its cancelEvent at once', async t => {
   const { started } = await cancelDuringCharge(t, charge => [cancelable('payment', charge, 'VOID')])
