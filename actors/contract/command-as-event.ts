@@ -14,8 +14,13 @@ export function commandAsEvent(command: Command): ActorEvent {
       return { type: '$result', id: command.token.id, attempt: command.token.attempt, ...command.outcome }
     case 'timer':
       return { type: '$timer', timer: command.timer }
-    case 'operator':
-      // `order` is the operation. `requestOf` leaves out the state that a reset, a fork or an upgrade carries.
-      return { ...requestOf(command.order), type: `$${command.order.type}` }
+    case 'operator': {
+      const { order: operation } = command
+      // The retry of a failed actor is stored as a reset with `end`.
+      if (operation.type === 'reset' && operation.end !== undefined)
+        return { type: '$retry', toSeq: operation.toSeq, reason: operation.reason }
+      // `requestOf` leaves out the state that a reset, a fork or an upgrade carries.
+      return { ...requestOf(operation), type: `$${operation.type}` }
+    }
   }
 }

@@ -66,6 +66,8 @@ export const ProblemMember = object(
     dueAt: number,
     /** With `withCalls`: the actor's calls that have the problem. */
     calls: array(CallView),
+    /** With `withCalls`: names the member's present state, for `retry` or a batch. */
+    seen: string,
   },
 )
 export type ProblemMember = Described<typeof ProblemMember>

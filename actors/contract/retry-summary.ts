@@ -20,59 +20,41 @@ export interface RetrySummary {
   readonly published: readonly (readonly [type: string, count: number])[]
   /** The steps that keep actors from being resumed, unless the retry names them as harmless. */
   readonly steps: readonly string[]
-  /** Whether there are more actors than were looked at. */
-  readonly isPartial: boolean
 }
 
-const PAGE_ACTORS = 100
 const REQUESTS_AT_ONCE = 4
 
-/**
- * Previews the retry of each actor that `pageOf` lists, and adds up the results. It reads no further page once it has
- * looked at `actorsMax` actors.
- */
+/** Previews the retry of each actor, and adds up the results. */
 export async function retrySummary(
-  pageOf: (page: { after?: Address; limit: number }) => Promise<readonly { readonly address: Address }[]>,
+  actors: readonly { readonly address: Address }[],
   preview: (address: Address) => Promise<RetryPreview>,
-  actorsMax = Number.POSITIVE_INFINITY,
 ): Promise<RetrySummary> {
   const reasons = new Map<string, LeftActors>()
   // `counts` has the number of resumed actors for each published event type, and `names` the steps that block a retry.
   const counts = new Map<string, number>()
   const names = new Set<string>()
   let [resumed, left] = [0, 0]
-  let page = await pageOf({ limit: PAGE_ACTORS })
-  while (page.length > 0 && resumed + left < actorsMax) {
-    for (let from = 0; from < page.length; from += REQUESTS_AT_ONCE) {
-      const members = page.slice(from, from + REQUESTS_AT_ONCE)
-      const previews = await Promise.all(members.map(({ address }) => preview(address).catch(unlessDeleted)))
-      for (const [index, { reason, published = [], steps = [] }] of previews.entries()) {
-        // A preview has a `reason` only if the retry would not resume the actor.
-        if (reason === undefined) {
-          resumed++
-          for (const type of published) counts.set(type, (counts.get(type) ?? 0) + 1)
-          continue
-        }
-        left++
-        for (const name of steps) names.add(name)
-        // Reasons that differ only in addresses, such as `order/o-1`, or in numbers count as one.
-        const pattern = reason.replace(/\S+\/\S+|\d+/g, '')
-        const same = reasons.get(pattern) ?? { reason, example: members[index]!.address, count: 0 }
-        same.count++
-        reasons.set(pattern, same)
+  for (let from = 0; from < actors.length; from += REQUESTS_AT_ONCE) {
+    const members = actors.slice(from, from + REQUESTS_AT_ONCE)
+    const previews = await Promise.all(members.map(({ address }) => preview(address).catch(unlessDeleted)))
+    for (const [index, { reason, published = [], steps = [] }] of previews.entries()) {
+      // A preview has a `reason` only if the retry would not resume the actor.
+      if (reason === undefined) {
+        resumed++
+        for (const type of published) counts.set(type, (counts.get(type) ?? 0) + 1)
+        continue
       }
+      left++
+      for (const name of steps) names.add(name)
+      // Reasons that differ only in addresses, such as `order/o-1`, or in numbers count as one.
+      const pattern = reason.replace(/\S+\/\S+|\d+/g, '')
+      const same = reasons.get(pattern) ?? { reason, example: members[index]!.address, count: 0 }
+      same.count++
+      reasons.set(pattern, same)
     }
-    page = await pageOf({ after: page.at(-1)!.address, limit: PAGE_ACTORS })
   }
   const sorted = [...reasons.values()].sort((a, b) => b.count - a.count)
-  return {
-    resumed,
-    left,
-    reasons: sorted,
-    published: [...counts],
-    steps: [...names],
-    isPartial: page.length > 0,
-  }
+  return { resumed, left, reasons: sorted, published: [...counts], steps: [...names] }
 }
 
 function unlessDeleted(error: unknown): RetryPreview {

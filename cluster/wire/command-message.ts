@@ -62,6 +62,7 @@ export function encodeCommand(
   if (command.callerVersion !== undefined) headers.push([HEADER.version, headerText(command.callerVersion)])
   if (command.caller !== undefined) headers.push([HEADER.caller, callerHeader(command.caller)])
   if (isIfActive(command)) headers.push([HEADER.ifActive, '1'])
+  if (command.seen !== undefined) headers.push([HEADER.seen, headerText(command.seen.toWellFormed())])
   if (isCompact === true) headers.push([HEADER.bare, '1'])
   if (holdIfFailed === true && command.kind === 'message') headers.push([HEADER.hold, '1'])
   if (command.kind === 'message' && command.delayMs !== undefined)

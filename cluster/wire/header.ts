@@ -31,6 +31,8 @@ export const HEADER = {
   hold: 'Perdure-Hold',
   /** An event is refused unless its actor is running. */
   ifActive: 'Perdure-If-Active',
+  /** The command is refused if its actor has changed since this state (actors/model/seen.ts). */
+  seen: 'Perdure-Seen',
   /** Milliseconds. */
   delay: 'Perdure-Delay',
   /** Input to create the actor with, if it does not exist: JSON text, or MessagePack as base64url. */

@@ -93,6 +93,7 @@ export function readCommand(message: StoredMessage, deps: ReadDeps): ReadCommand
   if (!isRefusal(outcome)) {
     let command = fields.storedAt === undefined ? outcome : withStoredTime(outcome, fields.storedAt)
     command = withIfActive(command, fields)
+    if (fields.seen !== undefined) command = { seen: fields.seen, ...command }
     command = withCaller(command, fields)
     command = withCallerVersion(command, fields)
     command = withTrace(command, fields)

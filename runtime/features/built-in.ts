@@ -9,7 +9,7 @@ import { lazyBehavior, noRuntime } from '#runtime/core/handle/lazy-behavior.js'
 import type { ActorService } from '#runtime/core/handle/service.js'
 import type { OfflineFeatures } from '#runtime/core/shard/offline-operations.js'
 import { BATCH_TYPE, batchActor } from './batches/batch-workflow.js'
-import { admitBatch, batchAccess, batchBehavior, type OwnClient } from './batches/client.js'
+import { admitBatch, batchAccess, batchBehavior, formatRules, type OwnClient } from './batches/client.js'
 import { childEventWarning } from './consumer-groups/child-events.js'
 import { eraseEvents } from './consumer-groups/erased-events.js'
 import { GROUP_TYPE, groupActor } from './consumer-groups/group-actor.js'
@@ -24,6 +24,7 @@ export const shardFeatures: ShardFeatures = {
   createQueues: (options, host) => new ShardQueues(options, host),
   inPause: pauseRules,
   childEventWarning,
+  formatRules,
   firstUnread,
   eraseEvents,
 }

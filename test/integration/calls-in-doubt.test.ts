@@ -82,7 +82,9 @@ for (const isCluster of [false, true])
     const close = (...flags: string[]) => perdure(path, 'problems', 'close', id, 'refunded', ...flags)
     assert.match((await close('--actor', 'order/b', '--call', '0-0-0')).stderr, /no such call of order\/b/)
     assert.equal((await close('--actor', 'order/b', '--call', call)).stdout, '1 closed\n')
-    assert.equal((await close()).stdout, '2 closed\n')
+    assert.match((await close('--seen', /--seen (\S+)/.exec(stdout)![1]!)).stderr, /has changed since/)
+    const [, token] = /has 2 calls now.*--seen ([\w-]+)/.exec((await close()).stderr)!
+    assert.equal((await close('--seen', token!)).stdout, '2 closed\n')
     assert.deepEqual(await runtime.problems(), [])
   })
 
@@ -147,5 +149,5 @@ for (const isCluster of [false, true])
     await using copy = await startRuntime({ ...options, path: restored })
     assert.deepEqual(await listed(copy), before)
     const { id } = (await copy.problems())[0]!
-    assert.equal((await perdure(restored, 'problems', 'close', id, 'refunded')).stdout, '2 closed\n')
+    assert.equal((await perdure(restored, 'problems', 'close', id, 'refunded', '--all')).stdout, '2 closed\n')
   })

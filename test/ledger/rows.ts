@@ -45,6 +45,7 @@ import { type Actor, idOf, type Request, type Scene } from './scene.js'
 import { eraseBySearch } from './searched-erasure.js'
 import { playPayroll } from './settlements.js'
 import { staffedChatRow } from './staffed-chats.js'
+import { staleDecisionRow } from './stale-decisions.js'
 import { stoppedTripRow } from './stopped-trips.js'
 import { beginWork, gainTimer } from './unbegun-work.js'
 import { upload } from './uploads.js'
@@ -733,6 +734,7 @@ const table = {
   payroll,
   debts,
   callsInDoubt: callsInDoubtRow(machine.crash.run),
+  staleDecision: staleDecisionRow(machine.crash.run),
   stoppedTrip: stoppedTripRow,
   pause,
   uploads,

@@ -14,8 +14,8 @@ import {
   readMemberPosition,
   UNBEGUN_WORK,
 } from '#actors/model/problem.js'
-import { type ActorRecord, callNameOf } from '#actors/model/record.js'
-import type { CallName } from '#actors/model/settlement.js'
+import { type ActorRecord, seenCallOf } from '#actors/model/record.js'
+import { seenOf } from '#actors/model/seen.js'
 import { SUGGESTIONS_DEFAULT } from '#actors/model/summaries.js'
 import { unbegunWorkError } from '#actors/model/work-mark.js'
 import type { Journal, TimeSliced } from '#actors/ports/journal.js'
@@ -59,18 +59,26 @@ export async function problemMembersOf(
   return scan(
     mapped(wanted, member => ({
       ...memberView(id, member, journal, false),
-      ...(withCalls && { calls: callsOf(id, member, journal) }),
+      ...(withCalls && seenIn(id, member, journal)),
     })),
   )
 }
 
-function callsOf(id: string, { address, letter }: Occurrence, journal: Journal): CallName[] {
-  const stopped = letter === '' ? undefined : journal.callInDoubt(letter)
-  if (stopped !== undefined) return [{ call: stopped.call.id }]
+/** Returns what a decision on the member needs: its present state, and its calls that have the problem. */
+function seenIn(
+  id: string,
+  { address, letter }: Occurrence,
+  journal: Journal,
+): Pick<ProblemMember, 'calls' | 'seen'> {
+  if (letter !== '') {
+    const stopped = journal.callInDoubt(letter)
+    const calls = stopped ? [{ call: stopped.call.id, seen: stopped.command.outcome.status }] : []
+    return { calls, seen: letter }
+  }
   const record = journal.read(address)?.record
-  return (record === undefined ? [] : retriedTasks(record))
-    .filter(({ cause }) => isInProblem(cause, id))
-    .map(({ invocation, index }) => callNameOf(invocation, index))
+  if (record === undefined) return { calls: [] }
+  const tasks = retriedTasks(record).filter(({ cause }) => isInProblem(cause, id))
+  return { calls: tasks.map(({ invocation, index }) => seenCallOf(invocation, index)), seen: seenOf(record) }
 }
 
 /** @throws as `listed` */

@@ -25,6 +25,7 @@ interface Retry {
   readonly address: Address
   readonly caller?: Caller | undefined
   readonly harmless: readonly string[] | undefined
+  readonly seen?: string | undefined
 }
 
 /**
@@ -37,7 +38,7 @@ export async function retriedMember(
   retries: Retries,
   recipient: () => Recipient,
 ): Promise<BatchOutcome> {
-  const { problem, id, address, caller } = retry
+  const { problem, id, address, caller, seen } = retry
   const kind = kindOfProblem(problem)
   const members = await membersAt(retry, service)
   if (kind === 'failed') return resumed(retry, members.length > 0, service, retries, recipient)
@@ -50,8 +51,14 @@ export async function retriedMember(
     throw new PerdureError('NotHandled', `${address}: only 'settle' continues a paused call`, {
       actorId: address,
     })
-  if (kind === 'deadLetter') await redrive(members, service, caller)
-  else await service.submit(retryCommand(address, id, caller))
+  if (kind !== 'deadLetter') {
+    await service.submit({ ...retryCommand(address, id, caller), seen })
+    return 'applied'
+  }
+  // The ids of letters grow, and a letter that fails again gets a new one.
+  const letters = members.filter(({ letter }) => seen === undefined || letter <= seen)
+  if (letters.length === 0) return 'skipped'
+  await redrive(letters, service, caller)
   return 'applied'
 }
 
@@ -108,7 +115,7 @@ async function redrive(
  * the second half of an older release's retry is left to do.
  */
 async function resumed(
-  { id, address, caller, harmless }: Retry,
+  { id, address, caller, harmless, seen }: Retry,
   isMember: boolean,
   service: ShardService,
   retries: Retries,
@@ -116,7 +123,7 @@ async function resumed(
 ): Promise<BatchOutcome> {
   const done = rememberedCommand(service, address, id)
   if (done !== undefined) await completeReleasedRetry({ id, caller }, done.seq, service, recipient())
-  else if (isMember) await retries.resume({ address, id, caller, harmless })
+  else if (isMember) await retries.resume({ address, id, caller, harmless, seen })
   else return 'missing'
   return 'applied'
 }

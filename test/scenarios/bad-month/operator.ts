@@ -75,7 +75,7 @@ export class Operator {
     flags: string[] = [],
   ): Promise<boolean> {
     const { stdout } = await this.#perdure(...question)
-    const printed = /perdure (.*settle .* OUTCOME REASON(?: --\w+ \d+)*)/.exec(stdout)?.[1]
+    const printed = /perdure (.*settle .* OUTCOME REASON(?: --\w+ [\w.-]+)*)/.exec(stdout)?.[1]
     if (printed === undefined) return false
     const filled: Record<string, string> = { OUTCOME: outcome, REASON: 'checked in the dashboard' }
     const words = printed.split(' ').map(word => filled[word] ?? word.replaceAll("'", ''))

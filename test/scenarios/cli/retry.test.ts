@@ -51,9 +51,9 @@ test('a preview says how many actors resume and why the others are left, and the
 
   const printed = async (...words: string[]) => (await perdure(path, ...words)).stdout
   const failed = ['--status', 'error', '--preview']
-  assert.equal(
+  assert.match(
     await printed('batch', 'terminate', 'order', 'why not', ...failed),
-    '2 would be matched\norder/b\norder/c\n',
+    /^2 would be matched\norder\/b\norder\/c\nto act on these and no others, add --seen \S+\n$/,
   )
   assert.equal(
     await printed('batch', 'retry', 'order', ...failed, '--harmless', 'act.2').then(

@@ -8,6 +8,7 @@ import { startRuntime } from '#test/support/members.js'
 import { serverFor } from '#test/support/nats/nats-fixture.js'
 import { pausedPayout, payout } from '#test/support/paused-payouts.js'
 import { memberLimits } from '#test/support/timeouts.js'
+import { until } from '#test/support/until.js'
 import { perdure } from './in-process.js'
 
 /** The arguments that a shell makes of the printed command. */
@@ -53,6 +54,38 @@ for (const isCluster of [false, true])
     const refused = await perdure(path, ...argumentsIn(stdout, 'done'))
     assert.deepEqual([refused.code, refused.stdout], [1, '0 settled, 4 left\n'])
     assert.match(refused.stderr, /throws on that outcome/)
+    const later = await pausedPayout(runtime, 'later', name)
+    const unconfirmed = await perdure(path, 'problems', 'settle', id, 'failed', 'checked')
+    assert.match(unconfirmed.stderr, /has 5 calls now, and nothing was done.*--seen \w+-\w+/)
     assert.equal((await perdure(path, ...argumentsIn(stdout, 'failed'))).stdout, '4 settled, 0 left\n')
     for (const actor of others) await assert.rejects(actor.output(), /checked/)
+
+    // Two operators have the same commands, and the call is paused again under the first one's key.
+    const ofCall = argumentsIn((await perdure(path, 'why', later.id)).stdout, 'newKey')
+    const ofProblem = argumentsIn((await perdure(path, 'problems', 'show', id)).stdout, 'newKey')
+    assert.equal((await perdure(path, ...ofCall)).code, 0)
+    await until(async () => (await later.pending()).find(call => call.state === 'paused'))
+    for (const again of [ofCall, ofProblem])
+      assert.match((await perdure(path, ...again)).stderr, /has changed since/)
+    const all = await perdure(path, 'problems', 'settle', id, 'failed', 'checked', '--all')
+    assert.equal(all.stdout, '1 settled, 0 left\n')
   })
+
+test('a batch acts only on the actors of its preview', async t => {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  await using runtime = await startRuntime({ actors: [payout], path, logger: listeningLogger() })
+  const [first] = await Promise.all([...'abc'].map(key => pausedPayout(runtime, key)))
+  const batch = (...flags: string[]) => perdure(path, 'batch', 'terminate', 'payout', 'by mistake', ...flags)
+  const preview = async () => /add (--seen) (\S+)/.exec((await batch('--preview')).stdout)!.slice(1)
+
+  const outdated = await preview()
+  await first!.terminate('by a colleague')
+  assert.match((await batch(...outdated)).stderr, /has changed since, so nothing was done/)
+
+  const confirmed = [...(await preview()), '--id', 'once']
+  const later = await pausedPayout(runtime, 'later')
+  for (const _ of ['starts', 'follows'])
+    assert.equal((await batch(...confirmed)).stdout, '2 matched, 2 applied, 0 failed\n')
+  assert.equal((await later.getSnapshot())?.status, 'active')
+})

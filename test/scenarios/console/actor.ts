@@ -150,7 +150,7 @@ async function eraseLate(t: TestContext, fixture: Fixture): Promise<void> {
   await shipment.erase()
   await shipment.start({ address: 'Main Street 9' })
   await tab.click('Erase')
-  await tab.shows('was started again since you read it')
+  await tab.shows('has changed since you read it')
   assert.equal((await shipment.getSnapshot())?.status, 'active')
   await shipment.erase()
 }

@@ -12,6 +12,7 @@ import { auditTasks } from './audit.js'
 import { builtInTasks } from './built-ins.js'
 import { connectionTasks } from './connection.js'
 import { debtTasks } from './debts.js'
+import { decisionTasks } from './decisions.js'
 import { deferredTasks } from './deferred.js'
 import { findTasks } from './find.js'
 import { inferredTasks } from './inferred.js'
@@ -22,6 +23,7 @@ import { selectionTasks } from './selection.js'
 import { servingTasks } from './serving.js'
 import { settleTasks } from './settle.js'
 import { smallPageTasks } from './small-pages.js'
+import { surroundingTasks } from './surroundings.js'
 import { systemTasks } from './system.js'
 import { typeTasks } from './types.js'
 import { upgradeTasks } from './upgrade.js'
@@ -36,6 +38,7 @@ const PARTS: Record<string, (t: TestContext, fixture: Fixture) => Promise<void>>
   actor: actorTasks,
   repairs: repairTasks,
   settle: settleTasks,
+  decisions: decisionTasks,
   deferred: deferredTasks,
   debts: debtTasks,
   inferred: inferredTasks,
@@ -44,6 +47,7 @@ const PARTS: Record<string, (t: TestContext, fixture: Fixture) => Promise<void>>
 
   types: typeTasks,
   system: systemTasks,
+  surroundings: surroundingTasks,
 
   audit: auditTasks,
 
@@ -58,7 +62,7 @@ const PARTS: Record<string, (t: TestContext, fixture: Fixture) => Promise<void>>
  * Outside a soak, a cluster gets only these parts, which merge the answers of shards, change an actor and show the
  * members.
  */
-const OF_CLUSTER = isSoak ? Object.keys(PARTS) : ['problems', 'actor', 'system']
+const OF_CLUSTER = isSoak ? Object.keys(PARTS) : ['problems', 'actor', 'decisions', 'system']
 
 const only = process.env.PERDURE_CONSOLE?.split(',')
 const browser = await launchBrowser()

@@ -119,6 +119,8 @@ async function argumentsOf(scene: Scene, name: string, command: Command): Promis
     restore: () => [[`${path}-restored`]],
     'dead retry': () => [['--all']],
     'dead drop': () => [['--all']],
+    'problems settle': () => [['--all']],
+    'problems close': () => [['--all']],
   }
   let lines: string[][] = [[]]
   for (const argument of command.registeredArguments.filter(({ required }) => required)) {

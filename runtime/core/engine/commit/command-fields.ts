@@ -19,6 +19,13 @@ export function withLastingCondition(command: Command): Command {
   return { ...command, onlyIf }
 }
 
+/** Removes `seen`, which is checked when the command arrives, and is neither stepped nor stored. */
+export function withoutSeen(command: Command): Command {
+  if (command.seen === undefined) return command
+  const { seen: _, ...rest } = command
+  return rest
+}
+
 /** Removes `onlyIf`, which is neither stepped nor recorded. */
 export function withoutCondition({ onlyIf: _, ...command }: Command): Command {
   return command

@@ -163,7 +163,7 @@ export class WireService implements RequestHandler {
         tries++
         if (command.kind === 'operator') return this.#end({ ...command, commandId: id })
         if (command.kind === 'message' && command.isCall === true) {
-          const { target: address, event, start, trace } = command
+          const { target: address, event, start, trace, seen } = command
           const ifActive = isIfActive(command) || undefined
           return this.#deps.api.call({
             address,
@@ -172,6 +172,7 @@ export class WireService implements RequestHandler {
             start,
             trace,
             ifActive,
+            seen,
             timeoutMs: waiting.timeoutMs,
           })
         }

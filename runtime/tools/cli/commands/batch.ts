@@ -2,8 +2,9 @@
 
 import { Command } from 'commander'
 import type { Api } from '#actors/contract/contract.js'
+import { seenList, type Target } from '#actors/contract/decide-each.js'
 import { retrySummary } from '#actors/contract/retry-summary.js'
-import type { ActorView } from '#actors/contract/views.js'
+import type { ActorView, ListedView } from '#actors/contract/views.js'
 import { PerdureError, StepFailedError } from '#actors/errors/errors.js'
 import { addressOf } from '#actors/model/address.js'
 import { countedNoteText } from '#actors/model/upgrade-note.js'
@@ -22,22 +23,26 @@ import { BATCH_START_ID, isBuiltInProblem } from '#runtime/features/batches/clie
 import { eventOf, nonEmpty, payload } from '../input/arguments.js'
 import { type FilterFlags, filterOf, withFilterOptions } from '../input/filter-flags.js'
 import { assertKnownType, unknownFilter } from '../input/known-names.js'
+import { type SeenSet, seenActors, seenOption } from '../input/seen-set.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
 import { interruptible } from '../output/interruption.js'
 import { printError, printJson, printLine } from '../output/output.js'
-import { withApi, withSourceOptions } from '../sources/source.js'
-import { harmlessOption, printRetrySummary, type RetryFlags, retryOperation } from './retry.js'
+import { pagesOf, withApi, withSourceOptions } from '../sources/source.js'
+import { harmlessOption, printRetrySummary, printSeenFlag, type RetryFlags, retryOperation } from './retry.js'
 import { BEGIN, dismissOption, RERUN } from './revisions.js'
 
 interface Flags extends RetryFlags, FilterFlags {
   readonly preview?: boolean
   readonly id?: string
+  readonly seen?: string
 }
 
 /** Interval between progress lines. */
 const PROGRESS_MS = 1_000
 const PREVIEWED_ACTORS = 10
+/** A preview of more actors than this has no token for `--seen`, since their list may not fit into a batch's input. */
+const SEEN_ACTORS_MAX = 5_000
 
 export function batchCommand(): Command {
   const command = new Command('batch')
@@ -111,6 +116,7 @@ function subcommand(name: string, description: string, example: string): Command
     .description(description)
     .argument('<type>', 'the actor type')
     .option('--preview', 'only show the actors that match, and change nothing')
+    .addOption(seenOption('--preview'))
   return withHelp(withSourceOptions(withIdOption(withFilterOptions(command))), [
     `batch ${name} order ${example}`,
   ])
@@ -121,44 +127,65 @@ export function withIdOption(command: Command): Command {
 }
 
 function run(type: string, operation: BatchOperation, flags: Flags): Promise<void> {
-  return (flags.preview ? previewBatch : runBatch)(
-    { query: { ...defined(filterOf(flags)), type }, order: operation },
-    flags,
-  )
+  const input = { query: { ...defined(filterOf(flags)), type }, order: operation }
+  if (flags.preview) return previewBatch(input, flags)
+  return runBatch(input, flags, async api => seenActors(await matchingActors(api, input)))
+}
+
+/** Returns the conditions that the batch itself would use, with the defaults of its operation, which is `order`. */
+function conditionsOf(input: BatchInput) {
+  return { status: 'active' as const, ...selectionOf(queryOf(input), input.order) }
+}
+
+function matchingActors(api: Api, input: BatchInput, limit?: number): Promise<ListedView[]> {
+  const filter = conditionsOf(input)
+  return Array.fromAsync(pagesOf<ListedView>(last => api.list({ ...filter, after: last?.id, limit }), limit))
 }
 
 /** Prints which actors a batch would match. For a retry of failed actors, it prints how many would be resumed. */
 async function previewBatch(input: BatchInput, flags: Flags): Promise<void> {
-  // These are the conditions that the batch itself would use, with the defaults of its operation, which is `order`.
-  const filter = { status: 'active' as const, ...selectionOf(queryOf(input), input.order) }
+  const filter = conditionsOf(input)
   await withApi(flags, async api => {
     const problem = await invalidFilterReason(api, filter)
     if (problem !== undefined) {
       process.exitCode = exitCodes.no
       return printError(problem)
     }
-    const pageOf = async (page: { after?: string; limit: number }) =>
-      (await api.list({ ...filter, ...page })).map(({ id }) => ({ address: id }))
     if ('retry' in input.order && filter.status === 'error') {
-      const preview = (address: string) => api.previewRetry({ address, harmless: flags.harmless })
-      return printRetrySummary(await retrySummary(pageOf, preview), flags)
+      const failed = await matchingActors(api, input)
+      const summary = await retrySummary(
+        failed.map(({ id }) => ({ address: id })),
+        address => api.previewRetry({ address, harmless: flags.harmless }),
+      )
+      return printRetrySummary(summary, seenActors(failed).token, flags)
     }
-    const matched = await api.count(filter)
-    const first = (await pageOf({ limit: PREVIEWED_ACTORS })).map(({ address }) => address)
+    const count = await api.count(filter)
+    const hasToken = count <= SEEN_ACTORS_MAX
+    const actors = await matchingActors(api, input, hasToken ? undefined : PREVIEWED_ACTORS)
+    const [matched, seen] = hasToken ? [actors.length, seenActors(actors).token] : [count]
+    const first = actors.slice(0, PREVIEWED_ACTORS).map(({ id }) => id)
     // A retry also resumes suspended actors. No filter tells them from quarantined ones, so both are counted together.
     const suspended = suspendedQueryOf(input)
     const quarantined = suspended && (await api.count(suspended))
-    if (flags.json) return printJson({ matched, first, quarantined })
+    if (flags.json) return printJson({ matched, first, quarantined, seen })
     printLine(`${matched} would be matched`)
     for (const address of first) printLine(address)
     if (matched > first.length) printLine(`and ${matched - first.length} more`)
     if (quarantined)
       printLine(`${quarantined} more are suspended or quarantined: the suspended ones would be retried too`)
+    if (seen !== undefined && matched > 0) printSeenFlag(seen)
   })
 }
 
-/** Starts the batch unless it exists, and prints its progress and result. */
-export async function runBatch(input: BatchInput, flags: Flags): Promise<void> {
+/**
+ * Starts the batch unless it exists, and prints its progress and result.
+ * @param readSet reads what the batch matches now, for `--seen`
+ */
+export async function runBatch(
+  input: BatchInput,
+  flags: Flags,
+  readSet: (api: Api) => Promise<SeenSet<Target>>,
+): Promise<void> {
   const id = flags.id ?? mintCommandId()
   const address = addressOf(BATCH_TYPE, id)
   const { type } = input.query
@@ -171,7 +198,12 @@ export async function runBatch(input: BatchInput, flags: Flags): Promise<void> {
         const problem = await invalidFilterReason(api, input.query)
         if (problem !== undefined) return problem
         // The command id is fixed, so repeating the command with the same `--id` only follows the existing batch.
-        await api.start({ address, input, id: BATCH_START_ID })
+        if (flags.seen === undefined) await api.start({ address, input, id: BATCH_START_ID })
+        // A batch that exists has changed its actors, so their token no longer holds.
+        else if ((await api.get({ address })) === undefined) {
+          const seen = seenList((await readSet(api)).shownWith(flags.seen))
+          await api.start({ address, input: { ...input, seen }, id: BATCH_START_ID })
+        }
         if (!flags.json) printError(`batch ${id} continues if this command is stopped`)
         return followProgress(api, address, signal, flags)
       },

@@ -3,6 +3,7 @@
 import { Command } from 'commander'
 import { toJson } from '#actors/codec/codec.js'
 import type { Api } from '#actors/contract/contract.js'
+import { membersOf } from '#actors/contract/decide-each.js'
 import { positionOf } from '#actors/contract/filled-page.js'
 import type { ProblemMember, ProblemsReply, ProblemView } from '#actors/contract/problems.js'
 import { retrySummary } from '#actors/contract/retry-summary.js'
@@ -25,6 +26,7 @@ import { unservedText } from '#runtime/core/views/wait-sentence.js'
 import { BATCH_TYPE, type BatchInput } from '#runtime/features/batches/batch-workflow.js'
 import { GROUP_TYPE } from '#runtime/features/consumer-groups/group-actor.js'
 import { parseInteger } from '../input/arguments.js'
+import { seenMembers, seenOption } from '../input/seen-set.js'
 import { withHelp } from '../input/with-help.js'
 import {
   fields,
@@ -40,7 +42,7 @@ import { pagesOf, withApi, withSourceOptions } from '../sources/source.js'
 import { runBatch, withIdOption } from './batch.js'
 import { notePause } from './pause.js'
 import { harmlessOption, printRetrySummary, type RetryFlags, retryOperation } from './retry.js'
-import { closeProblemCommand, settleProblemCommand } from './settle.js'
+import { closeProblemCommand, settleProblemCommand, stuckEventsOf } from './settle.js'
 
 /** How many actors or dead letters of a problem are shown by default. */
 const defaultRows = 20
@@ -50,6 +52,7 @@ interface Flags extends RetryFlags {
   readonly id?: string
   readonly limit?: number
   readonly preview?: boolean
+  readonly seen?: string
 }
 
 const KINDS = {
@@ -84,6 +87,7 @@ export function problemsCommand(): Command {
     )
     .argument('<problem>', "the problem's id")
     .addOption(harmlessOption())
+    .addOption(seenOption('--preview'))
     .option('--preview', 'for failed actors: only say how many would be resumed, and why the others are left')
     .action((problem: string, flags: Flags) => (flags.preview ? previewRetry : retryProblem)(problem, flags))
   const id = 'retrying-3fa85f645717-9c1d22e07b4a'
@@ -142,10 +146,12 @@ function printProblems(reply: ProblemsReply, flags: Flags): void {
   for (const kept of keptActors) print(keptActorsText(kept))
   for (const group of consumerGroups) {
     print(`the consumer group ${stuckGroupText(group)}: see the log of its consumers`)
-    if (group.stuck !== undefined)
-      print(
-        `to make dead letters of its stuck events: perdure problems settle ${shellWord(addressOf(GROUP_TYPE, group.name))} failed REASON`,
-      )
+    if (group.stuck === undefined) continue
+    const address = addressOf(GROUP_TYPE, group.name)
+    const { token } = seenMembers(address, stuckEventsOf(group))
+    print(
+      `to make dead letters of its stuck events: perdure problems settle ${shellWord(address)} failed REASON --seen ${token}`,
+    )
   }
   if (more > 0)
     printError(
@@ -196,9 +202,15 @@ async function showProblem(id: string, flags: Flags): Promise<void> {
       return
     }
     const problem = (await api.problems({ type })).problems.find(problem => problem.id === id)
-    if (problem !== undefined) printText(`${problemText(problem)}\n`)
     const limit = flags.limit ?? defaultRows
-    const rows = await Array.fromAsync(members(limit + 1))
+    // The command that decides on all calls is for the very members that are counted and listed here.
+    const isDecided = problem !== undefined && needsDecision(problem)
+    const rows = isDecided
+      ? await membersOf(id, page => api.problemMembers(page))
+      : await Array.fromAsync(members(limit + 1))
+    if (isDecided)
+      printText(`${problemText({ ...problem, count: rows.length }, seenMembers(id, rows).token)}\n`)
+    else if (problem !== undefined) printText(`${problemText(problem)}\n`)
     if (kindOfProblem(id) === 'inDoubt') printCallsInDoubt(rows.slice(0, limit))
     else
       printTable(rows.slice(0, limit), {
@@ -232,10 +244,14 @@ const OF_RUNNING_ACTORS = new Map<string | undefined, string>([
   [UNBEGUN_WORK, 'unbegun work of a waiting actor'],
 ])
 
-function problemText(problem: ProblemView): string {
+/** A paused call and a call in doubt always wait for an operator. Calls that have kept failing for `STUCK_MS` do too. */
+function needsDecision({ kind, firstAt, lastAt }: ProblemView): boolean {
+  return kind === 'paused' || kind === 'inDoubt' || (kind === 'retrying' && lastAt - firstAt >= STUCK_MS)
+}
+
+/** @param token names the problem's members, if they need a decision */
+function problemText(problem: ProblemView, token?: string): string {
   const { kind, type, activity, count, firstAt, lastAt, example } = problem
-  // A paused call always waits for an operator. Calls that have kept failing for `STUCK_MS` count as stuck.
-  const needsOperator = kind === 'paused' || (kind === 'retrying' && lastAt - firstAt >= STUCK_MS)
   return formatFields([
     ['kind', (kind === 'failed' && OF_RUNNING_ACTORS.get(activity)) || KINDS[kind]],
     ['type', type],
@@ -246,11 +262,12 @@ function problemText(problem: ProblemView): string {
     ['first', formatTime(firstAt)],
     ['last', formatTime(lastAt)],
     ['example', example.address],
-    [
-      'settle all',
-      needsOperator ? [`perdure problems settle ${problem.id} OUTCOME REASON`, OUTCOME_LEGEND] : undefined,
-    ],
-    ['close all', kind === 'inDoubt' ? `perdure problems close ${problem.id} REASON` : undefined],
+    kind === 'inDoubt'
+      ? ['close all', `perdure problems close ${problem.id} REASON --seen ${token}`]
+      : [
+          'settle all',
+          token && [`perdure problems settle ${problem.id} OUTCOME REASON --seen ${token}`, OUTCOME_LEGEND],
+        ],
     ['stack', example.error?.stack && ownFramesFirst(example.error.stack)],
   ])
 }
@@ -275,7 +292,9 @@ async function retryProblem(problem: string, flags: Flags): Promise<void> {
       ? (start.command.input as BatchInput).query.type
       : typeOfProblem(api, problem)
   })
-  await runBatch({ query: { type, problem }, order: retryOperation(flags) }, flags)
+  await runBatch({ query: { type, problem }, order: retryOperation(flags) }, flags, async api =>
+    seenMembers(problem, await membersOf(problem, page => api.problemMembers(page))),
+  )
 }
 
 async function previewRetry(problem: string, flags: Flags): Promise<void> {
@@ -285,15 +304,15 @@ async function previewRetry(problem: string, flags: Flags): Promise<void> {
       'a problem of failed actors for --preview',
       'one whose members are all retried',
     )
-  const summary = await withApi(flags, async api => {
+  await withApi(flags, async api => {
     // The result is not needed. The call throws `NotFound` if the problem is unknown.
     await typeOfProblem(api, problem)
-    return retrySummary(
-      page => api.problemMembers({ id: problem, ...page }),
-      address => api.previewRetry({ address, harmless: flags.harmless }),
+    const members = await membersOf(problem, page => api.problemMembers(page))
+    const summary = await retrySummary(members, address =>
+      api.previewRetry({ address, harmless: flags.harmless }),
     )
+    printRetrySummary(summary, seenMembers(problem, members).token, flags)
   })
-  printRetrySummary(summary, flags)
 }
 
 /**

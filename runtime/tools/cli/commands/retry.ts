@@ -58,15 +58,21 @@ export function retryOperation({ harmless }: RetryFlags): BatchOperation {
   return { retry: harmless === undefined ? true : { harmless } }
 }
 
+export function printSeenFlag(token: string): void {
+  printLine(`to act on these and no others, add --seen ${token}`)
+}
+
 export function printRetrySummary(
   { resumed, left, reasons, published, steps }: RetrySummary,
+  seen: string,
   flags: SourceFlags,
 ): void {
   if (flags.json)
-    return printJson({ resumed, left, reasons, published: Object.fromEntries(published), steps })
+    return printJson({ resumed, left, reasons, published: Object.fromEntries(published), steps, seen })
   printLine(`${resumed} would be resumed, ${left} left`)
   for (const [type, count] of published)
     printLine(`${count} published '${type}' after the failure: check that no consumer has compensated for it`)
   if (left > 0) printTable(reasons, { left: row => row.count, ...fields('example', 'reason') }, ['left'])
   for (const name of steps) printLine(`if '${name}' undid nothing and may run again, name it with --harmless`)
+  if (resumed + left > 0) printSeenFlag(seen)
 }

@@ -34,13 +34,15 @@ export class ApiError extends Error {
   readonly status: number
   readonly code: string
   readonly retryable: boolean
+  readonly actorId: string | undefined
   readonly details: Failure['details']
 
-  constructor(status: number, { code, message, retryable = false, details }: Failure) {
+  constructor(status: number, { code, message, retryable = false, actorId, details }: Failure) {
     super(message)
     this.status = status
     this.code = code
     this.retryable = retryable
+    this.actorId = actorId
     this.details = details
   }
 }

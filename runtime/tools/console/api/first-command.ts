@@ -1,17 +1,17 @@
 /** Reads what an actor was started with. */
 import type { Command } from '#actors/model/command.js'
 import { call } from './client.js'
-import { type Query, useLoaded } from './queries.js'
+import { type Incarnated, type Query, usePastOf } from './queries.js'
 
 /**
  * Loads the input with which an actor was started, and who started it. The data is undefined for a fork, and if the
  * beginning of the history is no longer kept.
  */
 export function useStartOf(
-  address: string,
+  actor: Incarnated,
 ): Query<{ readonly input: unknown; readonly caller: Command['caller'] } | undefined> {
   const load = async (signal: AbortSignal) => {
-    const [first] = await call('history', { address, limit: 1 }, signal)
+    const [first] = await call('history', { address: actor.id, limit: 1 }, signal)
     if (first === undefined) return undefined
     const { command } = first
     // An actor is started by a command `start`, or by an event that carries a `start` and became its first entry.
@@ -23,5 +23,5 @@ export function useStartOf(
           : undefined
     return start && { input: start.input, caller: command.caller }
   }
-  return useLoaded([`start of ${address}`], load, { everyMs: false })
+  return usePastOf(actor, 'start', load)
 }

@@ -3,6 +3,7 @@ import { signal } from '@preact/signals'
 import { QueryCache, QueryClient, QueryObserver, type QueryObserverOptions } from '@tanstack/query-core'
 import { useEffect, useLayoutEffect, useReducer, useRef, useState } from 'preact/hooks'
 import type { Input } from '#actors/contract/contract.js'
+import type { ActorView } from '#actors/contract/views.js'
 import { ApiError, type Callable, call, isTemporary, type Output, send } from './client.js'
 import { FILLERS, type Filler } from './pages.js'
 
@@ -29,6 +30,8 @@ export interface QueryOptions<Data> {
   /** Milliseconds between requests; false for data that does not change. Default: 2,000. */
   readonly everyMs?: number | false
   readonly enabled?: boolean
+  /** The first result is kept, even after an action. */
+  readonly isFixed?: boolean
   /** Whether a result will not change any more, which ends the requests. */
   isFinal?(data: Data): boolean
   /** Keeps the previous data while that of a new input loads. */
@@ -62,7 +65,7 @@ export function useQuery<Name extends Callable>(
 export function useLoaded<Data>(
   key: readonly unknown[],
   load: (signal: AbortSignal) => Promise<Data>,
-  { everyMs = EVERY_MS, enabled = true, keepsPrevious = false, isFinal }: QueryOptions<Data> = {},
+  { everyMs = EVERY_MS, enabled = true, keepsPrevious = false, isFixed, isFinal }: QueryOptions<Data> = {},
 ): Query<Data> {
   const options = client.defaultQueryOptions({
     queryKey: key,
@@ -74,7 +77,7 @@ export function useLoaded<Data>(
       isTemporary(state.error)
         ? EVERY_MS
         : !(state.data !== undefined && isFinal?.(state.data.value)) && everyMs,
-    staleTime: everyMs === false ? Number.POSITIVE_INFINITY : 500,
+    staleTime: isFixed ? 'static' : everyMs === false ? Number.POSITIVE_INFINITY : 500,
     placeholderData: keepsPrevious ? previous => previous : undefined,
   } as QueryObserverOptions<{ value: Data }>)
   const [observer] = useState(() => new QueryObserver(client, options))
@@ -99,6 +102,34 @@ export function useLoaded<Data>(
     error: failed.error,
     refetch: () => void observer.refetch(),
   }
+}
+
+/** An actor with the number that tells it from earlier and later actors with its key. */
+export type Incarnated = Pick<ActorView, 'id'> & { readonly incarnation?: number | undefined }
+
+export function useActor(address: string, enabled: boolean): Query<(ActorView & Incarnated) | undefined> {
+  const load = async (signal: AbortSignal) => {
+    const actor = await call('get', { address }, signal)
+    if (actor === undefined) return undefined
+    // Only a page of published events has the incarnation. This one is empty.
+    const page = await call('published', { address, after: actor.seq, limit: 1 }, signal).catch(error =>
+      // `authorize` may refuse a single verb.
+      error.status === 403 ? undefined : Promise.reject(error),
+    )
+    return { ...actor, incarnation: page?.incarnation }
+  }
+  return useLoaded(['actor', address], load, { enabled })
+}
+
+/** Loads an actor's past, which never changes. The next actor with the same key has a past of its own. */
+export function usePastOf<Data>(
+  { id, incarnation }: Incarnated,
+  what: string,
+  load: (signal: AbortSignal) => Promise<Data>,
+  enabled = true,
+): Query<Data> {
+  // `useChanges` repeats each query whose key has the address as a separate string, so the address is joined.
+  return useLoaded([`${what} of ${id} ${incarnation}`], load, { everyMs: false, enabled })
 }
 
 /** Repeats the queries that are shown. */

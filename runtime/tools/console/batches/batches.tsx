@@ -5,7 +5,8 @@ import { useEffect } from 'preact/hooks'
 import type { ActorView } from '#actors/contract/views.js'
 import { addressOf } from '#actors/model/address.js'
 import type { BatchInput, StoredCounts } from '#runtime/features/batches/batch-workflow.js'
-import { call, newId } from '../api/client.js'
+import { newId } from '../api/client.js'
+import { command } from '../api/commands.js'
 import { refresh, useQuery } from '../api/queries.js'
 import { href } from '../links.js'
 import { Button, Progress, type Tone } from '../ui/controls.js'
@@ -16,6 +17,8 @@ export const BATCH_TYPE = 'perdure:batch'
 const PROGRESS_MS = 500
 /** Batches that were started elsewhere are shown too, up to this many. */
 const OTHERS_MAX = 3
+/** Half of the default `payloadBytesMax`, since the actors of one part may have longer keys than the others. */
+const LIST_CHARS_MAX = 256 * 1024
 
 interface Started {
   readonly address: string
@@ -27,24 +30,24 @@ interface Started {
 /** The batches that were started from this page. Each is shown until the user dismisses it. */
 const started = signal<readonly Started[]>([])
 
-/** Returns a function that starts one batch, however often it is called after a lost response. */
-export function batchStarter(): (
-  title: string,
-  expected: number,
-  input: BatchInput,
-  reason?: string,
-) => Promise<void> {
-  const addresses = new Map<string, string>()
-  return async (title, expected, input, reason) => {
-    const key = JSON.stringify(input)
-    const address = addresses.get(key) ?? addressOf(BATCH_TYPE, newId())
-    addresses.set(key, address)
-    // All clients start a batch with this command id. A repeat for the same address is then a harmless duplicate.
-    await call('start', { address, input, id: 'batch', reason: reason || undefined })
-    started.value = [
-      ...started.value.filter(batch => batch.address !== address),
-      { address, title, expected },
-    ]
+/**
+ * Returns a function that starts a batch on these actors once, however often it is called after a lost response. A list
+ * that is too long for one input is divided among several batches.
+ */
+export function batchStarter(list: NonNullable<BatchInput['seen']>) {
+  const size = Math.ceil(list.length / Math.ceil(JSON.stringify(list).length / LIST_CHARS_MAX))
+  const parts = Array.from({ length: Math.ceil(list.length / size) }, (_, index) => ({
+    address: addressOf(BATCH_TYPE, newId()),
+    seen: list.slice(index * size, (index + 1) * size),
+  }))
+  return async (name: string, input: BatchInput, reason: string | undefined): Promise<void> => {
+    for (const [index, { address, seen }] of parts.entries()) {
+      // All clients start a batch with this command id. A repeat for the same address is then a harmless duplicate.
+      await command('start', { address, input: { ...input, seen }, id: 'batch', reason })
+      const title = parts.length === 1 ? name : `${name}, part ${index + 1} of ${parts.length}`
+      const others = started.value.filter(batch => batch.address !== address)
+      started.value = [...others, { address, title, expected: seen.length }]
+    }
   }
 }
 
@@ -119,14 +122,13 @@ function BatchProgress({ batch: { address, title, expected } }: { batch: Started
 
 export function StopBatch({ address, isSmall }: { address: string; isSmall?: boolean }) {
   const stop = () => {
-    const id = newId()
     confirm({
       title: 'Stop the batch?',
       body: <p>It goes on to no further actors, and undoes nothing.</p>,
       action: 'Stop',
       isDangerous: true,
       reason: 'optional',
-      run: reason => call('terminate', { address, id, reason: reason || 'stopped in the console' }),
+      run: reason => command('terminate', { address, reason: reason || 'stopped in the console' }),
       done: 'The batch is stopped.',
     })
   }

@@ -9,6 +9,7 @@ import { Button } from '../ui/controls.js'
 import { isUtc } from '../ui/preferences.js'
 import { ActionError } from '../ui/states.js'
 import { Text, wallTime } from '../ui/text.js'
+import { hasRedacted } from '../ui/values.js'
 import { canHold, exampleOf, type Field, formOf, read, type Texts, textsOf, unescaped } from './fields.js'
 import { hasZone } from './parse.js'
 
@@ -100,10 +101,6 @@ function Form({ schema, initial, submitLabel, onSubmit, onCancel, children }: Sc
       </div>
     </form>
   )
-}
-
-function hasRedacted(value: unknown = null): boolean {
-  return JSON.stringify(value).includes('[redacted]')
 }
 
 function hintOf({ kind, schema: { description } }: Field, text = ''): string | undefined {

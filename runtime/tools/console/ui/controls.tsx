@@ -7,7 +7,7 @@ import { Icon, type IconName } from './icon.js'
 
 export type Tone = 'neutral' | 'info' | 'success' | 'warning' | 'danger'
 
-interface ButtonProps extends Omit<ButtonHTMLAttributes<HTMLButtonElement>, 'icon' | 'class'> {
+export interface ButtonProps extends Omit<ButtonHTMLAttributes<HTMLButtonElement>, 'icon' | 'class'> {
   /** Use `primary` at most once in a view or dialog, and `danger` for what cannot be undone. */
   readonly variant?: 'primary' | 'danger' | 'quiet'
   /**

@@ -1,12 +1,12 @@
 /** Dialogs, confirmations, and the messages that report what an action did. */
 import './dialog.css'
-import { signal } from '@preact/signals'
+import { type Signal, signal } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
 import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { useAction } from '../api/queries.js'
-import { Button, type Tone } from './controls.js'
+import { Button, type ButtonProps, type Tone } from './controls.js'
 import { Icon } from './icon.js'
-import { ActionError } from './states.js'
+import { ActionError, messageOf } from './states.js'
 import { Text } from './text.js'
 
 const TOAST_MS = 6_000
@@ -94,6 +94,37 @@ export function TextField({ label, isRequired, value, onInput }: TextFieldProps)
       />
     </label>
   )
+}
+
+interface ConsentProps {
+  readonly label: string
+  /** Gets the choice. Without it, the form cannot be sent until the box is checked. */
+  readonly given?: Signal<boolean>
+  readonly children: ComponentChildren
+}
+
+/** A checkbox by which the operator accepts a risk. */
+export function Consent({ label, given, children }: ConsentProps) {
+  const choose = (event: { readonly currentTarget: HTMLInputElement }) => {
+    if (given) given.value = event.currentTarget.checked
+  }
+  return (
+    <div class="notice stack consent" data-tone="warning" role="status">
+      <label>
+        <input type="checkbox" required={given === undefined} onChange={choose} />
+        <strong>
+          <Text>{label}</Text>
+        </strong>
+      </label>
+      <p>{children}</p>
+    </div>
+  )
+}
+
+/** A button that acts at once, or reads what its dialog needs. An error is a toast, since the button may be gone by then. */
+export function ActionButton({ run, ...rest }: ButtonProps & { run(): Promise<unknown> }) {
+  const action = useAction(() => run().catch(error => toast(messageOf(error), 'danger')))
+  return <Button {...rest} isPending={action.isPending} onClick={() => action.run()} />
 }
 
 export interface Confirmation {

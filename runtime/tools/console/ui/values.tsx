@@ -12,6 +12,11 @@ import { plural, Text } from './text.js'
 const FIELDS_SHOWN = 50
 const CHARS_SHOWN = 500
 
+/** Whether the server has hidden a part of the value. */
+export function hasRedacted(value: unknown = null): boolean {
+  return JSON.stringify(value).includes('[redacted]')
+}
+
 /** A value as a tree. `depth` levels are open at first; closed levels are not rendered. */
 export function Json({ value, depth = 2 }: { value: unknown; depth?: number }) {
   // The fields of an outermost object are shown directly, without a line that opens and closes them.

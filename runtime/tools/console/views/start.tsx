@@ -1,7 +1,8 @@
 /** The dialogs that start an actor: of any type, or with the input of another. */
 import { useState } from 'preact/hooks'
+import type { ActorView } from '#actors/contract/views.js'
 import { addressOf, isBuiltIn, parentOf, typeOf } from '#actors/model/address.js'
-import { useCommands } from '../api/commands.js'
+import { command } from '../api/commands.js'
 import { useStartOf } from '../api/first-command.js'
 import { useQuery } from '../api/queries.js'
 import { SchemaForm } from '../form/schema-form.js'
@@ -26,20 +27,21 @@ export function StartDialog({ type: given, onClose }: { type: string | undefined
   )
 }
 
-export function StartLike({ address }: { address: string }) {
+export function StartLike({ actor }: { actor: ActorView }) {
   const [isOpen, setOpen] = useState(false)
-  if (isBuiltIn(address) || parentOf(address) !== undefined) return null
+  if (isBuiltIn(actor.id) || parentOf(actor.id) !== undefined) return null
   return (
     <>
       <Button verb="start" icon="plus" onClick={() => setOpen(true)}>
         Start one like this
       </Button>
-      {isOpen && <StartLikeDialog address={address} onClose={() => setOpen(false)} />}
+      {isOpen && <StartLikeDialog actor={actor} onClose={() => setOpen(false)} />}
     </>
   )
 }
 
-function StartLikeDialog({ address, onClose }: { address: string; onClose(): void }) {
+function StartLikeDialog({ actor, onClose }: { actor: ActorView; onClose(): void }) {
+  const address = actor.id
   const type = typeOf(address)
   const definition = useQuery(
     'definition',
@@ -48,7 +50,7 @@ function StartLikeDialog({ address, onClose }: { address: string; onClose(): voi
   )
   return (
     <Dialog title={`Start one like ${addressText(address)}`} onClose={onClose}>
-      <Loaded query={useStartOf(address)}>
+      <Loaded query={useStartOf(actor)}>
         {start => (
           <Loaded query={definition}>
             {({ convertedInput }) => {
@@ -96,14 +98,13 @@ function reusable(
 }
 
 function StartForm({ type, initial, onClose }: { type: string; initial?: unknown; onClose(): void }) {
-  const commands = useCommands()
   const [key, setKey] = useState('')
   const definition = useQuery('definition', { type }, { everyMs: false, enabled: type !== '' })
   const start = async (input: unknown) => {
     const address = addressOf(type, key)
-    const { created } = await commands
-      .call('start', { address, input })
-      .catch(error => (error.code === 'AlreadyExists' ? { created: false } : Promise.reject(error)))
+    const { created } = await command('start', { address, input }).catch(error =>
+      error.code === 'AlreadyExists' ? { created: false } : Promise.reject(error),
+    )
     if (!created) throw new Error(`An actor with the key '${key}' exists already. Choose another key.`)
     navigate(href.actor(address))
   }

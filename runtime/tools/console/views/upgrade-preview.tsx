@@ -1,7 +1,7 @@
 /** What an upgrade would do, shown before it is confirmed: to one actor, and to the first actors of a batch. */
 
 import type { Signal } from '@preact/signals'
-import type { Input } from '#actors/contract/contract.js'
+import type { Target } from '#actors/contract/decide-each.js'
 import type { UpgradePreview } from '#actors/contract/upgrade.js'
 import { countedNoteText, mergedNotes, notesOfActor, noteText } from '#actors/model/upgrade-note.js'
 import { call } from '../api/client.js'
@@ -39,23 +39,12 @@ export function UpgradeOfActor({ address, rerun }: { address: string; rerun: Sig
   )
 }
 
-export function UpgradeOfBatch({
-  query,
-  count,
-  rerun,
-}: {
-  query: Input<'list'>
-  count: number
-  rerun: Signal<boolean>
-}) {
-  const load = async (signal: AbortSignal) => {
-    const actors = await call('list', { ...query, limit: SAMPLE_ACTORS }, signal)
-    return Promise.all(
-      actors.map(async ({ id }) => ({ ...(await call('previewUpgrade', { address: id }, signal)), id })),
-    )
-  }
+export function UpgradeOfBatch({ targets, rerun }: { targets: readonly Target[]; rerun: Signal<boolean> }) {
+  const sample = targets.slice(0, SAMPLE_ACTORS).map(({ address }) => address)
+  const load = (signal: AbortSignal) =>
+    Promise.all(sample.map(async id => ({ ...(await call('previewUpgrade', { address: id }, signal)), id })))
   return (
-    <Loaded query={useLoaded(['upgrade', query], load, { everyMs: EVERY_MS })}>
+    <Loaded query={useLoaded(['upgrade', sample], load, { everyMs: EVERY_MS })}>
       {previews => {
         const having = (status: UpgradePreview['status']) =>
           previews.filter(preview => preview.status === status)
@@ -63,8 +52,9 @@ export function UpgradeOfBatch({
         return (
           <>
             <p>
-              Tried on {previews.length < count ? `the first ${formatCount(previews.length)}` : 'all of them'}
-              : {having('ready').length} ready, {having('busy').length} busy, {having('failed').length} would
+              Tried on{' '}
+              {sample.length < targets.length ? `the first ${formatCount(previews.length)}` : 'all of them'}:{' '}
+              {having('ready').length} ready, {having('busy').length} busy, {having('failed').length} would
               fail, {having('current').length} on the newest version.
             </p>
             <Repeats previews={previews} />

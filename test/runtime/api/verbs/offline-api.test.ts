@@ -24,7 +24,14 @@ const addresses = ['order/o-1', 'order/o-1/parcel', 'order/o-2', 'order/o-3', 'c
 
 /** The results of the read verbs, without the encoded states. */
 async function answers(api: Api) {
-  const { mode: _, pid: __, startedAt: ___, types: ____, ...description } = await api.describe()
+  const {
+    mode: _,
+    pid: __,
+    startedAt: ___,
+    types: ____,
+    format: _______,
+    ...description
+  } = await api.describe()
   const { live: _____, bytes: ______, ...stats } = await api.stats()
   const histories = await Promise.all(addresses.map(address => api.history({ address })))
   return {

@@ -110,9 +110,8 @@ for (const type of ['lease', 'tenancy'])
     assert.deepEqual(await listed(), ['failed (task) PlanError 1'])
     const { id, example } = (await api().problems({})).problems[0]!
     assert.deepEqual(example.error, { name: 'PlanError', message: 'no plan' })
-    const { left, reasons } = await retrySummary(
-      page => api().problemMembers({ id, ...page }),
-      address => api().previewRetry({ address }),
+    const { left, reasons } = await retrySummary(await api().problemMembers({ id }), address =>
+      api().previewRetry({ address }),
     )
     assert.equal(left, 1)
     assert.match(reasons[0]!.reason, /still running/)

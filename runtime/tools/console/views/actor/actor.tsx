@@ -6,8 +6,7 @@ import type { TimelineRow } from '#actors/contract/timeline.js'
 import type { ActorView as Actor } from '#actors/contract/views.js'
 import { parentOf, rootOf, typeOf } from '#actors/model/address.js'
 import { call } from '../../api/client.js'
-import { useCommands } from '../../api/commands.js'
-import { useChanges, useLoaded, useQuery } from '../../api/queries.js'
+import { useActor, useChanges, useLoaded } from '../../api/queries.js'
 import { Chart, statePaths } from '../../chart/chart.js'
 import { href, parameters, setParameters } from '../../links.js'
 import { Badge, Button, StatusBadge } from '../../ui/controls.js'
@@ -24,15 +23,17 @@ import { InspectLink } from './inspect-link.js'
 import { Operations } from './operations.js'
 import { indexAt, trailOf, underOwnStates } from './rows.js'
 import { type Draft, SendDialog, takenEvents } from './send.js'
-import { Name, Status } from './status.js'
+import { CallsInDoubt, Name, Status } from './status.js'
 import { TimelineCard } from './timeline.js'
 import { useTimeline } from './use-timeline.js'
 
 export function ActorView({ address }: { address: string }) {
   const isValid = isAddress(address)
-  const query = useQuery('get', { address }, { enabled: isValid })
+  const query = useActor(address, isValid)
   useChanges(isValid ? address : undefined)
-  if (query.data !== undefined) return <Loaded query={query}>{actor => <Existing actor={actor!} />}</Loaded>
+  // The key discards all that the page holds of an actor once another one has its address.
+  if (query.data !== undefined)
+    return <Loaded query={query}>{actor => <Existing key={actor!.incarnation} actor={actor!} />}</Loaded>
   const missing = (
     <Card>
       <Empty title="There is no such actor">
@@ -87,7 +88,6 @@ function Existing({ actor }: { actor: Actor }) {
   const selected = seq === undefined ? -1 : indexAt(rows, seq, parameters.value.get('row') ?? undefined)
   const definition = useDefinition(actor)
   const [draft, setDraft] = useState<Draft>()
-  const commands = useCommands()
   const isRunning = status === 'active' && quarantine === undefined
   const events = isRunning && agent === undefined ? takenEvents(actor, definition) : []
   const actions = (
@@ -97,7 +97,7 @@ function Existing({ actor }: { actor: Actor }) {
           Send event
         </Button>
       )}
-      <StartLike address={address} />
+      <StartLike actor={actor} />
       <InspectLink address={address} />
       <Operations actor={actor} newest={definition?.versions[0]} />
     </>
@@ -105,6 +105,7 @@ function Existing({ actor }: { actor: Actor }) {
   return (
     <View title={addressText(address)} {...headingOf(actor)} actions={actions}>
       <Status actor={actor} summary={<WhyLine actor={actor} />} rows={rows} events={events} onSend={setDraft}>
+        <CallsInDoubt address={address} />
         {agent && <Approvals actor={actor} agent={agent} onSend={setDraft} />}
       </Status>
       <div class="actor">
@@ -130,9 +131,7 @@ function Existing({ actor }: { actor: Actor }) {
             <ChartCard actor={actor} chart={definition.chart!} rows={rows} seq={seq} />
           )}
       </div>
-      {draft && (
-        <SendDialog {...{ actor, definition, draft, commands }} onClose={() => setDraft(undefined)} />
-      )}
+      {draft && <SendDialog {...{ actor, definition, draft }} onClose={() => setDraft(undefined)} />}
     </View>
   )
 }
@@ -166,7 +165,7 @@ function StateCard({ actor, rows, depth }: Shown & { depth: number }) {
 }
 
 function ChartCard({ actor, chart, rows, seq }: Shown & { chart: ChartState; seq: number | undefined }) {
-  const then = usePast(actor.id, seq).data
+  const then = usePast(actor, seq).data
   const trail = useMemo(() => trailOf(rows, seq ?? Number.POSITIVE_INFINITY), [rows, seq])
   // `then` is the state after the selected entry. While that is not available, the timeline's last states stand in.
   const active = seq === undefined || then ? statePaths((then ?? actor).value) : trail.at(-1)

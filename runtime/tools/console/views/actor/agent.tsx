@@ -8,9 +8,8 @@ import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { TimelineRow } from '#actors/contract/timeline.js'
 import type { ActorView } from '#actors/contract/views.js'
 import { childAddress } from '#actors/model/address.js'
-import type { ActorEvent } from '#actors/model/command.js'
 import { call } from '../../api/client.js'
-import { toastHeld, useCommands } from '../../api/commands.js'
+import { command, sendEvent } from '../../api/commands.js'
 import { useAction, useLoaded } from '../../api/queries.js'
 import { Badge, Button, type Tone } from '../../ui/controls.js'
 import { confirm } from '../../ui/dialog.js'
@@ -18,6 +17,7 @@ import { ActionError, Empty } from '../../ui/states.js'
 import { formatCount, Text } from '../../ui/text.js'
 import { Json, valueText } from '../../ui/values.js'
 import { Card, Facts } from '../../ui/view.js'
+import { confirmOn } from '../decision.js'
 import type { Draft } from './send.js'
 import { Line, Name, Thrown } from './status.js'
 
@@ -72,19 +72,8 @@ function listOf<Item>(value: readonly Item[] | undefined): readonly Item[] {
   return Array.isArray(value) ? value : []
 }
 
-function useSend(address: string): (event: ActorEvent) => Promise<void> {
-  const commands = useCommands()
-  return async event => {
-    if ((await commands.send(address, event)) === 'held') toastHeld(event.type)
-  }
-}
-
-function decide(
-  { toolCallId, toolName, input }: WaitingCall,
-  approved: boolean,
-  send: ReturnType<typeof useSend>,
-): void {
-  confirm({
+function decide({ toolCallId, toolName, input }: WaitingCall, approved: boolean, actor: ActorView): void {
+  confirmOn(actor, {
     title: `${approved ? 'Approve' : 'Deny'} ${toolName}?`,
     body: (
       <>
@@ -96,7 +85,11 @@ function decide(
     ),
     action: approved ? 'Approve' : 'Deny',
     reason: 'optional',
-    run: reason => send({ type: 'TOOL_APPROVAL', toolCallId, approved, ...(reason && { reason }) }),
+    run: (target, reason) =>
+      sendEvent({
+        ...target,
+        event: { type: 'TOOL_APPROVAL', toolCallId, approved, ...(reason && { reason }) },
+      }),
     done: `${toolName} is ${approved ? 'approved' : 'denied'}.`,
   })
 }
@@ -111,12 +104,11 @@ export function Approvals({
   agent: Agent
   onSend(draft: Draft): void
 }) {
-  const send = useSend(actor.id)
   if (actor.status !== 'active') return null
   const actionsOf = (waitingCall: WaitingCall) =>
     waitingCall.for === 'approval' ? (
       <>
-        <Button verb="send" onClick={() => decide(waitingCall, false, send)}>
+        <Button verb="send" onClick={() => decide(waitingCall, false, actor)}>
           Deny
         </Button>
         <Button
@@ -130,7 +122,7 @@ export function Approvals({
         >
           Edit input
         </Button>
-        <Button verb="send" variant="primary" icon="check" onClick={() => decide(waitingCall, true, send)}>
+        <Button verb="send" variant="primary" icon="check" onClick={() => decide(waitingCall, true, actor)}>
           Approve
         </Button>
       </>
@@ -339,20 +331,19 @@ function ToolCall({ part }: { part: ToolUIPart | DynamicToolUIPart }) {
 
 function Composer({ actor }: { actor: ActorView }) {
   const [text, setText] = useState('')
-  const commands = useCommands()
-  const action = useAction(useSend(actor.id))
+  const action = useAction(sendEvent)
   // An agent's tags include the types of the events that it accepts in its current state.
   const takes = (type: string) => actor.tags.includes(type)
   const submit = async (event: Event) => {
     event.preventDefault()
-    if (await action.run({ type: 'MESSAGE', message: text })) setText('')
+    if (await action.run({ address: actor.id, event: { type: 'MESSAGE', message: text } })) setText('')
   }
   const stop = () =>
     confirm({
       title: 'Stop the answer?',
       body: <p>The running model call and tool calls are stopped. What the agent has said so far is kept.</p>,
       action: 'Stop',
-      run: () => commands.call('send', { address: actor.id, event: { type: 'STOP' } }),
+      run: () => command('send', { address: actor.id, event: { type: 'STOP' } }),
     })
   return (
     <form class="row composer" onSubmit={submit}>

@@ -9,14 +9,14 @@ import type { ActorView } from '#actors/contract/views.js'
 import { parentOf } from '#actors/model/address.js'
 import { call } from '../../api/client.js'
 import { serverTime } from '../../api/clock.js'
-import { type Query, useLoaded } from '../../api/queries.js'
+import { type Query, usePastOf } from '../../api/queries.js'
 import { statePaths } from '../../chart/chart.js'
 import { setParameters } from '../../links.js'
 import { Badge, Button } from '../../ui/controls.js'
 import { Icon } from '../../ui/icon.js'
 import { Loaded } from '../../ui/states.js'
 import { ActorLink, formatCount, formatDuration, formatTime, plural, stateText, Text } from '../../ui/text.js'
-import { ErrorDetails, Json, valueText } from '../../ui/values.js'
+import { ErrorDetails, hasRedacted, Json, valueText } from '../../ui/values.js'
 import { Card } from '../../ui/view.js'
 import { RevisionDialog } from './revision.js'
 import { callerText, inputOf, KINDS, kindLabel, nameOf, OUTCOMES, outcomeOf } from './rows.js'
@@ -25,16 +25,10 @@ const ATTEMPTS_SHOWN = 5
 const CHANGES_SHOWN = 50
 const VALUE_CHARS_SHOWN = 120
 
-/**
- * Loads the actor's state after an entry. `useChanges` repeats each query whose key contains the address as a separate
- * string. A past state never changes, so this key joins the address with other text.
- */
-export function usePast(address: string, seq: number | undefined): Query<ActorView | undefined> {
-  const load = (signal: AbortSignal) => call('get', { address, atSeq: seq }, signal)
-  return useLoaded([`past ${seq} ${address}`], load, {
-    everyMs: false,
-    enabled: seq !== undefined && seq > 0,
-  })
+/** Loads the actor's state after an entry. */
+export function usePast(actor: ActorView, seq: number | undefined): Query<ActorView | undefined> {
+  const load = (signal: AbortSignal) => call('get', { address: actor.id, atSeq: seq }, signal)
+  return usePastOf(actor, `state ${seq}`, load, seq !== undefined && seq > 0)
 }
 
 export function Section({ title, children }: { title: string; children: ComponentChildren }) {
@@ -72,8 +66,8 @@ interface EntryProps {
 
 export function EntryCard({ actor, seq, row, isAgent, isWorkflow }: EntryProps) {
   const { id: address } = actor
-  const then = usePast(address, seq)
-  const before = usePast(address, seq - 1)
+  const then = usePast(actor, seq)
+  const before = usePast(actor, seq - 1)
   const [revision, setRevision] = useState<'reset' | 'fork'>()
   const element = useRef<HTMLDivElement>(null)
   // On a narrow screen the card is below the timeline.
@@ -96,8 +90,8 @@ export function EntryCard({ actor, seq, row, isAgent, isWorkflow }: EntryProps) 
           </div>
         )}
       </div>
-      {row === undefined || row.isShortened ? <Command address={address} seq={seq} /> : null}
-      {row !== undefined && <RowDetails key={row.key} address={address} row={row} seq={seq} />}
+      {row === undefined || row.isShortened ? <Command actor={actor} seq={seq} /> : null}
+      {row !== undefined && <RowDetails key={row.key} actor={actor} row={row} seq={seq} />}
       {then.data && before.data && (
         <Section
           title={then.data.inferred || before.data.inferred ? 'What changed (inferred)' : 'What changed'}
@@ -195,16 +189,13 @@ function RowHeading({ row }: { row: TimelineRow }) {
   )
 }
 
-function RowDetails({ address, row, seq }: { address: string; row: TimelineRow; seq: number }) {
+function RowDetails({ actor, row, seq }: { actor: ActorView; row: TimelineRow; seq: number }) {
   const { key, kind, name, attempts = [], error, isShortened } = row
   // A page of the timeline that was too large lacks the values of its `isShortened` rows. A request for the one entry
   // with which the row began has its input.
   const load = (signal: AbortSignal) =>
-    call('timeline', { address, after: (row.seq ?? seq) - 1, limit: 1 }, signal)
-  const whole = useLoaded([`row ${row.seq ?? seq} ${address}`], load, {
-    everyMs: false,
-    enabled: isShortened === true,
-  })
+    call('timeline', { address: actor.id, after: (row.seq ?? seq) - 1, limit: 1 }, signal)
+  const whole = usePastOf(actor, `row ${row.seq ?? seq}`, load, isShortened === true)
   const given = row.input ?? whole.data?.rows.find(row => row.key === key)?.input
   // For an event or an operation, `inputOf` removes `type`. What remains differs from `given`, and is titled Fields.
   const input = inputOf({ kind, name, input: given })
@@ -289,9 +280,10 @@ function Attempts({ attempts, seq }: { attempts: readonly TimelineAttempt[]; seq
  * Shows the entry's command. This is for an entry without a row, such as a heartbeat, and for values that were too
  * large for the timeline.
  */
-function Command({ address, seq }: { address: string; seq: number }) {
-  const load = (signal: AbortSignal) => call('history', { address, after: seq - 1, limit: 1 }, signal)
-  const [entry] = useLoaded([`entry ${seq} ${address}`], load, { everyMs: false }).data ?? []
+function Command({ actor, seq }: { actor: ActorView; seq: number }) {
+  const load = (signal: AbortSignal) =>
+    call('history', { address: actor.id, after: seq - 1, limit: 1 }, signal)
+  const [entry] = usePastOf(actor, `entry ${seq}`, load).data ?? []
   if (entry?.seq !== seq) return null
   return (
     <Section title="Command">
@@ -311,7 +303,9 @@ function Changes({ before, after, isAgent }: { before: ActorView; after: ActorVi
     return { ...(state.length > 0 && { state: state.join(', ') }), status, version, ...shown }
   }
   const changes = diff(comparable(before, after), comparable(after, before), { cyclesFix: false })
-  if (changes.length === 0) return <p class="muted">The state stayed as it was.</p>
+  // A redacted field looks the same whatever its value is.
+  const mayHide = hasRedacted([before.context, after.context])
+  if (changes.length === 0 && !mayHide) return <p class="muted">The state stayed as it was.</p>
   return (
     <ul class="changes">
       {changes.slice(0, CHANGES_SHOWN).map((change, index) => (
@@ -320,6 +314,7 @@ function Changes({ before, after, isAgent }: { before: ActorView; after: ActorVi
       {changes.length > CHANGES_SHOWN && (
         <li class="muted">and {formatCount(changes.length - CHANGES_SHOWN)} more</li>
       )}
+      {mayHide && <li class="muted">A hidden field may have changed.</li>}
     </ul>
   )
 }

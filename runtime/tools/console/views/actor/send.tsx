@@ -2,11 +2,12 @@
 import { useId, useState } from 'preact/hooks'
 import type { ChartState, DefinitionView } from '#actors/contract/definition.js'
 import type { ActorView } from '#actors/contract/views.js'
-import { assertSame, type Commands, toastHeld } from '../../api/commands.js'
+import { sendEvent } from '../../api/commands.js'
 import { statePaths } from '../../chart/chart.js'
 import { SchemaForm } from '../../form/schema-form.js'
 import { Dialog, toast } from '../../ui/dialog.js'
 import { addressText } from '../../ui/text.js'
+import { useDecision } from '../decision.js'
 
 /**
  * Returns the types of the events that the actor accepts now. For a workflow these are the events that it is waiting
@@ -42,26 +43,19 @@ interface SendProps {
   readonly actor: ActorView
   readonly definition: DefinitionView | undefined
   readonly draft: Draft
-  /**
-   * The sender of commands. It outlives the dialog, so that an event keeps its id if the dialog is opened again after a
-   * lost response.
-   */
-  readonly commands: Commands
   onClose(): void
 }
 
-export function SendDialog({ actor, definition, draft, commands, onClose }: SendProps) {
+export function SendDialog({ actor, definition, draft, onClose }: SendProps) {
   const [type, setType] = useState(draft.type ?? '')
-  // `actor` is refreshed while the dialog is open, and `seen` stays the actor for which it was opened.
-  const [seen] = useState(actor)
+  const { apply, Override } = useDecision(actor)
   const list = useId()
   const events = definition?.events ?? []
   const submit = async (fields: unknown) => {
     if (fields !== undefined && (typeof fields !== 'object' || fields === null || Array.isArray(fields)))
       throw new Error('the fields of an event must be a JSON object, such as { "amount": 5 }')
-    await assertSame(seen)
-    if ((await commands.send(actor.id, { ...fields, type })) === 'held') toastHeld(type)
-    else toast(`${type} was sent.`)
+    if (await apply(target => sendEvent({ ...target, event: { ...fields, type } })))
+      toast(`${type} was sent.`)
     onClose()
   }
   return (
@@ -77,6 +71,7 @@ export function SendDialog({ actor, definition, draft, commands, onClose }: Send
           </datalist>
         </label>
       )}
+      <Override />
       <SchemaForm
         schema={events.find(event => event.type === type)?.schema}
         initial={draft.fields}

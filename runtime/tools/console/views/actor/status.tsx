@@ -13,7 +13,7 @@ import type { TimelineRow } from '#actors/contract/timeline.js'
 import type { ActorView, PendingView, TimerView } from '#actors/contract/views.js'
 import { childIdOf, parentOf, typeOf } from '#actors/model/address.js'
 import { KEY_CAVEAT } from '#actors/model/settlement.js'
-import { useCommands } from '../../api/commands.js'
+import { command } from '../../api/commands.js'
 import { useAction } from '../../api/queries.js'
 import { href } from '../../links.js'
 import { Button, type Tone } from '../../ui/controls.js'
@@ -22,6 +22,7 @@ import { Icon, type IconName } from '../../ui/icon.js'
 import { ActionError } from '../../ui/states.js'
 import { ActorLink, Ago, Countdown, formatCount, plural, Text } from '../../ui/text.js'
 import { ErrorDetails, Json } from '../../ui/values.js'
+import { CallFacts, CloseCall, outcomeText, useCallsInDoubt } from '../problems/in-doubt.js'
 import { settleCall } from '../settle.js'
 import { usePast } from './entry.js'
 import { release, resume } from './operations.js'
@@ -128,9 +129,8 @@ export function Status({ actor, rows, events, onSend, summary, children: first }
 /** The line of an actor that an error has suspended. The view gives a suspension as a quarantine with an `error`. */
 function Suspended({ actor }: { actor: ActorView }) {
   const { error, since, held } = actor.quarantine!
-  const commands = useCommands()
   const retry = useAction(() =>
-    commands.call('retry', { address: actor.id }).then(() => toast('The actor continues.')),
+    command('retry', { address: actor.id }).then(() => toast('The actor continues.')),
   )
   const title = (
     <>
@@ -191,10 +191,9 @@ const STEP_TEXTS: Readonly<Record<PendingView['state'], string>> = {
 
 /** The line of one pending step: its state, its attempt, its last error, and what an operator can do about it. */
 function Step({ actor, step }: { actor: ActorView; step: PendingView }) {
-  const { id, task, state, since, error, stack } = step
-  const commands = useCommands()
+  const { id, src, task, state, since, seen, error, stack } = step
   const retry = useAction(async () => {
-    const { begun } = await commands.call('retry', { address: actor.id })
+    const { begun } = await command('retry', { address: actor.id })
     toast(begun === 0 ? 'The attempt has begun already.' : `${plural(begun, 'attempt')} started.`)
   })
   const isWaiting = state === 'waiting'
@@ -212,7 +211,7 @@ function Step({ actor, step }: { actor: ActorView; step: PendingView }) {
         <Button
           verb="settle"
           {...(state === 'paused' && { variant: 'primary' })}
-          onClick={() => settleCall(actor.id, { call: id, item: task, since })}
+          onClick={() => settleCall(actor.id, src, { call: id, item: task, since, seen })}
         >
           Settle
         </Button>
@@ -281,6 +280,28 @@ function StepTitle({ step }: { step: PendingView }) {
       </div>
     </>
   )
+}
+
+/** The lines of the calls that were stopped while they may have taken effect. The actor may have ended since. */
+export function CallsInDoubt({ address }: { address: string }) {
+  return useCallsInDoubt(address).map(member => (
+    <Line
+      key={member.inDoubt?.call}
+      tone="danger"
+      icon="alert"
+      title={
+        <>
+          <Name>{member.activity}</Name> is in doubt
+          <div class="small muted">
+            Stopped <Ago at={member.at} /> · Outcome: {outcomeText(member)}
+          </div>
+        </>
+      }
+      actions={<CloseCall member={member} />}
+    >
+      <CallFacts member={member} />
+    </Line>
+  ))
 }
 
 function stepTone({ state, error }: PendingView): Tone {
@@ -370,7 +391,7 @@ function Ending({ actor, end }: { actor: ActorView; end: TimelineRow | undefined
   const [isAsked, setAsked] = useState(false)
   // A reset returns to the entry before the failure, so there must be such an entry. Only root actors are reset.
   const canReset = status === 'error' && (end?.seq ?? 0) > 1 && parentOf(actor.id) === undefined
-  const before = usePast(actor.id, canReset ? end!.seq! - 1 : undefined).data
+  const before = usePast(actor, canReset ? end!.seq! - 1 : undefined).data
   const reason = terminated ?? cancelled
   const title = (
     <>

@@ -80,11 +80,15 @@ const COLUMNS: readonly Column<AuditRecord>[] = [
 
 export function AuditView() {
   const [actor, by, after] = ['actor', 'by', 'after'].map(name => parameters.value.get(name) ?? undefined)
-  const query = useQuery(
-    'audit',
-    { ...filterOf(actor), by, after, limit: PAGE_RECORDS + 1 },
-    { keepsPrevious: true },
-  )
+  const [type, ...tokens] = actor?.split('/') ?? []
+  const page = { type: type && decoded(type), by, after, limit: PAGE_RECORDS + 1 }
+  // A key may have slashes, as the console shows it. If no record has such a key, the text is read as the address of a
+  // link, which is percent-encoded and may name a child.
+  const [shownKey, linkedKey] = [tokens.join('/'), decoded(tokens[0] ?? '')]
+  const shown = useQuery('audit', { ...page, key: shownKey || undefined }, { keepsPrevious: true })
+  const isLinked = shown.data?.length === 0 && linkedKey !== shownKey
+  const linked = useQuery('audit', { ...page, key: linkedKey || undefined }, { enabled: isLinked })
+  const query = isLinked ? linked : shown
   const isFiltered = actor !== undefined || by !== undefined
   return (
     <View title="Audit" description="Who asked for which operation, when and why.">
@@ -111,15 +115,6 @@ export function AuditView() {
       </Loaded>
     </View>
   )
-}
-
-/**
- * Turns the text of the actor field into a filter of the audit log.
- * @param actor a type, or an address as in links: percent-encoded, and perhaps of a child
- */
-function filterOf(actor: string | undefined): { type?: string; key?: string } {
-  const [type, key] = (actor?.split('/') ?? []).map(token => decoded(token) || undefined)
-  return { type, key }
 }
 
 function Filters({ actor, by }: { actor: string | undefined; by: string | undefined }) {

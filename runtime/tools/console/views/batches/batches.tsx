@@ -2,7 +2,7 @@
 import type { ActorView, ListedView } from '#actors/contract/views.js'
 import { idOf } from '#actors/model/address.js'
 import type { BatchInput, StoredCounts } from '#runtime/features/batches/batch-workflow.js'
-import { call, newId } from '../../api/client.js'
+import { command } from '../../api/commands.js'
 import { useStartOf } from '../../api/first-command.js'
 import { useQuery } from '../../api/queries.js'
 import { BATCH_TYPE, hasEnded, StopBatch } from '../../batches/batches.js'
@@ -113,7 +113,7 @@ function BatchBadge({ status, isPaused }: { status: ActorView['status']; isPause
 
 /** Says what a batch does, as in `Send SHIP to actors of order`. */
 function Purpose({ address }: { address: string }) {
-  const { data, error } = useStartOf(address)
+  const { data, error } = useStartOf({ id: address })
   if (Object(error).status === 403) return <Text>You may not see this batch.</Text>
   const { query, order: operation } = Object(data?.input) as Partial<BatchInput>
   // The input is not loaded yet, or the history no longer has it.
@@ -135,7 +135,7 @@ export function BatchView({ address }: { address: string }) {
 function Batch({ actor }: { actor: ActorView }) {
   const { id: address, status, quarantine, at } = actor
   const counts = countsOf(actor)
-  const start = useStartOf(address).data
+  const start = useStartOf({ id: address }).data
   const { query, order: operation } = Object(start?.input) as Partial<BatchInput>
   const { send, cancel, terminate } = Object(operation)
   const reason = cancel ?? terminate ?? start?.caller?.reason
@@ -197,22 +197,20 @@ function Batch({ actor }: { actor: ActorView }) {
 }
 
 function pause(address: string): void {
-  const commandId = newId()
   confirm({
     title: 'Pause the batch?',
     body: <p>It may finish the actors that it has found already, and then waits until you resume it.</p>,
     action: 'Pause',
     reason: 'required',
-    run: reason => call('quarantine', { address, commandId, reason }),
+    run: reason => command('quarantine', { address, reason }),
   })
 }
 
 function resume(address: string, seenAt: number): void {
-  const commandId = newId()
   confirm({
     title: 'Resume the batch?',
     body: <p>It continues where it was paused.</p>,
     action: 'Resume',
-    run: () => call('release', { address, seenAt, commandId }),
+    run: () => command('release', { address, seenAt }),
   })
 }

@@ -2,15 +2,16 @@
 import { useSignal } from '@preact/signals'
 import { useState } from 'preact/hooks'
 import type { BatchOperation } from '#actors/model/command.js'
-import { call } from '../../api/client.js'
-import { useQuery } from '../../api/queries.js'
-import { batchStarter } from '../../batches/batches.js'
+import { newId } from '../../api/client.js'
+import { useLoaded, useQuery } from '../../api/queries.js'
+import { useRefusal } from '../../api/runtime.js'
 import { SchemaForm } from '../../form/schema-form.js'
 import { Button } from '../../ui/controls.js'
 import { ActionForm, Dialog, TextField } from '../../ui/dialog.js'
 import { Labeled, Select, useTypeNames } from '../../ui/select.js'
 import { Loaded, Notice } from '../../ui/states.js'
 import { formatCount, plural } from '../../ui/text.js'
+import { type ActorTarget, bulkRunner, KEEP_OPEN, readActors, Targets, useMayBatch } from '../bulk.js'
 import { CancelEffect } from '../cancel-effect.js'
 import { KINDS } from '../problems/kinds.js'
 import { type Harmless, RetryPreview, retryOperation } from '../problems/retry-preview.js'
@@ -64,7 +65,10 @@ interface BatchDialogProps {
 
 export function BatchDialog({ filter, firstType, onClose }: BatchDialogProps) {
   const isFailed = filter.status === 'error'
-  const [operation, setOperation] = useState<Operation>(filter.retrying || isFailed ? 'retry' : 'send')
+  const mayRetry = useRefusal('retry') === undefined
+  const [operation, setOperation] = useState<Operation>(
+    mayRetry && (filter.retrying || isFailed) ? 'retry' : 'send',
+  )
   const [type, setType] = useState(firstType)
   const types = useTypeNames()
   // A batch works on active actors unless the search names another status. A retry is narrowed to retrying actors,
@@ -77,6 +81,11 @@ export function BatchDialog({ filter, firstType, onClose }: BatchDialogProps) {
     // With `withChildren`, an actor also counts as retrying if one of its children is.
     ...((operation === 'retry' || filter.retrying) && { withChildren: true }),
   }
+  const [dialogId] = useState(newId)
+  const found = useLoaded([dialogId, query], signal => readActors(query, signal), {
+    everyMs: false,
+    isFixed: true,
+  })
   return (
     <Dialog title="Run a batch" onClose={onClose}>
       {filter.type === undefined && types.length > 1 && (
@@ -88,6 +97,7 @@ export function BatchDialog({ filter, firstType, onClose }: BatchDialogProps) {
         {Object.entries(OPERATIONS).map(([name, choice]) => (
           <Button
             key={name}
+            verb={name as Operation}
             aria-pressed={name === operation}
             onClick={() => setOperation(name as Operation)}
           >
@@ -95,21 +105,24 @@ export function BatchDialog({ filter, firstType, onClose }: BatchDialogProps) {
           </Button>
         ))}
       </div>
-      <Loaded query={useQuery('count', query, { everyMs: 10_000 })}>
-        {count => <BatchForm key={`${operation} ${type}`} {...{ query, operation, count, onClose }} />}
+      <Loaded query={found}>
+        {targets => <BatchForm key={`${operation} ${type}`} {...{ query, operation, targets, onClose }} />}
       </Loaded>
     </Dialog>
   )
 }
 
-interface BatchFormProps extends Omit<FormProps, 'run'> {
+interface BatchFormProps extends Pick<FormProps, 'onClose'> {
+  readonly targets: readonly ActorTarget[]
   readonly query: Filter & { readonly type: string }
   readonly operation: Operation
 }
 
-function BatchForm({ query, operation, count, onClose }: BatchFormProps) {
-  // The form keeps one starter, so that submitting it again after a lost response does not start a second batch.
-  const [start] = useState(batchStarter)
+function BatchForm({ query, operation, targets, onClose }: BatchFormProps) {
+  const count = targets.length
+  const mayBatch = useMayBatch()
+  // The form keeps one runner, so that submitting it again after a lost response does not start a second batch.
+  const [start] = useState(() => bulkRunner(targets, mayBatch, `Applied to ${plural(count, 'actor')}.`))
   const { type, status } = query
   const harmless: Harmless = useSignal()
   const rerun = useSignal(false)
@@ -121,7 +134,7 @@ function BatchForm({ query, operation, count, onClose }: BatchFormProps) {
     const what = 'send' in chosen ? `Send ${chosen.send.type} to` : verbOf(operation)
     let order = 'retry' in chosen ? retryOperation(harmless) : chosen
     if ('upgrade' in chosen && rerun.value) order = { upgrade: { rerun: true } }
-    await start(`${what} ${plural(count, 'actor')} of ${type}`, count, { query, order }, reason)
+    await start(`${what} ${plural(count, 'actor')} of ${type}`, { query, order }, reason)
     onClose()
   }
   // An actor that has ended takes no operation, except that a failed actor takes those in `ON_FAILED`.
@@ -139,20 +152,13 @@ function BatchForm({ query, operation, count, onClose }: BatchFormProps) {
   return (
     <>
       <p>
-        <strong>{plural(count, `${kind} actor`)}</strong> {count === 1 ? 'matches' : 'match'} now. {effect}
+        <strong>{plural(count, `${kind} actor`)}</strong> {count === 1 ? 'matches' : 'match'} now. {effect}{' '}
+        {!mayBatch && KEEP_OPEN}
       </p>
-      <p class="muted small">Each is checked against the search again when its turn comes.</p>
-      {operation === 'retry' && onFailed && (
-        <RetryPreview
-          id={JSON.stringify(query)}
-          harmless={harmless}
-          pageOf={async (page, signal) =>
-            (await call('list', { ...query, ...page }, signal)).map(({ id }) => ({ address: id }))
-          }
-        />
-      )}
+      <Targets targets={targets} />
+      {operation === 'retry' && onFailed && <RetryPreview actors={targets} harmless={harmless} />}
       {operation === 'cancel' && <CancelEffect type={type} version={query.version} />}
-      {operation === 'upgrade' && <UpgradeOfBatch {...{ query, count, rerun }} />}
+      {operation === 'upgrade' && <UpgradeOfBatch {...{ targets, rerun }} />}
       {operation === 'send' ? (
         <EventForm {...{ type, count, run, onClose }} />
       ) : (

@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks'
 import type { ListedView } from '#actors/contract/views.js'
 import { isBuiltIn, typeOf } from '#actors/model/address.js'
 import { useQuery } from '../../api/queries.js'
-import { useDescription } from '../../api/runtime.js'
+import { useDescription, useRefusal } from '../../api/runtime.js'
 import { Batches } from '../../batches/batches.js'
 import { href, parameters, setParameters } from '../../links.js'
 import { Button, STATUSES } from '../../ui/controls.js'
@@ -208,11 +208,13 @@ function Found({ filter, problem, onBatch }: FoundProps) {
       : !isPlain && count >= COUNT_MAX
         ? `${formatCount(COUNT_MAX)}+ actors`
         : plural(count, 'actor')
+  // A batch of events needs only the role for sending one.
+  const mayOperate = useRefusal('retry') === undefined
   const actions = (
     <>
       <Select label="Order" options={ORDERS} value={order} onChange={order => choose({ order })} />
       <Button
-        verb="retry"
+        verb={mayOperate ? 'retry' : 'send'}
         disabled={first === undefined || problem !== undefined || query.isPrevious}
         onClick={() => onBatch(typeOf(first!.id))}
       >
@@ -228,7 +230,7 @@ function Found({ filter, problem, onBatch }: FoundProps) {
         </Notice>
       )}
       {filter.where && query.data?.length === 0 && <AttributeHint type={filter.type} />}
-      {group !== undefined && <ProblemFilter id={group} type={filter.type} />}
+      {group !== undefined && <ProblemFilter id={group} search={{ filter, problem }} />}
       <Card title={title + note} actions={group === undefined && actions} isFlush>
         <Loaded query={query}>
           {actors =>

@@ -3,11 +3,11 @@ import { useState } from 'preact/hooks'
 import type { ListedView } from '#actors/contract/views.js'
 import { typeOf } from '#actors/model/address.js'
 import type { BatchOperation } from '#actors/model/command.js'
-import { assertSame, type Commands, type Fate, useCommands } from '../../api/commands.js'
 import { useQuery } from '../../api/queries.js'
 import { Button } from '../../ui/controls.js'
-import { Dialog, toast } from '../../ui/dialog.js'
-import { addressText, formatCount, plural, Text } from '../../ui/text.js'
+import { Dialog } from '../../ui/dialog.js'
+import { formatCount, plural, Text } from '../../ui/text.js'
+import { applyOperation, oneByOne, Targets, targetOf } from '../bulk.js'
 import { CancelEffect } from '../cancel-effect.js'
 import { EventForm, ReasonForm } from './dialogs.js'
 
@@ -19,9 +19,9 @@ const OPERATIONS = {
     done: 'Retried',
     effect:
       'Failed activities start their next attempt now, suspended actors try to continue, and failed actors resume where they failed.',
-    needs: 'retrying or failed',
-    appliesTo: ({ retrying, quarantined, status }: ListedView) =>
-      retrying === true || quarantined === true || status === 'error',
+    needs: 'retrying, suspended or failed',
+    appliesTo: ({ retrying, suspended, status }: ListedView) =>
+      retrying === true || suspended === true || status === 'error',
   },
   send: {
     label: 'Send event',
@@ -65,7 +65,6 @@ export function useSelection(shown: readonly ListedView[], search: string): Sele
 export function SelectionBar({ selection }: { selection: Selection }) {
   const { actors } = selection
   const [operation, setOperation] = useState<Operation>()
-  const commands = useCommands()
   const refusalOf = (name: Operation) => {
     const { appliesTo, needs } = OPERATIONS[name]
     const types = new Set(actors.filter(appliesTo).map(({ id }) => typeOf(id)))
@@ -89,9 +88,7 @@ export function SelectionBar({ selection }: { selection: Selection }) {
       <Button variant="quiet" onClick={() => selection.set(actors, false)}>
         Select none
       </Button>
-      {operation && (
-        <SelectionDialog {...{ operation, selection, commands }} onClose={() => setOperation(undefined)} />
-      )}
+      {operation && <SelectionDialog {...{ operation, selection }} onClose={() => setOperation(undefined)} />}
     </div>
   )
 }
@@ -99,57 +96,36 @@ export function SelectionBar({ selection }: { selection: Selection }) {
 interface DialogProps {
   readonly operation: Operation
   readonly selection: Selection
-  readonly commands: Commands
   onClose(): void
 }
 
-function SelectionDialog({ operation, selection, commands, onClose }: DialogProps) {
+function SelectionDialog({ operation, selection, onClose }: DialogProps) {
   const { label, done, effect, needs, appliesTo } = OPERATIONS[operation]
-  // The targets stay as they were when the dialog opened, so that a second attempt repeats the same commands.
-  const [targets] = useState(() => selection.actors.filter(appliesTo))
-  const left = targets.filter(({ id }) => selection.actors.some(actor => actor.id === id))
-  const others = selection.actors.length - left.length
+  const [{ actors, targets, applyEach }] = useState(() => {
+    const targets = selection.actors.filter(appliesTo).map(targetOf)
+    const applyEach = oneByOne(targets, `${done} ${plural(targets.length, 'actor')}.`)
+    return { actors: selection.actors, targets, applyEach }
+  })
   const run = async (chosen: BatchOperation, reason?: string) => {
-    const failures: string[] = []
-    const applied: ListedView[] = []
-    let heldCount = 0
-    await Promise.all(
-      left.map(actor =>
-        apply(commands, actor, chosen, reason || undefined).then(
-          fate => {
-            applied.push(actor)
-            if (fate === 'held') heldCount++
-          },
-          error => failures.push(`${addressText(actor.id)}: ${error.message}`),
-        ),
-      ),
-    )
-    selection.set(applied, false)
-    if (heldCount > 0) toast(`It is held for ${plural(heldCount, 'actor')}, and is applied later.`, 'info')
-    if (failures.length > 0)
-      throw new Error(
-        [`${applied.length} of ${left.length} confirmed. These are left:`, ...failures].join('\n'),
-      )
-    toast(`${done} ${plural(targets.length, 'actor')}.`)
+    await applyEach(target => applyOperation(target, chosen, reason || undefined))
+    selection.set(actors.filter(appliesTo), false)
     onClose()
   }
-  const form = { count: left.length, run, onClose }
+  const form = { count: targets.length, run, onClose }
+  const others = actors.length - targets.length
+  const types = [...new Set(targets.map(({ address }) => typeOf(address)))]
   return (
-    <Dialog title={`${label}: ${plural(left.length, 'actor')}`} onClose={onClose}>
+    <Dialog title={`${label}: ${plural(targets.length, 'actor')}`} onClose={onClose}>
       <p>
         {effect} {others > 0 && `Left out, since not ${needs}: ${plural(others, 'actor')}.`}
       </p>
-      {operation === 'cancel' &&
-        [...new Set(left.map(({ id }) => typeOf(id)))].map(type => <CancelEffect key={type} type={type} />)}
-      <ul class="find-targets small" tabIndex={0} aria-label="Actors">
-        {left.map(({ id, status }) => (
-          <li key={id}>
-            <Text>{addressText(id)}</Text> {status === 'error' && <ResumeNote address={id} />}
-          </li>
-        ))}
-      </ul>
+      {operation === 'cancel' && types.map(type => <CancelEffect key={type} type={type} />)}
+      <Targets
+        targets={targets}
+        noteOn={({ address, isFailed }) => isFailed && <ResumeNote address={address} />}
+      />
       {operation === 'send' ? (
-        targets[0] && <EventForm type={typeOf(targets[0].id)} {...form} />
+        <EventForm type={types[0]!} {...form} />
       ) : (
         <ReasonForm operation={operation} {...form} />
       )}
@@ -167,18 +143,4 @@ function ResumeNote({ address }: { address: string }) {
   return published.length === 0 ? null : (
     <Text>{`has published ${published.join(', ')} since it failed`}</Text>
   )
-}
-
-async function apply(
-  commands: Commands,
-  { id: address, status, at, quarantined }: ListedView,
-  operation: BatchOperation,
-  reason: string | undefined,
-): Promise<Fate> {
-  await assertSame({ id: address, at })
-  if ('send' in operation) return commands.send(address, operation.send)
-  if ('cancel' in operation) return commands.cancel(address, operation.cancel)
-  const { begun } = await commands.call('retry', { address, reason, resume: status === 'error' || undefined })
-  if (quarantined && begun === 0) throw new Error('it is not suspended: release it if it is quarantined')
-  return 'applied'
 }

@@ -5,21 +5,20 @@ import { positionOf } from '#actors/contract/filled-page.js'
 import type { ProblemMember, ProblemView } from '#actors/contract/problems.js'
 import { SOURCE_PREFIX } from '#actors/model/source.js'
 import { call } from '../../api/client.js'
-import { useCommands } from '../../api/commands.js'
-import { useAction, useQuery } from '../../api/queries.js'
+import { useQuery } from '../../api/queries.js'
 import { href } from '../../links.js'
 import { Button } from '../../ui/controls.js'
-import { confirm, toast } from '../../ui/dialog.js'
-import { Loaded, messageOf } from '../../ui/states.js'
+import { ActionButton, confirm, toast } from '../../ui/dialog.js'
+import { Loaded } from '../../ui/states.js'
 import { ActorLink, Ago, addressText, Countdown, Text } from '../../ui/text.js'
 import { ErrorDetails, Json } from '../../ui/values.js'
 import { type Column, Table } from '../../ui/view.js'
+import { applyOperation } from '../bulk.js'
 import { SettleAll, settleCall } from '../settle.js'
 import { CallFacts, CloseCall, outcomeText } from './in-doubt.js'
 import { RetryEffect } from './retry-all.js'
 
 const PAGE_ROWS = 5
-const PREVIEW_ACTORS = 100
 const TIME_TITLES: Readonly<Record<string, string>> = { paused: 'Paused', inDoubt: 'Stopped' }
 
 export function ProblemDetails({ problem }: { problem: ProblemView }) {
@@ -47,7 +46,7 @@ export function ProblemDetails({ problem }: { problem: ProblemView }) {
           </p>
         )}
         <h2>{problem.kind === 'paused' || problem.kind === 'inDoubt' ? 'What to do' : 'If you retry all'}</h2>
-        <RetryEffect problem={problem} actorsMax={PREVIEW_ACTORS} />
+        <RetryEffect problem={problem} actors={problem} />
         {problem.kind === 'retrying' && (
           <p>
             <SettleAll problem={problem} />
@@ -67,7 +66,7 @@ function Letter({ id }: { id: string }) {
   )
 }
 
-function Members({ problem: { id, type, kind, count, example } }: { problem: ProblemView }) {
+function Members({ problem: { id, type, kind, activity = '', count, example } }: { problem: ProblemView }) {
   // For each page before the present one, the position of its last member. "Previous" removes the last position.
   const [positions, setPositions] = useState<readonly string[]>([])
   const query = useQuery(
@@ -77,22 +76,10 @@ function Members({ problem: { id, type, kind, count, example } }: { problem: Pro
       type,
       after: positions.at(-1),
       limit: PAGE_ROWS + 1,
-      ...(kind === 'paused' && { withCalls: true }),
+      withCalls: true,
     },
     { keepsPrevious: true },
   )
-  const commands = useCommands()
-  const retrying = useAction(async ({ address, letter }: ProblemMember) => {
-    try {
-      if (letter === undefined) await commands.call('retry', { address })
-      else await call('retryDeadLetter', { id: letter })
-      toast(`Retried ${addressText(address)}.`)
-    } catch (error) {
-      // The error is shown as a toast. A dead letter that fails in another way leaves this group, and the group may
-      // then be gone from the page.
-      toast(messageOf(error), 'danger')
-    }
-  })
   const columns: (Column<ProblemMember> | false)[] = [
     {
       title: 'Actor',
@@ -126,7 +113,7 @@ function Members({ problem: { id, type, kind, count, example } }: { problem: Pro
       isNumber: true,
       cell: ({ address, calls: [first] = [] }) =>
         first && (
-          <Button isSmall verb="settle" onClick={() => settleCall(address, first)}>
+          <Button isSmall verb="settle" onClick={() => settleCall(address, activity, first)}>
             Settle
           </Button>
         ),
@@ -145,13 +132,13 @@ function Members({ problem: { id, type, kind, count, example } }: { problem: Pro
                 Drop
               </Button>
             )}
-            <Button
+            <ActionButton
               isSmall
               verb={member.letter ? 'retryDeadLetter' : 'retry'}
-              onClick={() => retrying.run(member)}
+              run={() => retry(member)}
             >
               Retry now
-            </Button>
+            </ActionButton>
           </span>
         ),
       },
@@ -193,6 +180,11 @@ function Members({ problem: { id, type, kind, count, example } }: { problem: Pro
       </Loaded>
     </div>
   )
+}
+
+async function retry(member: ProblemMember): Promise<void> {
+  await applyOperation(member, { retry: true }, undefined)
+  toast(`Retried ${addressText(member.address)}.`)
 }
 
 function drop({ address, letter }: ProblemMember): void {

@@ -1,11 +1,35 @@
 /** Calls in doubt: what is known about one, and the dialogs that close one or all of a problem. */
-import type { ProblemMember, ProblemView } from '#actors/contract/problems.js'
-import { pagesOfCalls, settleAll } from '#actors/contract/settle-problem.js'
+import { callsOf } from '#actors/contract/decide-each.js'
+import type { ProblemMember } from '#actors/contract/problems.js'
+import { typeOf } from '#actors/model/address.js'
 import { call } from '../../api/client.js'
+import { useLoaded } from '../../api/queries.js'
+import { useProblems } from '../../api/runtime.js'
 import { Button } from '../../ui/controls.js'
-import { confirm, toast } from '../../ui/dialog.js'
+import { ActionButton, confirm } from '../../ui/dialog.js'
 import { addressText, plural, Text } from '../../ui/text.js'
 import { Json } from '../../ui/values.js'
+import { KEEP_OPEN, oneByOne, type ProblemScope, readMembers, Targets } from '../bulk.js'
+
+/** The page of an actor shows at most this many calls of one activity. */
+const OWN_CALLS_MAX = 3
+
+/** Loads the calls in doubt of one actor, each with its activity. */
+export function useCallsInDoubt(address: string): readonly (ProblemMember & { readonly activity: string })[] {
+  const type = typeOf(address)
+  const problems = (useProblems().data?.problems ?? []).filter(
+    problem => problem.kind === 'inDoubt' && problem.type === type,
+  )
+  const load = async (signal: AbortSignal) => {
+    // With the comma, a page begins before the actor's first call.
+    const page = { type, after: `${address},`, limit: OWN_CALLS_MAX, withCalls: true }
+    const pages = problems.map(async ({ id, activity = '' }) =>
+      (await call('problemMembers', { ...page, id }, signal)).map(member => ({ ...member, activity })),
+    )
+    return (await Promise.all(pages)).flat().filter(member => member.address === address)
+  }
+  return useLoaded(['inDoubt', address, problems.map(({ id }) => id)], load).data ?? []
+}
 
 /** Shows what an operator needs to find the call at its service. */
 export function CallFacts({ member: { inDoubt } }: { member: ProblemMember }) {
@@ -37,7 +61,7 @@ export function CloseCall({ member }: { member: ProblemMember }) {
       ),
       action: 'Close call',
       reason: 'required',
-      run: reason => call('closeCall', { address, call: inDoubt!.call, reason }),
+      run: reason => call('closeCall', { ...callsOf([member])[0]!, reason }),
       done: 'The call is closed.',
     })
   return (
@@ -47,28 +71,33 @@ export function CloseCall({ member }: { member: ProblemMember }) {
   )
 }
 
-export function CloseAll({ problem: { id, type, activity, count } }: { problem: ProblemView }) {
-  const ask = () =>
+export function CloseAll(scope: ProblemScope) {
+  const { type, activity } = scope.problem
+  const ask = async () => {
+    const members = await readMembers(scope)
+    const closeEach = oneByOne(callsOf(members), `${plural(members.length, 'call')} closed.`)
+    const succeeded = members.filter(({ inDoubt }) => inDoubt?.hasSucceeded).length
     confirm({
-      title: `Close ${plural(count, 'call')} in doubt?`,
+      title: `Close ${plural(members.length, 'call')} in doubt?`,
       body: (
-        <p>
-          <Text>{`All of ${type} › ${activity}`}</Text> leave this list, and nothing is undone. Keep this page
-          open meanwhile.
-        </p>
+        <>
+          <p>
+            <Text>{`These calls of ${type} › ${activity}`}</Text> leave the list, and nothing is undone.{' '}
+            {succeeded > 0 && <strong>{plural(succeeded, 'call has', 'calls have')} succeeded.</strong>}{' '}
+            {KEEP_OPEN}
+          </p>
+          <Targets targets={members} noteOn={member => `· ${outcomeText(member)}`} />
+        </>
       ),
       action: 'Close all',
       isDangerous: true,
       reason: 'required',
-      async run(reason) {
-        const pages = pagesOfCalls(id, page => call('problemMembers', { ...page, type }))
-        const { settled } = await settleAll(pages, name => call('closeCall', { ...name, reason }))
-        toast(`${plural(settled, 'call')} closed.`)
-      },
+      run: reason => closeEach(target => call('closeCall', { ...target, reason })),
     })
+  }
   return (
-    <Button verb="closeCall" onClick={ask}>
+    <ActionButton verb="closeCall" run={ask}>
       Close all
-    </Button>
+    </ActionButton>
   )
 }

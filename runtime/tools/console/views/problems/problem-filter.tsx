@@ -4,10 +4,13 @@ import { useQuery } from '../../api/queries.js'
 import { href, setParameters } from '../../links.js'
 import { Button } from '../../ui/controls.js'
 import { plural, Text } from '../../ui/text.js'
+import type { Search } from '../find/search.js'
 import { KINDS } from './kinds.js'
-import { RetryAll } from './retry-all.js'
+import { ActOnAll } from './retry-all.js'
 
-export function ProblemFilter({ id, type }: { id: string; type: string | undefined }) {
+export function ProblemFilter({ id, search }: { id: string; search: Search }) {
+  const { type, ...others } = search.filter
+  const isNarrowed = Object.values(others).some(value => value !== undefined)
   const problem = useQuery('problems', { type }).data?.problems.find(problem => problem.id === id)
   const cause = problem && [problem.name, problem.message, problem.detail].filter(Boolean).join(' · ')
   return (
@@ -19,7 +22,13 @@ export function ProblemFilter({ id, type }: { id: string; type: string | undefin
         </a>
         {problem && ` (${plural(problem.count, KINDS[problem.kind].unit)})`}
       </p>
-      {problem && <RetryAll problem={problem} />}
+      {/* A search that is only half typed would find too many. */}
+      {problem && search.problem === undefined && (
+        <ActOnAll
+          problem={problem}
+          search={isNarrowed ? { ...search.filter, withChildren: true } : undefined}
+        />
+      )}
       <Button
         variant="quiet"
         icon="close"

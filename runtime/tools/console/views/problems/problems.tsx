@@ -15,12 +15,11 @@ import { TypeSelect } from '../../ui/select.js'
 import { Empty, Loaded, Notice } from '../../ui/states.js'
 import { Ago, formatCount, plural, Text } from '../../ui/text.js'
 import { Card, View } from '../../ui/view.js'
-import { FailStuckEvents, SettleAll } from '../settle.js'
+import { FailStuckEvents } from '../settle.js'
 import { UnservedQueues } from '../why.js'
 import { ProblemDetails } from './details.js'
-import { CloseAll } from './in-doubt.js'
-import { badgeOf, isOfSchedules, KINDS, type Kind, lacksWork } from './kinds.js'
-import { RetryAll } from './retry-all.js'
+import { badgeOf, KINDS, type Kind } from './kinds.js'
+import { ActOnAll } from './retry-all.js'
 
 const COUNTED = { actor: 'Actors', call: 'Calls', 'dead letter': 'Letters' }
 
@@ -189,11 +188,7 @@ function Group({ problem, isOpen }: { problem: ProblemView; isOpen: boolean }) {
             </dd>
           </div>
         </dl>
-        {kind === 'paused' && <SettleAll problem={problem} />}
-        {kind === 'inDoubt' && <CloseAll problem={problem} />}
-        {kind !== 'paused' && kind !== 'inDoubt' && !isOfSchedules(problem) && !lacksWork(problem) && (
-          <RetryAll problem={problem} />
-        )}
+        <ActOnAll problem={problem} />
       </div>
       {isOpen && <ProblemDetails problem={problem} />}
     </li>

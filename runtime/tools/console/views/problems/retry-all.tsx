@@ -1,17 +1,14 @@
-/** "Retry all" of a problem: what it would do, and its button. */
+/** The button that acts on all members of a problem, and what "Retry all" would do. */
 import { signal } from '@preact/signals'
-import { positionOf } from '#actors/contract/filled-page.js'
-import type { ProblemMember, ProblemView } from '#actors/contract/problems.js'
+import type { ProblemView } from '#actors/contract/problems.js'
 import { DOUBLE_CLICK, RETRY_ONE_BY_ONE } from '#actors/errors/double-click.js'
-import { call, newId } from '../../api/client.js'
-import { useOwnTypes } from '../../api/runtime.js'
-import { batchStarter } from '../../batches/batches.js'
-import { Button } from '../../ui/controls.js'
-import { confirm, toast } from '../../ui/dialog.js'
-import { messageOf } from '../../ui/states.js'
-import { formatCount, plural, Text } from '../../ui/text.js'
+import { ActionButton, confirm } from '../../ui/dialog.js'
+import { plural, Text } from '../../ui/text.js'
+import { bulkRunner, KEEP_OPEN, type ProblemScope, readMembers, Targets, useMayBatch } from '../bulk.js'
+import { SettleAll } from '../settle.js'
+import { CloseAll } from './in-doubt.js'
 import { hasFailedTasks, isOfSchedules, KINDS, lacksWork } from './kinds.js'
-import { type Harmless, RetryPreview, retryOperation } from './retry-preview.js'
+import { type Harmless, type PreviewProps, RetryPreview, retryOperation } from './retry-preview.js'
 
 const TASK_EFFECT =
   'These workflows still run, and a failed background task cannot be resumed, so each is left as it is. Reset it to an entry before the failure, or cancel it.'
@@ -22,40 +19,29 @@ const TICKS_EFFECT =
 const UNBEGUN_EFFECT =
   'These actors were already waiting when this work was added. Run "perdure batch upgrade" with --begin to start it, or with --dismiss to go on without it.'
 
-export function RetryEffect({
-  problem,
-  ...preview
-}: {
-  problem: ProblemView
-  actorsMax?: number
-  harmless?: Harmless
-}) {
-  const { id, type } = problem
+export function RetryEffect({ problem, ...preview }: PreviewProps & { problem: ProblemView }) {
   if (isOfDoubleClicks(problem)) return <p class="muted">{RETRY_ONE_BY_ONE}</p>
   if (isOfSchedules(problem)) return <p class="muted">{TICKS_EFFECT}</p>
   if (lacksWork(problem)) return <p class="muted">{UNBEGUN_EFFECT}</p>
   return (
     <>
       <p class="muted">{hasFailedTasks(problem) ? TASK_EFFECT : KINDS[problem.kind].effect}</p>
-      {problem.kind === 'failed' && (
-        <RetryPreview
-          id={id}
-          pageOf={(page, abort) => call('problemMembers', { id, type, ...page }, abort)}
-          {...preview}
-        />
-      )}
+      {problem.kind === 'failed' && <RetryPreview {...preview} />}
     </>
   )
 }
 
-export function RetryAll({ problem }: { problem: ProblemView }) {
-  // A batch is an actor of this type, so a caller who is limited to other types may not start one.
-  const isBatch = useOwnTypes()?.includes('perdure:batch') ?? true
-  if (isOfDoubleClicks(problem)) return null
+/** The button that suits the kind of a problem, if there is one. */
+export function ActOnAll(scope: ProblemScope) {
+  const { problem } = scope
+  const mayBatch = useMayBatch()
+  if (problem.kind === 'paused') return <SettleAll {...scope} />
+  if (problem.kind === 'inDoubt') return <CloseAll {...scope} />
+  if (isOfDoubleClicks(problem) || isOfSchedules(problem) || lacksWork(problem)) return null
   return (
-    <Button verb="retry" icon="retry" onClick={() => retryAll(problem, isBatch)}>
+    <ActionButton verb="retry" icon="retry" run={() => retryAll(scope, mayBatch)}>
       Retry all
-    </Button>
+    </ActionButton>
   )
 }
 
@@ -67,19 +53,20 @@ function isOfDoubleClicks({ kind, name }: ProblemView): boolean {
   return kind === 'deadLetter' && name === DOUBLE_CLICK
 }
 
-function retryAll(problem: ProblemView, isBatch: boolean): void {
-  const { id, kind, type, activity, name, detail, count } = problem
-  const { unit } = KINDS[kind]
-  const start = batchStarter()
-  const commandId = newId()
+async function retryAll(scope: ProblemScope, mayBatch: boolean): Promise<void> {
+  const { problem } = scope
+  const { id, kind, type, activity, name, detail } = problem
+  const targets = (await readMembers(scope)).map(member => ({ ...member, isFailed: kind === 'failed' }))
+  const counted = plural(targets.length, KINDS[kind].unit)
+  const run = bulkRunner(targets, mayBatch, `Retried ${counted}.`)
   const harmless: Harmless = signal()
   const subject = activity === undefined ? type : `${type} › ${activity}`
   confirm({
-    title: `Retry ${plural(count, unit)}?`,
+    title: `Retry ${counted}?`,
     body: (
       <>
         <p>
-          All with{' '}
+          These have{' '}
           <strong>
             <Text>{detail === undefined ? name : `${name} (${detail})`}</Text>
           </strong>{' '}
@@ -87,54 +74,19 @@ function retryAll(problem: ProblemView, isBatch: boolean): void {
           <code>
             <Text>{subject}</Text>
           </code>
-          .
+          . {!mayBatch && KEEP_OPEN}
         </p>
-        <RetryEffect problem={problem} harmless={harmless} />
-        {!isBatch && <p>You may not start batches, so this page retries them one by one. Keep it open.</p>}
+        <Targets targets={targets} />
+        <RetryEffect problem={problem} actors={targets} harmless={harmless} />
       </>
     ),
     action: 'Retry',
     reason: 'optional',
     run: reason =>
-      !isBatch
-        ? retryEach(problem, commandId, reason || undefined, harmless.value)
-        : start(
-            `Retry ${subject} after ${name}`,
-            count,
-            { query: { type, problem: id }, order: retryOperation(harmless) },
-            reason,
-          ),
+      run(
+        `Retry ${subject} after ${name}`,
+        { query: { type, problem: id }, order: retryOperation(harmless) },
+        reason,
+      ),
   })
-}
-
-/**
- * Retries a problem's members one by one, for a caller who may start no batch. All members are read first, since a dead
- * letter that fails again becomes a new one.
- */
-async function retryEach(
-  { id, type, kind }: ProblemView,
-  commandId: string,
-  reason: string | undefined,
-  harmless: Harmless['value'],
-): Promise<void> {
-  const members: ProblemMember[] = []
-  for (;;) {
-    const last = members.at(-1)
-    const page = await call('problemMembers', { id, type, after: last && positionOf(last) })
-    if (page.length === 0) break
-    members.push(...page)
-  }
-  const failures: unknown[] = []
-  for (const { address, letter } of members)
-    try {
-      if (letter === undefined)
-        await call('retry', { address, commandId, reason, harmless, resume: kind === 'failed' || undefined })
-      else await call('retryDeadLetter', { id: letter, reason })
-    } catch (error) {
-      failures.push(error)
-    }
-  const retried = `Retried ${plural(members.length - failures.length, KINDS[kind].unit)}.`
-  if (failures.length > 0)
-    throw new Error(`${retried} Left ${formatCount(failures.length)}: ${messageOf(failures[0])}`)
-  toast(retried)
 }

@@ -2,15 +2,18 @@
 
 import type { Signal } from '@preact/signals'
 import { useState } from 'preact/hooks'
+import type { Target } from '#actors/contract/decide-each.js'
+import type { ProblemView } from '#actors/contract/problems.js'
 import { retrySummary } from '#actors/contract/retry-summary.js'
 import type { BatchOperation } from '#actors/model/command.js'
-import { call } from '../../api/client.js'
+import { call, newId } from '../../api/client.js'
 import { useLoaded } from '../../api/queries.js'
 import { Loaded } from '../../ui/states.js'
 import { ActorLink, formatCount, plural, Text } from '../../ui/text.js'
 
-/** At most this many actors are previewed, because each takes a request. */
+/** At most this many actors are previewed, because each takes a request. An open group has a smaller sample. */
 const ACTORS_MAX = 1_000
+const SAMPLE_ACTORS = 100
 const REASONS_MAX = 5
 /** How often the preview of an open group is repeated. It covers fewer actors than a dialog's, which is made once. */
 const SAMPLE_MS = 30_000
@@ -21,38 +24,35 @@ const SAMPLE_MS = 30_000
  */
 export type Harmless = Signal<readonly string[] | undefined>
 
-interface PreviewProps {
-  /** Identifies the actors of `pageOf`. */
-  readonly id: string
-  pageOf(
-    page: { after?: string; limit: number },
-    signal: AbortSignal,
-  ): Promise<readonly { address: string }[]>
+export interface PreviewProps {
+  /** The actors of a dialog, or the problem of an open group. */
+  readonly actors: readonly Target[] | Pick<ProblemView, 'id' | 'type' | 'count'>
   /** The steps that the operator has marked as harmless. Without this signal, no steps can be marked. */
   readonly harmless?: Harmless | undefined
-  readonly actorsMax?: number | undefined
 }
 
-export function RetryPreview({ id, pageOf, harmless, actorsMax = ACTORS_MAX }: PreviewProps) {
+export function RetryPreview({ actors, harmless }: PreviewProps) {
   const marked = harmless?.value
+  const isSample = 'id' in actors
   // Every dialog asks again, since the cause may have been fixed in between.
-  const [openedAt] = useState(Date.now)
-  const query = useLoaded(
-    ['retryPreview', id, actorsMax, openedAt, marked],
-    signal =>
-      retrySummary(
-        page => pageOf(page, signal),
-        address => call('previewRetry', { address, harmless: marked }, signal),
-        actorsMax,
-      ),
-    { everyMs: actorsMax < ACTORS_MAX && SAMPLE_MS, keepsPrevious: harmless !== undefined },
-  )
+  const [previewId] = useState(newId)
+  const load = async (signal: AbortSignal) => {
+    const sample = isSample
+      ? await call('problemMembers', { id: actors.id, type: actors.type, limit: SAMPLE_ACTORS }, signal)
+      : actors.slice(0, ACTORS_MAX)
+    return retrySummary(sample, address => call('previewRetry', { address, harmless: marked }, signal))
+  }
+  const query = useLoaded(['retryPreview', previewId, marked], load, {
+    everyMs: isSample && SAMPLE_MS,
+    keepsPrevious: harmless !== undefined,
+  })
+  const count = isSample ? actors.count : actors.length
   return (
     <Loaded query={query}>
-      {({ resumed, left, reasons, published, steps, isPartial }) => (
+      {({ resumed, left, reasons, published, steps }) => (
         <>
           <p>
-            {isPartial && `Of the first ${formatCount(resumed + left)}, `}
+            {resumed + left < count && `Of the first ${formatCount(resumed + left)}, `}
             <strong>{plural(resumed, 'actor')}</strong> will resume, and <strong>{formatCount(left)}</strong>{' '}
             will be left{left > 0 ? ':' : '.'}
           </p>

@@ -1,11 +1,15 @@
 /** The buttons of a schedule, and their dialogs. */
 import { useState } from 'preact/hooks'
+import type { Target } from '#actors/contract/decide-each.js'
+import type { JsonSchema } from '#actors/contract/definition.js'
+import type { ActorView } from '#actors/contract/views.js'
 import { idOf } from '#actors/model/address.js'
 import type { ScheduleEvent, SchedulePlan } from '#runtime/features/schedules/types.js'
-import { useCommands } from '../../api/commands.js'
+import { command, sendEvent } from '../../api/commands.js'
 import { SchemaForm } from '../../form/schema-form.js'
 import { Button } from '../../ui/controls.js'
-import { type Confirmation, confirm, Dialog } from '../../ui/dialog.js'
+import { type Confirmation, Dialog } from '../../ui/dialog.js'
+import { confirmOn, useDecision } from '../decision.js'
 
 const CONFIRMATIONS = {
   TRIGGER: {
@@ -15,12 +19,12 @@ const CONFIRMATIONS = {
   },
   PAUSE: {
     action: 'Pause',
-    body: 'All ticks are skipped until you resume it. Its actors keep running.',
+    body: 'It has no ticks until you resume it, so none counts as skipped. Its actors keep running.',
     reason: 'required',
   },
   RESUME: {
     action: 'Resume',
-    body: 'It continues with the next tick. Those during the pause stay skipped.',
+    body: 'It continues with the next tick. The ticks of the pause are not made up for.',
     reason: 'optional',
   },
   REMOVE: {
@@ -52,7 +56,7 @@ const PLAN = requiring({
 })
 
 interface Props {
-  readonly address: string
+  readonly actor: ActorView
   readonly plan: SchedulePlan
   readonly isPaused: boolean
 }
@@ -61,35 +65,35 @@ interface Props {
  * Shows the buttons of a schedule. Each of them sends the schedule an event. A button's `verb` is not called: it only
  * names a verb that needs the same role, so that the button is disabled for a user without that role.
  */
-export function ScheduleOperations({ address, plan, isPaused }: Props) {
-  const { key } = idOf(address)
+export function ScheduleOperations({ actor, plan, isPaused }: Props) {
+  const { key } = idOf(actor.id)
   const { type, pattern, ...options } = plan
-  const commands = useCommands()
   const [dialog, setDialog] = useState<'edit' | 'backfill'>()
   const close = () => setDialog(undefined)
   const ask = (event: keyof typeof CONFIRMATIONS) => () => {
-    confirm({
+    confirmOn(actor, {
       ...CONFIRMATIONS[event],
       title: event === 'TRIGGER' ? `Run ${key} now?` : `${CONFIRMATIONS[event].action} ${key}?`,
-      run: reason => commands.send(address, { type: event, ...(reason && { reason }) }),
+      run: (target, reason) => sendEvent({ ...target, event: { type: event, ...(reason && { reason }) } }),
     })
   }
-  const edit = async (fields: unknown) => {
+  const edit = async (target: Target, fields: unknown) => {
     const { cron, timeZone, input, missed, overlap } = Object(fields)
     const event: ScheduleEvent = {
       type: 'SET',
       plan: { pattern: { cron, timeZone }, type, input, missed, overlap },
     }
     // An unchanged plan is not handled, which is no failure.
-    await commands.call('send', { address, event })
-    close()
+    await command('send', { ...target, event })
   }
-  const backfill = async (fields: unknown) => {
+  const backfill = async (target: Target, fields: unknown) => {
     const [from, to] = [Date.parse(Object(fields).from), Date.parse(Object(fields).to)]
     if (from > to) throw new Error('the period ends before it begins')
     const { rerun } = fields as { rerun?: boolean }
-    await commands.send(address, { type: 'BACKFILL', id: `${from}-${to}`, from, to, ...(rerun && { rerun }) })
-    close()
+    await sendEvent({
+      ...target,
+      event: { type: 'BACKFILL', id: `${from}-${to}`, from, to, ...(rerun && { rerun }) },
+    })
   }
   return (
     <>
@@ -115,23 +119,53 @@ export function ScheduleOperations({ address, plan, isPaused }: Props) {
         Remove
       </Button>
       {dialog === 'backfill' && (
-        <Dialog title={`Backfill ${key}`} onClose={close}>
-          <p>It starts an actor for each past tick of this period that has none, both ends included.</p>
-          <SchemaForm schema={PERIOD} submitLabel="Backfill" onSubmit={backfill} onCancel={close} />
-        </Dialog>
+        <FormDialog
+          actor={actor}
+          title={`Backfill ${key}`}
+          schema={PERIOD}
+          action="Backfill"
+          run={backfill}
+          onClose={close}
+        >
+          It starts an actor for each past tick of this period that has none, both ends included.
+        </FormDialog>
       )}
       {dialog === 'edit' && (
-        <Dialog title={`Edit ${key}`} onClose={close}>
-          <p>The change lasts until your program sets this schedule again.</p>
-          <SchemaForm
-            schema={PLAN}
-            initial={{ ...pattern, ...options }}
-            submitLabel="Save"
-            onSubmit={edit}
-            onCancel={close}
-          />
-        </Dialog>
+        <FormDialog
+          actor={actor}
+          title={`Edit ${key}`}
+          schema={PLAN}
+          initial={{ ...pattern, ...options }}
+          action="Save"
+          run={edit}
+          onClose={close}
+        >
+          The change lasts until your program sets this schedule again.
+        </FormDialog>
       )}
     </>
+  )
+}
+
+interface FormDialogProps {
+  readonly actor: ActorView
+  readonly title: string
+  readonly schema: JsonSchema
+  readonly initial?: object
+  readonly action: string
+  run(target: Target, fields: unknown): Promise<void>
+  onClose(): void
+  readonly children: string
+}
+
+function FormDialog({ actor, title, action, run, onClose, children, ...form }: FormDialogProps) {
+  const { apply, Override } = useDecision(actor)
+  const submit = (fields: unknown) => apply(target => run(target, fields)).then(onClose)
+  return (
+    <Dialog title={title} onClose={onClose}>
+      <p>{children}</p>
+      <Override />
+      <SchemaForm {...form} submitLabel={action} onSubmit={submit} onCancel={onClose} />
+    </Dialog>
   )
 }

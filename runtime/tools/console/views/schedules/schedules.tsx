@@ -95,9 +95,7 @@ function Schedule({ actor }: { actor: ActorView }) {
       above={<a href={href.schedules()}>Schedules</a>}
       badges={halt === undefined ? <StatusBadge status={status} /> : <Badge tone="warning">{halt}</Badge>}
       description={<HistoryLinks address={address} />}
-      actions={
-        isOperable && <ScheduleOperations address={address} plan={plan} isPaused={paused !== undefined} />
-      }
+      actions={isOperable && <ScheduleOperations actor={actor} plan={plan} isPaused={paused !== undefined} />}
     >
       <Interruption actor={actor} />
       {failure !== undefined && (
@@ -118,7 +116,7 @@ function Schedule({ actor }: { actor: ActorView }) {
       <Figures
         figures={[
           { label: 'Started', value: formatCount(started) },
-          { label: 'Skipped', value: formatCount(skipped) },
+          { label: 'Skipped while running', value: formatCount(skipped) },
           { label: 'Failed to start', value: formatCount(failed), tone: failed > 0 ? 'danger' : undefined },
         ]}
       />

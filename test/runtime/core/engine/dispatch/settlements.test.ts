@@ -112,7 +112,10 @@ suite('a stuck call', () => {
       reports.map(({ kind, activity, error }) => [kind, activity, error.message]),
       [['stuck', 'pay', 'down']],
     )
-    assert.match(errors[0]!, /settle it perdure settle payout\/p pay OUTCOME REASON --since \d+$/)
+    assert.match(
+      errors[0]!,
+      /settle it perdure settle payout\/p pay OUTCOME REASON --since \d+ --seen \d+\.\w+$/,
+    )
     await rt.advance('1h')
     assert.equal(reports.length, 2)
     await rt.crash()

@@ -1,0 +1,151 @@
+/**
+ * What the dialogs about many actors, calls or dead letters share. Each dialog reads its targets once, when it opens.
+ * It acts on no others, and the runtime refuses each target that has changed since.
+ */
+import './bulk.css'
+import type { ComponentChildren } from 'preact'
+import type { Input } from '#actors/contract/contract.js'
+import { decideEach, membersOf, seenList, type Target } from '#actors/contract/decide-each.js'
+import type { ProblemMember, ProblemView } from '#actors/contract/problems.js'
+import type { ListedView } from '#actors/contract/views.js'
+import { rootOf } from '#actors/model/address.js'
+import type { BatchOperation } from '#actors/model/command.js'
+import { FORMAT_OF } from '#actors/model/formats.js'
+import { seenOf } from '#actors/model/seen.js'
+import type { BatchInput } from '#runtime/features/batches/batch-workflow.js'
+import { call } from '../api/client.js'
+import { command, isApplied } from '../api/commands.js'
+import { useDescription, useOwnTypes } from '../api/runtime.js'
+import { BATCH_TYPE, batchStarter } from '../batches/batches.js'
+import { toast } from '../ui/dialog.js'
+import { messageOf, Notice } from '../ui/states.js'
+import { addressText, formatCount, plural, Text } from '../ui/text.js'
+
+/** A dialog reads no more actors than this. */
+const TARGETS_MAX = 100_000
+const SHOWN_MAX = 200
+const REFUSALS_SHOWN_MAX = 5
+
+export interface ActorTarget extends Target {
+  readonly isFailed?: boolean
+  /** Set if the target is a dead letter. */
+  readonly letter?: string | undefined
+}
+
+export function targetOf(actor: ListedView): ActorTarget {
+  return { address: actor.id, seen: seenOf(actor), isFailed: actor.status === 'error' }
+}
+
+export async function readActors(query: Input<'list'>, signal?: AbortSignal): Promise<ActorTarget[]> {
+  const targets: ActorTarget[] = []
+  while (targets.length < TARGETS_MAX) {
+    const page = await call('list', { ...query, after: targets.at(-1)?.address }, signal)
+    if (page.length === 0) break
+    targets.push(...page.map(targetOf))
+  }
+  return targets
+}
+
+export interface ProblemScope {
+  readonly problem: ProblemView
+  /** Leaves out the members whose root actors this search does not find. */
+  readonly search?: Input<'count'> | undefined
+}
+
+export async function readMembers({ problem: { id, type }, search }: ProblemScope): Promise<ProblemMember[]> {
+  const members = await membersOf(id, page => call('problemMembers', { ...page, type }), TARGETS_MAX)
+  const found =
+    search && new Set((await readActors({ ...search, problem: id })).map(({ address }) => address))
+  const wanted = members.filter(({ address }) => found?.has(rootOf(address)) ?? true)
+  if (wanted.length === 0) throw new Error('nothing is left to act on')
+  return wanted
+}
+
+/** Lists the targets of a dialog. */
+export function Targets<One extends Target>({
+  targets,
+  noteOn,
+}: {
+  targets: readonly One[]
+  noteOn?(target: One): ComponentChildren
+}) {
+  return (
+    <>
+      <ul class="targets small" tabIndex={0} aria-label="Actors">
+        {targets.slice(0, SHOWN_MAX).map((target, index) => (
+          <li key={index}>
+            <Text>{addressText(target.address)}</Text> {noteOn?.(target)}
+          </li>
+        ))}
+        {targets.length > SHOWN_MAX && <li>and {formatCount(targets.length - SHOWN_MAX)} more</li>}
+      </ul>
+      {targets.length >= TARGETS_MAX && (
+        <Notice tone="warning">These are the first by key. Narrow the search to reach the others.</Notice>
+      )}
+      <p class="muted small">
+        Only these are affected, and any that changes before its turn is left as it is.
+      </p>
+    </>
+  )
+}
+
+/**
+ * Returns a function that sends a request for each target, and then shows `done`. It throws if any is left, and its
+ * next call tries only those.
+ */
+export function oneByOne<One extends Target>(targets: readonly One[], done: string) {
+  let left = targets
+  return async (decide: (target: One) => Promise<unknown>): Promise<void> => {
+    let heldCount = 0
+    const countingHeld = async (target: One) => {
+      if ((await decide(target)) === false) heldCount++
+    }
+    const refused = [...(await decideEach(left, countingHeld))]
+    if (heldCount > 0) toast(`It is held for ${plural(heldCount, 'actor')}, and is applied later.`, 'info')
+    left = refused.map(([target]) => target)
+    if (left.length === 0) return toast(done)
+    const reasons = refused.slice(0, REFUSALS_SHOWN_MAX).map(([{ address }, error]) => {
+      const message = messageOf(error)
+      return message.includes(address) ? message : `${addressText(address)}: ${error.message}`
+    })
+    const counts = `${formatCount(targets.length - left.length)} of ${formatCount(targets.length)} confirmed`
+    throw new Error([`${counts}, ${formatCount(left.length)} left:`, ...reasons].join('\n'))
+  }
+}
+
+/** Does to one target what a batch would do. Resolves with false if its actor holds that for later. */
+export async function applyOperation(
+  { address, seen, isFailed, letter }: ActorTarget,
+  operation: BatchOperation,
+  reason: string | undefined,
+): Promise<unknown> {
+  const target = { address, seen }
+  if (letter !== undefined) return call('retryDeadLetter', { id: letter, reason })
+  if ('send' in operation)
+    return isApplied(await command('send', { ...target, event: operation.send }), operation.send.type)
+  if ('cancel' in operation)
+    return isApplied(await command('cancel', { ...target, reason: operation.cancel }), 'the cancellation')
+  if ('terminate' in operation) return command('terminate', { ...target, reason: operation.terminate })
+  if ('upgrade' in operation) return command('upgrade', { ...target, reason, ...Object(operation.upgrade) })
+  return command('retry', { ...target, reason, resume: isFailed || undefined, ...Object(operation.retry) })
+}
+
+/** Whether the page may leave a bulk action to a batch. A batch is an actor, so the caller needs the right to its type. */
+export function useMayBatch(): boolean {
+  const mayStart = useOwnTypes()?.includes(BATCH_TYPE) ?? true
+  // Until 2.1: before this format, a batch cannot be limited to a list of actors.
+  const { format = 0 } = useDescription().data ?? {}
+  return mayStart && format >= FORMAT_OF.confirmedBatches
+}
+
+export const KEEP_OPEN = 'This page sends a request for each, so keep it open until it is done.'
+
+/** Returns the function that carries out a dialog's operation: in a batch if it may, or else from this page. */
+export function bulkRunner(targets: readonly ActorTarget[], mayBatch: boolean, done: string) {
+  const start = batchStarter(seenList(targets))
+  const runHere = oneByOne(targets, done)
+  return (title: string, input: BatchInput, reason: string | undefined): Promise<void> =>
+    mayBatch
+      ? start(title, input, reason || undefined)
+      : runHere(target => applyOperation(target, input.order, reason || undefined))
+}

@@ -1,0 +1,16 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { drawPlan } from './plan.js'
+import { play } from './play.js'
+
+test('the six promises hold when two operators decide on one call', async () => {
+  const happened: string[] = []
+  for (let seed = 1; seed <= 3; seed++) {
+    const plan = drawPlan(seed, 'virtual')
+    const added = { ...plan.moves[0]!, row: 'staleDecision', turns: undefined } as const
+    const { lines, findings } = await play({ ...plan, moves: [...plan.moves, added] })
+    assert.deepEqual(findings, [], lines.join('\n'))
+    happened.push(...lines)
+  }
+  assert.match(happened.join(), /are accepted and refused/)
+})
