@@ -61,6 +61,7 @@ export async function builtInTasks(t: TestContext, fixture: Fixture): Promise<vo
     await tab.click('Edit')
     await tab.fill('Pattern', '0 0 9 2 3 * 2099')
     await tab.click('Save')
+    await tab.shows('0 0 9 2 3 * 2099')
     await tab.click('Resume')
     await tab.click('Resume')
     await tab.shows('Mar 2, 2099')

@@ -74,7 +74,13 @@ export function ScheduleOperations({ actor, plan, isPaused }: Props) {
     confirmOn(actor, {
       ...CONFIRMATIONS[event],
       title: event === 'TRIGGER' ? `Run ${key} now?` : `${CONFIRMATIONS[event].action} ${key}?`,
-      run: (target, reason) => sendEvent({ ...target, event: { type: event, ...(reason && { reason }) } }),
+      // A pause must also reach a schedule that ticks all the time.
+      run: ({ address, seen }, reason) =>
+        sendEvent({
+          address,
+          seen: event === 'PAUSE' ? undefined : seen,
+          event: { type: event, ...(reason && { reason }) },
+        }),
     })
   }
   const edit = async (target: Target, fields: unknown) => {
