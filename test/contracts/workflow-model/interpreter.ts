@@ -41,7 +41,7 @@ export const MISTAKES = {
 
 class Mistake extends Error {}
 
-/** Stopped code has got a late result, and has then ended by itself. It must not have got that far. */
+/** Stopped code has been tried with a late result. It must not have got further than to its last `undo`. */
 class Overrun extends Error {
   undosAdded = 0
 }
@@ -398,6 +398,7 @@ class Actor {
   #ownEnd: Completion | undefined
   #undos: Undo[] = []
   #undosAdded = 0
+  #overrun: Overrun | undefined
   /** Whether `undo` was called outside of any saga, even if a branch that has lost has run that compensation. */
   #isSaga = false
   #first: Scope['first']
@@ -629,6 +630,7 @@ class Actor {
       const thread = this.#ready.shift()
       this.#continuesTurn = false
       if (thread !== undefined) this.#turn(thread)
+      else if (this.#overrun !== undefined) throw this.#overrun
       else if (
         !this.#stopWaiting() &&
         !this.#compensateSaga() &&
@@ -916,6 +918,13 @@ class Actor {
     }
   }
 
+  /** @param mayGoOn whether the thread has returned, and the code above it may get its result and add an `undo` */
+  #endTry({ actsOnLateResult }: Thread, mayGoOn = false): void {
+    if (!actsOnLateResult || this.#system.halt !== undefined) return
+    this.#overrun = Object.assign(new Overrun(), { undosAdded: this.#undosAdded })
+    if (!mayGoOn) throw this.#overrun
+  }
+
   #isHalted({ actsOnLateResult }: Thread): boolean {
     return actsOnLateResult === true && this.#undosAdded >= (this.#system.halt ?? Number.POSITIVE_INFINITY)
   }
@@ -986,6 +995,7 @@ class Actor {
         })
         return this.#perform(thread, statement.operation)
       case 'begin': {
+        this.#endTry(thread)
         if (stopsAtStep(thread)) return stopHere(thread)
         const task = this.#thread(statement.operation, undefined, namesIn(thread))
         Object.assign(task, { owner: thread, task, begunFor: thread.lastEvent, scope: thread.scope })
@@ -1001,6 +1011,7 @@ class Actor {
         const task = namesIn(thread)[statement.name]!
         this.#toStop.push(task)
         if (!statement.isAwaited) return NORMAL
+        this.#endTry(thread)
         return stopsAtStep(thread) ? stopHere(thread) : this.#awaitTask({ thread, task, wantsResult: false })
       }
       case 'undo':
@@ -1022,6 +1033,7 @@ class Actor {
         return NORMAL
       case 'continueAsNew': {
         if (this.#round >= ROUNDS) return NORMAL
+        this.#endTry(thread)
         if (stopsAtStep(thread)) return stopHere(thread)
         const [task] = unobservedFailures(this.#main)
         if (task !== undefined) return this.#awaitTask({ thread, task, wantsResult: true })
@@ -1111,6 +1123,7 @@ class Actor {
   }
 
   #perform(thread: Thread, operation: Operation): Completion | undefined {
+    if (operation.kind !== 'call') this.#endTry(thread)
     if (operation.kind === 'again') throw new Mistake(MISTAKES.again)
     if (operation.kind === 'call')
       return enter(thread, { kind: 'function', block: operation.block }, operation.block)
@@ -1246,8 +1259,7 @@ class Actor {
     if (thread.owner !== undefined && given.type === 'normal' && !thread.hasCode && this.#system.finishesWork)
       for (const event of given.events ?? []) if (!isCall(event)) this.#unread.add(event)
     const { finishing } = thread
-    if (finishing && thread.actsOnLateResult && (given.type === 'throw' || this.#actsAsSaga(thread)))
-      throw Object.assign(new Overrun(), { undosAdded: this.#undosAdded })
+    this.#endTry(thread, given.type !== 'throw' && !this.#actsAsSaga(thread))
     const isTooLate = given.type === 'normal' && finishing?.maySucceed?.() === true
     if (isTooLate) met.lateCancellations++
     const keepsError = finishing && (finishing.mayFail || !finishing.replacesError)

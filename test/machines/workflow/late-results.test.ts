@@ -11,7 +11,7 @@ function* pay({ act }: OrderTools): Step<void> {
   yield* act('charge')
 }
 
-/** Each saga calls `book` after its slow step `confirm`, and has no further step. */
+/** Each saga calls `book` after its slow step `confirm`, and after any `undo` for that step. */
 const BOOKINGS: Readonly<Record<string, { saga: Booking; undone: string[]; problems?: string[] }>> = {
   'no undo follows': {
     *saga(on, book) {
@@ -52,6 +52,53 @@ const BOOKINGS: Readonly<Record<string, { saga: Booking; undone: string[]; probl
     undone: ['refund'],
     problems: ['inDoubt confirm'],
   },
+  'a task is stopped next': {
+    *saga(on, book) {
+      const reminder = yield* on.begin(sleep('1d'))
+      yield* pay(on)
+      yield* on.act('confirm')
+      book()
+      yield* reminder.stop()
+    },
+    undone: ['refund'],
+    problems: ['inDoubt confirm'],
+  },
+  'the step is in a task': {
+    *saga(on, book) {
+      yield* pay(on)
+      yield* yield* on.begin(function* () {
+        yield* on.act('confirm')
+        book()
+      })
+    },
+    undone: ['refund'],
+    problems: ['inDoubt confirm'],
+  },
+  'a finally block with a step comes between': {
+    *saga(on, book) {
+      yield* pay(on)
+      try {
+        yield* on.act('confirm')
+      } finally {
+        yield* on.shield(on.act('unlock'))
+      }
+      book()
+    },
+    undone: ['unlock', 'refund'],
+    problems: ['inDoubt confirm'],
+  },
+  'the undo follows a branch that has returned': {
+    *saga(on, book) {
+      function* confirm(): Step<string> {
+        return yield* on.act('confirm')
+      }
+      yield* pay(on)
+      const [id] = yield* on.all([confirm()])
+      yield* undo(() => on.act(`revoke ${id}`))
+      book()
+    },
+    undone: ['revoke confirm-id', 'refund'],
+  },
   'an event is emitted next': {
     *saga(on, book) {
       yield* pay(on)
@@ -65,7 +112,7 @@ const BOOKINGS: Readonly<Record<string, { saga: Booking; undone: string[]; probl
 }
 
 for (const [name, { saga: booking, undone, problems = [] }] of Object.entries(BOOKINGS))
-  test(`a saga that loses a race does not run to its end with a late result, if ${name}`, async t => {
+  test(`a saga that loses a race runs no further than to its undo with a late result, if ${name}`, async t => {
     const order = await startOrder(
       t,
       function* (on) {

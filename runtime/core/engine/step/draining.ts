@@ -8,7 +8,8 @@
  *    From now on it "drains": it stays active, but none of its code runs.
  * 3. When the last of that work has ended, the machine ends and reports that to the order, which then refunds.
  *
- * A machine with a `cancelEvent` drains too if that event would end it at once. It gets the event after the wait.
+ * A machine with a `cancelEvent` drains too if that event would end it at once. It gets the event after the wait,
+ * with the time and the seed of the cancellation, so that its guards decide as they would have then.
  *
  * A function without a timeout must not delay a refund forever. So a draining actor has one timer, which limits the
  * wait, and by which such an actor is recognized. The timer is set again while an attempt with a timeout is running.
@@ -16,16 +17,30 @@
 
 import { copyKnown, normalize } from '#actors/codec/codec.js'
 import { PerdureError } from '#actors/errors/errors.js'
-import { parentOf } from '#actors/model/address.js'
+import { type Address, parentOf } from '#actors/model/address.js'
+import type { ActorEvent } from '#actors/model/command.js'
 import { FORMAT_OF } from '#actors/model/formats.js'
-import type { Stimulus } from '#actors/model/logic.js'
+import type { Effect, Step, StepContext, Stimulus } from '#actors/model/logic.js'
 import type { ActorRecord } from '#actors/model/record.js'
+import { itemsOf } from '#actors/util/shared-list.js'
 import { runDeterministically } from '#machines/index.js'
 import { revive } from './actor-instance.js'
 import type { Draft } from './draft.js'
+import { linkedAddress } from './linked-actors.js'
 
 const ID = 'xstate.draining'
-export const DRAINING_TIMER = { type: 'timer', id: ID, delayMs: 300_000, event: { type: ID } } as const
+
+/** Returns the timer of a draining actor. Its event keeps the time and the seed of the cancellation. */
+export function drainingTimer(draft: Draft): Extract<Effect, { type: 'timer' }> {
+  const { at, seed } = contextOfCancellation(draft)
+  return { type: 'timer', id: ID, delayMs: 300_000, event: { type: ID, at, seed } }
+}
+
+function contextOfCancellation({ before: { record }, context }: Draft): StepContext {
+  if (!isDraining(record)) return context
+  const { at, seed } = record.timers[0]!.event as ActorEvent & Pick<StepContext, 'at' | 'seed'>
+  return { ...context, at, seed }
+}
 
 export function isDraining({ timers }: Pick<ActorRecord, 'timers'>): boolean {
   return timers.length === 1 && timers[0]!.id === ID
@@ -42,16 +57,28 @@ export function stoppedByParent({ address }: ActorRecord): string {
 }
 
 /** Makes the `cancelEvent` of an actor that has one. */
-export function cancelStimulus({ binding: { cancelEvent }, context }: Draft, reason: string): Stimulus {
+export function cancelStimulus(draft: Draft, reason: string): Stimulus {
+  const { cancelEvent } = draft.binding
   if (typeof cancelEvent !== 'function') return { type: 'event', event: cancelEvent! }
-  return { type: 'event', event: normalize(runDeterministically(context, () => cancelEvent(reason))) }
+  const event = runDeterministically(contextOfCancellation(draft), () => cancelEvent(reason))
+  return { type: 'event', event: normalize(event) }
 }
 
-/** Whether the actor's `cancelEvent` would end it while it has running work. The event is tried on a copy. */
-export function wouldEndDuringWork(draft: Draft, cancelEvent: Stimulus): boolean {
-  const { record, binding, context } = draft
+/** Gives the `cancelEvent` to the logic, as of the time of the cancellation. */
+export function stepOfCancellation(draft: Draft, state: unknown, cancelEvent: Stimulus): Step<unknown> {
+  return draft.binding.logic.step(state, copyKnown(cancelEvent), contextOfCancellation(draft))
+}
+
+/** Whether the actor must drain before it gets its `cancelEvent`. The event is tried on a copy. */
+export function drainsBeforeEvent(draft: Draft, cancelEvent: Stimulus): boolean {
+  const { record, binding } = draft
   if (record.invocations.length + record.children.length === 0) return false
   if (!draft.tryRecordFormat(FORMAT_OF.drainedActors)) return false
-  const { state } = binding.logic.step(revive(record, binding).state, copyKnown(cancelEvent), context)
-  return binding.logic.status(state) !== 'active'
+  const { state, effects } = stepOfCancellation(draft, revive(record, binding).state, cancelEvent)
+  if (binding.logic.status(state) === 'active') return false
+  // Draining would end the receiver of a last message, such as a child that is told to release its stock.
+  const started = itemsOf(record.invocations).flatMap(({ tasks }) => itemsOf(tasks).map(linkedAddress))
+  const isDrained = (address: Address) =>
+    address.startsWith(`${record.address}/`) || started.includes(address)
+  return !effects.some(effect => effect.type === 'send' && isDrained(effect.to))
 }

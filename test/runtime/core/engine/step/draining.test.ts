@@ -1,7 +1,7 @@
 /** A refund waits for the charge of a machine that its workflow has started. Only messages connect the two actors. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { type AnyActorLogic, fromPromise, setup } from 'xstate'
+import { type AnyActorLogic, fromPromise, sendTo, setup } from 'xstate'
 import { CURRENT_FORMAT } from '#actors/model/formats.js'
 import {
   type AnyDefinition,
@@ -60,10 +60,10 @@ async function cancelDuringCharge(t: TestContext, payment: Payment, format = CUR
   t.after(() => runtime.stop())
   await runtime.actor(order, 'o').start()
   await began.promise
-  await runtime.actor(order, 'o').cancel('the customer asked')
+  const { dropped } = await runtime.actor(order, 'o').cancel('the customer asked')
   await runtime.advance('10s')
   const started = runtime.actor(definitions[0] as ReturnType<typeof machine>, 'o')
-  return { runtime, started, done, answer: answered.resolve }
+  return { runtime, started, done, dropped, answer: answered.resolve }
 }
 
 const PAYMENTS: Readonly<Record<string, Payment>> = {
@@ -83,8 +83,8 @@ const PAYMENTS: Readonly<Record<string, Payment>> = {
 
 for (const [name, payment] of Object.entries(PAYMENTS))
   test(`a refund waits for the charge of ${name}`, async t => {
-    const { runtime, started, done, answer } = await cancelDuringCharge(t, payment)
-    assert.deepEqual(done, [])
+    const { runtime, started, done, dropped, answer } = await cancelDuringCharge(t, payment)
+    assert.deepEqual([done, dropped], [[], undefined])
     answer()
     await runtime.advance(0)
     assert.deepEqual([done, (await started.getSnapshot())?.status], [['charge', 'refund'], 'stopped'])
@@ -126,6 +126,56 @@ test('a refund waits for the charge of a child whose parent its cancelEvent ends
   answer()
   await runtime.advance(0)
   assert.deepEqual([done, (await started.getSnapshot())?.status], [['charge', 'refund'], 'done'])
+})
+
+test('the guard of a cancelEvent reads the time of the cancellation, also after a long wait', async t => {
+  const { runtime, started } = await cancelDuringCharge(t, charge => [
+    defineMachine({
+      version: '1',
+      cancelEvent: { type: 'CANCEL' },
+      machine: setup({ actors: { charge: activity(charge, { attemptMs: '12m' }) } }).createMachine({
+        id: 'payment',
+        context: () => ({ freeUntil: Date.now() + 5_000 }),
+        initial: 'charging',
+        states: {
+          charging: {
+            invoke: { src: 'charge' },
+            on: { CANCEL: { guard: ({ context }) => Date.now() < context.freeUntil, target: 'canceled' } },
+          },
+          canceled: { type: 'final' },
+        },
+      }),
+    }),
+  ])
+  await runtime.advance('12m')
+  assert.equal((await started.getSnapshot())?.value, 'canceled')
+})
+
+test('a child gets the message that its parent sends on its cancelEvent', async t => {
+  let isReleased = false
+  const release = () => {
+    isReleased = true
+  }
+  const stock = setup({}).createMachine({ on: { ABORT: { actions: release } } })
+  await cancelDuringCharge(t, charge => [
+    defineMachine({
+      version: '1',
+      cancelEvent: { type: 'CANCEL' },
+      machine: setup({ actors: { stock, charge: activity(charge) } }).createMachine({
+        id: 'payment',
+        invoke: { id: 'stock', src: 'stock' },
+        initial: 'charging',
+        states: {
+          charging: {
+            invoke: { src: 'charge' },
+            on: { CANCEL: { target: 'canceled', actions: sendTo('stock', { type: 'ABORT' }) } },
+          },
+          canceled: { type: 'final' },
+        },
+      }),
+    }),
+  ])
+  assert.ok(isReleased)
 })
 
 test('under a hold at format 12, a machine gets its cancelEvent at once, and is not terminated', async t => {
