@@ -1,2 +1,2 @@
-/** The deployed definitions alone, as a module for `perdure verify`. */
-export { order, payment, support, ticket } from './actors.js'
+/** The definitions alone, as a module for `perdure verify`. The ticket's start has run before its edit. */
+export { order, payment, support, ticketBeforeEdit } from './actors.js'
