@@ -209,7 +209,14 @@ async function live(
 function commitOf(maker: CommitMaker, step: Extract<Step, { kind: 'commit' }>, model: Journal) {
   const letter = model.deadLetters(undefined, 100)[step.settles ?? -1]
   const command = { kind: 'timer' as const, commandId: 't', target: 'order/1', timer: maker.position }
-  return maker.make(step.applied, {
+  // The engine never lets time run backwards within an actor, and the list of the longest waits relies on that.
+  const latest = new Map<string, number>()
+  const applied = step.applied.map(one => {
+    const at = Math.max(one.at ?? T0, latest.get(one.address) ?? model.read(one.address)?.record.at ?? T0)
+    latest.set(one.address, at)
+    return { ...one, at }
+  })
+  return maker.make(applied, {
     pending: step.pending ? [command] : [],
     letters: step.dead
       ? [{ position: maker.position + 1, at: T0, command, error: { name: 'E', message: 'm' } }]
