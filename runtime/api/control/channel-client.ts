@@ -1,5 +1,5 @@
 /**
- * The worker's end of its channel (frames.ts). A request goes by HTTP if it is too long for the channel. Errors are
+ * The client's end of a channel (frames.ts). A request goes by HTTP if it is too long for the channel. Errors are
  * those of HTTP on the control socket.
  */
 
@@ -9,7 +9,14 @@ import type { Api } from '#actors/contract/contract.js'
 import type { Limits } from '#actors/limits/limits.js'
 import type { Clock } from '#actors/ports/clock.js'
 import { ConnectionLostError, type ControlConnection, SilentError } from './connection.js'
-import { BYTES_MAX_HEADER, CHANNEL_TARGET, type ChannelVerb, readFrames, writeFrame } from './frames.js'
+import {
+  BYTES_MAX_HEADER,
+  CHANNEL_TARGET,
+  CHANNEL_VERBS,
+  type ChannelVerb,
+  readFrames,
+  writeFrame,
+} from './frames.js'
 import { successIn } from './wire-reply.js'
 
 type Verbs = Pick<Api, ChannelVerb>
@@ -29,8 +36,8 @@ interface Waiting {
 }
 
 /**
- * Returns `poll` and `report` over the channel, for a caller that passes no signals. The channel closes with the
- * connection.
+ * Returns the verbs that a channel carries, for a caller that passes no signals. The channel opens with the first
+ * request, and closes with the connection.
  */
 export function overChannel(connection: ControlConnection, byHttp: Verbs, options: ChannelOptions): Verbs {
   const { limits } = options
@@ -43,13 +50,7 @@ export function overChannel(connection: ControlConnection, byHttp: Verbs, option
     })
     return new Channel(tunnel.socket, Number(tunnel.headers[BYTES_MAX_HEADER]), options)
   }
-  // `waitMs` is how long the verb itself may wait in the runtime, and `instead` makes the same request by HTTP.
-  const request = async <Result>(
-    verb: ChannelVerb,
-    input: object,
-    waitMs: number,
-    instead: () => Promise<Result>,
-  ): Promise<Result> => {
+  const request = async (verb: ChannelVerb, input: { readonly timeoutMs?: number }): Promise<unknown> => {
     opening ??= open()
     const used = opening
     let channel: Channel
@@ -61,20 +62,21 @@ export function overChannel(connection: ControlConnection, byHttp: Verbs, option
       throw error
     }
     const body = encode({ verb, input })
-    if (body.length > channel.bytesMax) return instead()
-    return successIn<Result>(await channel.request(body, waitMs + limits.remoteReplyMsMax)).result
+    if (body.length > channel.bytesMax) return byHttp[verb](input as never)
+    // A poll waits in the runtime until there is work.
+    const waitMs = verb === 'poll' ? (input.timeoutMs ?? limits.askTimeoutMs) : 0
+    return successIn(await channel.request(body, waitMs + limits.remoteReplyMsMax)).result
   }
-  return {
-    poll: input => request('poll', input, input.timeoutMs ?? limits.askTimeoutMs, () => byHttp.poll(input)),
-    report: input => request('report', input, 0, () => byHttp.report(input)),
-  }
+  return Object.fromEntries(
+    CHANNEL_VERBS.map(verb => [verb, (input: object) => request(verb, input)]),
+  ) as Verbs
 }
 
 class Channel {
   readonly bytesMax: number
   readonly #socket: Socket
   readonly #options: ChannelOptions
-  /** Oldest first. There are few: a poll, and the reports of the last turns. */
+  /** Oldest first. There are at most a few dozen. */
   readonly #waiting: Waiting[] = []
   #last = 0
 

@@ -1,4 +1,4 @@
-/** The runtime's end of the channels of workers (frames.ts). */
+/** The runtime's end of the channels (frames.ts). */
 
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
@@ -25,7 +25,7 @@ export interface ChannelDeps {
 
 interface Channel {
   readonly socket: Socket
-  /** Aborts when the worker has gone, which ends its polls. */
+  /** Aborts when the client has gone, which ends its polls. */
   readonly signal: AbortSignal
   /** Requests in progress. */
   open: number
@@ -40,11 +40,11 @@ export class ChannelServer {
     this.#deps = deps
   }
 
-  /** Opens a channel on a worker's `CONNECT` request. Call it for the event `connect` of an HTTP server. */
+  /** Opens a channel on a `CONNECT` request. Call it for the event `connect` of an HTTP server. */
   accept({ url }: IncomingMessage, socket: Socket, head: Uint8Array): void {
     const { requestBytesMax } = this.#deps.limits
     socket.on('error', () => socket.destroy())
-    // `head` has the bytes that followed the request. A worker sends nothing before it has the response.
+    // `head` has the bytes that followed the request. A client sends nothing before it has the response.
     if (url !== CHANNEL_TARGET || head.length > 0 || this.#isRetired) return void socket.destroy()
     const gone = new AbortController()
     const channel: Channel = { socket, signal: gone.signal, open: 0 }
@@ -87,7 +87,7 @@ export class ChannelServer {
     } catch (thrown) {
       const error = asPublicError(thrown)
       if (error === undefined)
-        logger.error({ error: toErrorValue(thrown) }, "a worker's request failed unexpectedly")
+        logger.error({ error: toErrorValue(thrown) }, 'a request on a channel failed unexpectedly')
       return encode(errorBody(error ?? internalError('the request')))
     }
   }
@@ -103,5 +103,8 @@ function requestIn(body: Uint8Array): { readonly verb: ChannelVerb; readonly inp
   } catch (error) {
     found = toErrorValue(error).message
   }
-  throw new PerdureError('InvalidEvent', `expected the verb ${CHANNEL_VERBS.join(' or ')}, found ${found}`)
+  throw new PerdureError(
+    'InvalidEvent',
+    `expected one of the verbs ${CHANNEL_VERBS.join(', ')}, found ${found}`,
+  )
 }

@@ -26,7 +26,7 @@ export interface ControlOptions extends HostDeps {
   /** The data directory, owned by this runtime. */
   readonly directory: string
   readonly handler: RequestListener
-  /** Serves the channels of workers. */
+  /** Serves the channels (frames.ts). */
   readonly api: ChannelDeps['api']
   /** Called when the given process asks for the directory. Absent: that route does not exist. */
   readonly onHandover?: ((process: string) => void) | undefined

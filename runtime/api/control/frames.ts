@@ -1,6 +1,6 @@
 /**
- * The messages of a worker's channel: a connection to the control socket that begins with `CONNECT`, and then carries the verbs
- * `poll` and `report` without the cost of an HTTP request for each. A frame has the length of its body, the number of its request,
+ * The messages of a channel: a connection to the control socket that begins with `CONNECT`, and then carries frequent
+ * verbs without the cost of an HTTP request for each. A frame has the length of its body, the number of its request,
  * and the body in MessagePack. Responses come in any order.
  */
 
@@ -11,7 +11,15 @@ export const CHANNEL_TARGET = 'worker:1'
 /** In the response to `CONNECT`: the longest body that the runtime reads. */
 export const BYTES_MAX_HEADER = 'perdure-bytes-max'
 
-export const CHANNEL_VERBS = ['poll', 'report'] as const
+/** The verbs of workers, and those that the command line sends for each actor or dead letter. */
+export const CHANNEL_VERBS = [
+  'poll',
+  'report',
+  'history',
+  'published',
+  'retryDeadLetter',
+  'dropDeadLetter',
+] as const
 export type ChannelVerb = (typeof CHANNEL_VERBS)[number]
 
 const HEAD_BYTES = 8

@@ -42,8 +42,9 @@ function holdUntil(
 ) {
   const serve = api[verb] as (request: object) => Promise<unknown>
   const gate = Promise.withResolvers<void>()
-  const seen = { requests: 0, inFlight: 0, inFlightMax: 0 }
-  t.mock.method(api, verb, async (request: object) => {
+  const seen = { requests: 0, inFlight: 0, inFlightMax: 0, signals: new Set() }
+  t.mock.method(api, verb, async (request: { signal?: AbortSignal }) => {
+    seen.signals.add(request.signal)
     seen.inFlightMax = Math.max(seen.inFlightMax, ++seen.inFlight)
     if (++seen.requests === count) gate.resolve()
     await gate.promise
@@ -61,6 +62,7 @@ test('an export asks once for each short history, for 16 at a time, and writes t
     KEYS.map(key => `list/${key}`),
   )
   assert.deepEqual([seen.requests, seen.inFlightMax], [KEYS.length, 16])
+  assert.equal(seen.signals.size, 1, 'all requests share one channel, and so its signal')
 })
 
 test('an export writes the actors before one that cannot be read, and then fails with its error', async t => {

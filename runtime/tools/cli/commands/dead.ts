@@ -211,7 +211,7 @@ function actionSubcommand(name: string, description: string, how: LetterAction):
         command.error(
           'error: expected either ids of letters, or --all, --type, --event, --error, --since or --before',
         )
-      await withApi(flags, async api => {
+      await withApi({ ...flags, isBulk: true }, async api => {
         if (isFiltered) await applyToMatching(api, flags, how)
         else await applyToNamed(api, ids, flags, how)
       })

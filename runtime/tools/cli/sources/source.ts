@@ -25,6 +25,8 @@ export interface SourceFlags extends ClusterFlags {
   readonly path: string
   /** A module with the definitions, for information that the journal does not contain. */
   readonly actors?: string
+  /** Set by a command that makes a request for each actor or dead letter. Such requests go over a channel. */
+  readonly isBulk?: true
 }
 
 export function pathOption(): Option {
@@ -94,7 +96,9 @@ export async function withApi<Result>(
   const close = () => live.close()
   signal?.addEventListener('abort', close, { once: true })
   try {
-    return await use(live)
+    // Until 2.1: a runtime of 1.7 has no `format`, and its channel serves only workers.
+    const usesChannel = flags.isBulk && (await live.describe()).format !== undefined
+    return await use(usesChannel ? { ...live, ...live.channel } : live)
   } finally {
     close()
   }

@@ -35,13 +35,14 @@ function fixture(t: TestContext) {
     byHttp.push(request.url!)
     request.resume().once('end', () => reply(request, response, 200, { ok: true, tasks: [], results: [] }))
   }
-  const worker = controlApi({ path, clock, limits, isWorker: true })
+  const control = controlApi({ path, clock, limits })
+  const worker = { ...control, ...control.channel }
   const closes: (() => Promise<void>)[] = []
   const serve = async (verbs: Partial<ChannelDeps['api']>) => {
-    const api = { poll: async () => [], report: async () => [], ...verbs }
-    const control = await openControlSocket({ directory: path, handler, api, clock, limits, logger })
-    closes.push(control.close)
-    return control
+    const api = { poll: async () => [], report: async () => [], ...verbs } as ChannelDeps['api']
+    const socket = await openControlSocket({ directory: path, handler, api, clock, limits, logger })
+    closes.push(socket.close)
+    return socket
   }
   t.after(async () => {
     worker.close()
@@ -71,7 +72,7 @@ test('reports pass an open poll; values, errors and long requests arrive as by H
   assert.deepEqual(outputs, sent)
   await assert.rejects(report('full'), { code: 'Overloaded', retryable: true })
   await assert.rejects(report('bug'), /failed with an internal error/)
-  assert.deepEqual(logger.logged, ["a worker's request failed unexpectedly"])
+  assert.deepEqual(logger.logged, ['a request on a channel failed unexpectedly'])
   await report('x'.repeat(BYTES_MAX))
   assert.deepEqual(byHttp, ['/activities/report'])
   open()
@@ -136,7 +137,7 @@ test('a channel refuses other verbs and damaged bodies, and closes at a frame th
   for (const body of [encode({ verb: 'erase', input: {} }), Uint8Array.of(0xdb, 1)]) {
     writeFrame(socket, 1, body)
     const [{ error }] = await once(socket, 'response')
-    assert.match(error.message, /^expected the verb poll or report, found /)
+    assert.match(error.message, /^expected one of the verbs poll, report, .*, found /)
   }
   writeFrame(socket, 2, new Uint8Array(BYTES_MAX + 1))
   await new Promise(resolve => socket.once('close', resolve))
