@@ -190,14 +190,19 @@ test("an error after the first attempt of a task's call does not fail a run that
   assert.deepEqual([await order.status(), order.done], ['done', ['mail']])
 })
 
-test('a cancellation reports no call as dropped that a compensation covers, also between two attempts', async t => {
+test('a cancellation names a call that a compensation covers only in its receipt, and not in the log', async t => {
   for (const options of [{ slow: 'charge' }, { down: ['charge'] }]) {
     const order = await startOrder(t, on => saga(pay(on)), options)
     const { dropped } = await order.run.cancel('the customer asked')
     order.answer()
     assert.deepEqual(
-      [await order.status(), order.done.at(-1), dropped, order.logs.filter(line => line.includes('dropped'))],
-      ['stopped', 'refund', undefined, []],
+      [
+        await order.status(),
+        order.done.at(-1),
+        dropped?.map(({ call }) => call),
+        order.logs.filter(line => line.includes('dropped')),
+      ],
+      ['stopped', 'refund', ['charge'], []],
     )
   }
 })

@@ -60,10 +60,10 @@ async function cancelDuringCharge(t: TestContext, payment: Payment, format = CUR
   t.after(() => runtime.stop())
   await runtime.actor(order, 'o').start()
   await began.promise
-  const { dropped } = await runtime.actor(order, 'o').cancel('the customer asked')
+  await runtime.actor(order, 'o').cancel('the customer asked')
   await runtime.advance('10s')
   const started = runtime.actor(definitions[0] as ReturnType<typeof machine>, 'o')
-  return { runtime, started, done, dropped, answer: answered.resolve }
+  return { runtime, started, done, answer: answered.resolve }
 }
 
 const PAYMENTS: Readonly<Record<string, Payment>> = {
@@ -83,8 +83,8 @@ const PAYMENTS: Readonly<Record<string, Payment>> = {
 
 for (const [name, payment] of Object.entries(PAYMENTS))
   test(`a refund waits for the charge of ${name}`, async t => {
-    const { runtime, started, done, dropped, answer } = await cancelDuringCharge(t, payment)
-    assert.deepEqual([done, dropped], [[], undefined])
+    const { runtime, started, done, answer } = await cancelDuringCharge(t, payment)
+    assert.deepEqual(done, [])
     answer()
     await runtime.advance(0)
     assert.deepEqual([done, (await started.getSnapshot())?.status], [['charge', 'refund'], 'stopped'])
