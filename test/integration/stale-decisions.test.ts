@@ -17,6 +17,7 @@ const reason = 'by an operator'
 
 const tally = defineWorkflow({
   type: 'tally',
+  types: { events: {} as { type: 'ADD' } },
   *run({ receive }, count: number) {
     for (let left = count; left > 0; left--) yield* receive('ADD')
   },
@@ -36,10 +37,13 @@ for (const isCluster of [false, true])
       limits,
       logger: listeningLogger(),
     })
-    await using client = await connect({ actors: [tally], ...(isCluster ? { servers } : { path }) })
+    await using client = await connect({
+      actors: [tally],
+      ...(servers === undefined ? { path } : { servers }),
+    })
     const { api } = client as unknown as BaseClient
     const look = async (address: string) => ({ address, seen: seenOf((await api.get({ address }))!) })
-    const event = { type: 'ADD' }
+    const event = { type: 'ADD' } as const
 
     const decisions: Record<string, (target: { address: string; seen: string }) => Promise<unknown>> = {
       send: target => api.send({ ...target, event, id: 'once' }),

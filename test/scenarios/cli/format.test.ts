@@ -152,7 +152,9 @@ test('a move keeps the format and the hold, and a release raises the journals of
   const cluster = { servers, name: 'moved' }
   const [member] = [await start('a', { cluster }), await start('b', { cluster })]
   const shards = ['a', 'b'].map(name => join(at(name), 'shard-0'))
-  assert.match((await perdure(undefined, 'format', 'hold', '--path', at('a'))).stderr, /with --nats/)
+  const advisesNats = async () =>
+    (await perdure(undefined, 'format', 'hold', '--path', at('a'))).stderr.includes('with --nats')
+  await untilEqual(advisesNats, true)
 
   for (const [round, { schema, ...format }] of [HELD, RAISED].entries()) {
     await untilEqual(() => formatOf(...inCluster('moved')), format)

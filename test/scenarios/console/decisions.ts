@@ -334,6 +334,7 @@ async function clerksBatch(t: TestContext, { runtime, till, origin, browser }: S
 async function pausedSchedule(t: TestContext, { runtime, label, open }: Shop): Promise<void> {
   const schedule = await runtime.schedule('nightly', {
     cron: '0 0 9 1 3 * 2099',
+    input: {},
     start: label,
     missed: 'last',
   })

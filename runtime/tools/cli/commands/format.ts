@@ -81,7 +81,7 @@ async function clusterFormat(action: Action, flags: SourceFlags): Promise<Format
 /** Works on the directory's files alone, since its runtime may be of the previous release. */
 async function directoryFormat(action: Action, flags: SourceFlags): Promise<FormatReport> {
   const { assertNotHeldElsewhere, journalFiles } = await import('#journal/index.js')
-  const { shardsIn } = await import('#runtime/core/shard/directory-mode.js')
+  const { readMemberFile, shardsIn } = await import('#runtime/core/shard/directory-mode.js')
   const { readFormatHold, writeFormatHold } = await import('#runtime/core/shard/format-hold.js')
   const { openReadOnly } = await import('../sources/offline.js')
   const path = dataDirectory(flags.path)
@@ -91,7 +91,9 @@ async function directoryFormat(action: Action, flags: SourceFlags): Promise<Form
       undefined,
       false,
     )
-  if (shardsIn(path).length > 0 && !existsSync(journalFiles(path).journal)) throw partOfCluster()
+  // A member that has just started may have no shard yet.
+  const isOfMember = readMemberFile(path) !== undefined || shardsIn(path).length > 0
+  if (isOfMember && !existsSync(journalFiles(path).journal)) throw partOfCluster()
   await assertNotHeldElsewhere(path)
   using journal = openReadOnly(path)
   if (journal.logPosition !== undefined) throw partOfCluster()

@@ -17,7 +17,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { afterEach, suite, test } from 'node:test'
 import { type Limits, limitsWith } from '#actors/limits/limits.js'
-import { openControlSocket } from '#runtime/api/control/control-socket.js'
+import { type ControlOptions, openControlSocket } from '#runtime/api/control/control-socket.js'
 import { findControl } from '#runtime/api/control/socket-path.js'
 import { SystemClock } from '#runtime/core/util/system-clock.js'
 import { gate } from '#test/support/engine-fixture.js'
@@ -43,7 +43,7 @@ async function open(
   const logger = { warn: (...logged: unknown[]) => warnings.push(logged), error: () => {} }
   const clock = new SystemClock()
   const limits = limitsWith({ controlCloseMsMax: 50, ...given })
-  const api = { poll: async () => [], report: async () => [] }
+  const api = {} as ControlOptions['api']
   const control = await openControlSocket({ directory: path, handler, api, clock, limits, logger })
   return { control, warnings }
 }
