@@ -1,6 +1,7 @@
 /**
  * A trip is stopped during its charge or its refund, or loses a race. It must be refunded under one key, and an event
- * that it never receives must become a dead letter.
+ * that it never receives must become a dead letter. The late result of a charge must reach the `undo`, and no code
+ * after it.
  */
 import { TRIPS } from './actors/trip.js'
 import { deadLettersOf } from './operator.js'
@@ -15,7 +16,9 @@ export const stoppedTripRow: Row = {
     const trip = pick(TRIPS)!
     const handle = host.client.actor(host.definitions.trip, key)
     await host.awaited(outside.repair(host.client))
-    if (trip === 'undo after its charge') outside.inject(`${key}.charge`, 'late')
+    const isChargeLate = trip === 'undo after its charge' || trip === 'loser of a race during its charge'
+    const losesRace = trip.startsWith('loser of a race')
+    if (isChargeLate) outside.inject(`${key}.charge`, 'late')
     if (trip === 'refund in finally') outside.inject(`${key}.refund`, 'down')
     await host.awaited(handle.start(trip))
     await host.settle()
@@ -27,15 +30,15 @@ export const stoppedTripRow: Row = {
     if (keysOf('charge').size === 0) return void (await host.awaited(handle.terminate('by the plan')))
 
     await host.awaited(handle.send({ type: 'FULL' }))
-    if (trip !== 'loser of a race') await host.awaited(handle.cancel('by the plan'))
+    if (!losesRace) await host.awaited(handle.cancel('by the plan'))
     await host.awaited(outside.repair(host.client))
     await host.awaited(handle.waitFor('done'))
 
     if (keysOf('refund').size !== 1) findings.push(`promise 4: ${key} has ${keysOf('refund').size} refunds`)
     const hasLetter = (await deadLettersOf(scene)).some(({ address }) => address === `trip/${key}`)
-    if (trip !== 'loser of a race' && !hasLetter) findings.push(`promise 1: the event of ${key} has vanished`)
-    if (trip === 'loser of a race' && keysOf('apology').size !== 1)
-      findings.push(`promise 4: ${key} has dropped its task`)
+    if (!losesRace && !hasLetter) findings.push(`promise 1: the event of ${key} has vanished`)
+    if (keysOf('ticket').size > 0) findings.push(`promise 4: ${key} has got a ticket and a refund`)
+    if (losesRace && keysOf('apology').size !== 1) findings.push(`promise 4: ${key} has dropped its apology`)
     return `${key} is stopped as ${trip}`
   },
 }

@@ -4,7 +4,12 @@
 import { type AnyDefinition, defineWorkflow, type Step, saga, step, undo } from 'perdure'
 import type { Outside } from '../outside.js'
 
-export const TRIPS = ['undo after its charge', 'refund in finally', 'loser of a race'] as const
+export const TRIPS = [
+  'undo after its charge',
+  'refund in finally',
+  'loser of a race',
+  'loser of a race during its charge',
+] as const
 export type Trip = (typeof TRIPS)[number]
 
 export function tripWorkflow(outside: Outside): AnyDefinition {
@@ -17,15 +22,21 @@ export function tripWorkflow(outside: Outside): AnyDefinition {
         step(name, attempt => outside.call(`${key}.${name}`, attempt.idempotencyKey, { signal: NEVER }), {
           retry: { maxMs: 100 },
         })
+      let isPaid = false
       function* book(): Step<void> {
         yield* call('charge')
         yield* undo(() => call('refund'))
+        isPaid = true
         yield* receive('CONFIRMED')
       }
       if (trip === 'undo after its charge') return yield* saga(book)
       if (trip === 'loser of a race') {
         yield* race({ booked: book(), full: receive('FULL') })
         return void (yield* begin(call('apology')))
+      }
+      if (trip === 'loser of a race during its charge') {
+        yield* race({ booked: saga(book), full: receive('FULL') })
+        return void (yield* call(isPaid ? 'ticket' : 'apology'))
       }
       try {
         yield* call('charge')
