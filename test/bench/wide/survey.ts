@@ -21,7 +21,9 @@ export interface Row {
   readonly microseconds: number
 }
 
-/** A row counts the CPU time of all threads of this process, and that of the commands that it runs, without their start. */
+/**
+ * A row counts the CPU time of all threads of this process, and that of the commands that it runs, without their start.
+ */
 export class Survey implements AsyncDisposable {
   readonly rows: Row[] = []
   readonly path: string
@@ -32,7 +34,9 @@ export class Survey implements AsyncDisposable {
     this.path = path
   }
 
-  /** A stop brings the tables up to date, so no earlier work is left for the next row. The cache is empty afterwards. */
+  /**
+   * A stop brings the tables up to date, so no earlier work is left for the next row. The cache is empty afterwards.
+   */
   async restart(): Promise<void> {
     await this.runtime?.stop()
     const logger = { warn() {}, error: console.error }

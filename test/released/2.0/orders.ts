@@ -1,4 +1,6 @@
-/** The shop of 2.0, and what it stored: orders in two currencies, one that a stand-in has charged, and an erased one. */
+/**
+ * The shop of 2.0, and what it stored: orders in two currencies, one that a stand-in has charged, and an erased one.
+ */
 import assert from 'node:assert/strict'
 import { type ProviderAnswer, type ProviderRequest, Shop } from '../shop.js'
 

@@ -1,4 +1,7 @@
-/** The starter's service, without options, through SIGTERM, three days of downtime and a restore, and with a wrong setting. */
+/**
+ * The starter's service, without options, through SIGTERM, three days of downtime and a restore, and with a wrong
+ * setting.
+ */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'
