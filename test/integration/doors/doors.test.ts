@@ -18,12 +18,12 @@ const EXCEPTIONS: Readonly<Record<string, RegExp>> = {
   'a process that passes a stream on has sent its status before it learns of an error':
     /^(changes|events|eventLog) .*: ok instead of (NotFound \(unknown actor type|InvalidEvent \(the event log)/,
   'handles leave the types of options to the compiler, while the socket makes text of them and parses that':
-    /^\w+ ((id|commandId)=7|(drop|wait)="x"|call=" "|(atSeq|after)=(-1|1.5)), by [^:]+ handle:/,
+    /^\w+ ((id|commandId)=7|(compact|drop|wait)="x"|call=" "|(atSeq|after)=(-1|1.5)), by [^:]+ handle:/,
 }
 
 /** Fields that depend on the time or the host. A client and an owner word the same refusal differently. */
 const VARYING =
-  /^(at|\w+At|since|until|from|to|now|position|incarnation|durability|commandId|digest|stack|keySeed|keyHashes|worker|message|sentence|trace|machine|_nodes)$/
+  /^(at|\w+At|since|until|from|to|now|position|incarnation|durability|commandId|digest|stack|keySeed|keyHashes|seen|worker|message|sentence|trace|machine|_nodes)$/
 const CASES_AT_ONCE = 8
 
 /** Outside a soak, only every second of the cases that vary a field's value. */
