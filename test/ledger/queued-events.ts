@@ -52,7 +52,8 @@ export async function overflow(
     await until(() => handle().retry({ resume: true }))
   }
   await until(async () => (await queued()) === 0 || undefined)
-  const kept = { opened: 6 + count, retried: 6 + count, canceled: 6, erased: NAMES.length }[fate]
+  // A canceled tally never receives the notes in its mailbox, so those become dead letters too.
+  const kept = { opened: 6 + count, retried: 6 + count, canceled: 0, erased: NAMES.length }[fate]
   if (fate === 'opened' || fate === 'retried') {
     await publish(LAST_NOTE)
     expect(1, 'the notes', await host.awaited(handle().output()), NAMES.slice(0, kept))
