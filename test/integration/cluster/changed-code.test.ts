@@ -88,6 +88,8 @@ test('after an edit, a former standby infers the past, and a batch finds the act
   const keys = [key, keyOn(other, 'order')]
   for (const key of [...keys, ...keys])
     await old.actor(before, key).send({ type: 'ADD' }, { start: undefined })
+  // A member opens its standby copies one by one. Without a copy, it would later count as a member with an empty disk.
+  await until(() => old.owned.every(shard => other.shard(shard) !== undefined) || undefined)
   await Promise.all([old.stop(), other.stop()])
 
   const reworded = orderIn({}, () => 3 + 3)
