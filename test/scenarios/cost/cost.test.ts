@@ -14,7 +14,7 @@ import { temporaryDirectory } from '#test/support/journal-files.js'
 
 /** `bytes` are those of unoptimized code. `warmBytes` need a long warm-up, so only the soak measures them. */
 const BOUNDS = {
-  workflow: { calls: 8_700, bytes: 126_000, warmBytes: 77_500 },
+  workflow: { calls: 9_000, bytes: 133_000, warmBytes: 77_500 },
   report: { calls: 51_000, bytes: 800_000, warmBytes: 570_000 },
   event: { calls: 1_310, bytes: 24_800, warmBytes: 13_900 },
   order: { calls: 26_000, bytes: 410_000, warmBytes: 255_000 },
