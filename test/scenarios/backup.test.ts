@@ -118,7 +118,7 @@ function assertSameLives(copy: Journal, original: Journal, bindings: Bindings): 
   const actors = copy.list({ limit: 1_000_000 })
   for (const { address, seq } of actors) {
     const { record } = copy.read(address)!
-    const was = instanceAt(address, seq, original, bindings, limits)
+    const was = instanceAt(address, seq, { journal: original, bindings, limits })
     assert.equal(lifeDigest(revive(record, bindings.of(record))), lifeDigest(was!), address)
   }
   return actors.length

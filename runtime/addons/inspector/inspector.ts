@@ -197,7 +197,7 @@ export class Inspector {
     if (bindings.hasEarlierCode(record.address))
       for (const { generation } of entriesOf(journal, record.address, Math.max(0, base - 1), limits))
         if (!bindings.hasCode({ ...record, generation })) return undefined
-    const from = base === 0 ? undefined : instanceAt(record.address, base, journal, bindings, limits)
+    const from = base === 0 ? undefined : instanceAt(record.address, base, { journal, bindings, limits })
     if (base > 0 && from?.record.seq !== base) return undefined
     const steps: InspectedStep[] = []
     let instance = from

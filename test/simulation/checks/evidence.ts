@@ -13,7 +13,7 @@ import type { EffectLedger } from '../outside.js'
 /** A shard, with the model of its durable state. */
 export interface ShardEvidence {
   readonly journal: Journal
-  readonly service: Pick<ShardService, 'readSync'>
+  readonly service: Pick<ShardService, 'readSync' | 'history'>
   readonly bindings: Bindings
   readonly durableModel: DurableModel
 }

@@ -1,10 +1,14 @@
 /** Checks the answers that clients received against the journal. */
 
 import { digest } from '#actors/codec/digest.js'
+import type { Address } from '#actors/model/address.js'
 import type { JournalEntry } from '#actors/model/commit.js'
+import type { ActorSnapshot } from '#actors/model/logic.js'
+import { runToCompletion } from '#journal/index.js'
+import { checkReplay, replayTo, snapshotOf } from '#runtime/core/engine/index.js'
 import type { ClientReply, Submission } from '../clients.js'
 import type { DurableModel } from '../durable-model.js'
-import type { Evidence } from './evidence.js'
+import type { Evidence, ShardEvidence } from './evidence.js'
 
 export function checkReplies(evidence: Evidence): void {
   const applied = new Map<string, JournalEntry[]>()
@@ -86,7 +90,7 @@ function checkSeen(
   const shown = answers.flatMap(answer => answer.seen ?? [])
   if (entry === undefined || shown.length === 0) return
   const { address, seq } = entry
-  const then = of(address).service.readSync(address, seq)?.snapshot
+  const then = snapshotAfter(address, seq, of(address))
   if (then === undefined) return fail(`${name}: entry ${seq} cannot be folded`)
   const expected = digest([then.value, then.context, then.status])
   for (const seen of shown) {
@@ -117,4 +121,13 @@ function checkSequence({ given, of, fail }: Evidence): void {
           fail(`${address}: entry ${second} was given before entry ${first}`)
       }
   }
+}
+
+function snapshotAfter(address: Address, seq: number, { service }: ShardEvidence): ActorSnapshot | undefined {
+  const now = service.readSync(address)
+  if (now === undefined || now.seq === seq) return now?.snapshot
+  if (now.seq < seq) return undefined
+  const { history } = service
+  const then = runToCompletion(checkReplay(replayTo(address, seq, history), history))
+  return then && snapshotOf(then)
 }

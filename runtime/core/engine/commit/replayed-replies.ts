@@ -41,7 +41,7 @@ function outcomeInHistory(open: OpenCommit, call: ActorCall, seq: number): CallO
   if (journal === undefined) return undefined
   // `replayer` begins at a stored state before the call, and replays the entries from there. Its `take` returns false
   // if the entries that it needs were pruned.
-  const replayer = replayerTowards(target, seq - 1, journal, bindings, limits)
+  const replayer = replayerTowards(target, seq - 1, { journal, bindings, limits })
   let failure: CallOutcome | undefined
   for (const entry of entriesOf(journal, target, replayer.seq, limits, seq + ENTRIES_MAX)) {
     if (!replayer.take(entry) || replayer.instance === undefined) return undefined

@@ -14,8 +14,8 @@ import type { TimeSliced } from '#actors/ports/journal.js'
 import { revive } from '../step/actor-instance.js'
 import { coversState } from '../step/entry.js'
 import { snapshotIn } from '../step/entry-snapshots.js'
-import { entriesOf, isStartEntry, versionBegunBy } from '../step/history.js'
-import { type ReplayDeps, recalled } from '../verify/recalled-states.js'
+import { entriesOf, isStartEntry, type ReplayDeps, versionBegunBy } from '../step/history.js'
+import { recalled } from '../verify/recalled-states.js'
 import { VerifyingReplay } from '../verify/verify.js'
 
 /** Returns the newest base at or before the entry `upTo`. That may be the base of the last pruning, or none. */

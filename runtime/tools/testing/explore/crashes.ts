@@ -62,7 +62,7 @@ export class Crashes {
       // A commit can have several entries of one actor. The state after the last of them is the actor's present state,
       // and the earlier states are rebuilt from the journal.
       const isLast = last === undefined || last.record.seq === seq
-      const instance = isLast ? last : instanceAt(address, seq, journal, bindings, service.limits)
+      const instance = isLast ? last : instanceAt(address, seq, { journal, bindings, limits: service.limits })
       if (instance === undefined) continue
       const ofEntry = published.filter(({ position }) => position === entry.position)
       host.followers.dispatch({ entries: [entry], stepped: [instance], published: ofEntry })

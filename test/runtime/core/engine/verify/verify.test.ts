@@ -145,7 +145,11 @@ test('different limits at replay cause no difference: neither the id window nor 
     [refusing, limits],
   ] as const) {
     assert.deepEqual(verifyJournal(shard.journal, of, bounds).differences, [])
-    const { state, binding } = instanceAt('chatty/c', 6, shard.journal, of, bounds)!
+    const { state, binding } = instanceAt('chatty/c', 6, {
+      journal: shard.journal,
+      bindings: of,
+      limits: bounds,
+    })!
     assert.deepEqual(binding.logic.snapshot(state).context, { said: '01234' })
   }
 })
