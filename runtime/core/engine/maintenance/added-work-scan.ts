@@ -20,6 +20,7 @@ import type { Chooser, Extension, Host, Steps } from '../commit/extension.js'
 import type { ShardOptions } from '../ports/shard-options.js'
 import { unadoptedWorkOf } from '../step/added-work.js'
 import { loadActor } from '../step/outdated-actors.js'
+import { operationAfter } from '../step/own-operation.js'
 import { lastSourceChange } from '../verify/allowed-changes.js'
 import { listAll } from '../verify/list-all.js'
 import { mayReplay } from '../verify/waiting-run.js'
@@ -142,7 +143,7 @@ export class AddedWorkScan implements Extension {
       const record = this.#recordWithWork(listed)
       if (record !== undefined) {
         count++
-        this.#host.submit(adoptCommand(record))
+        this.#host.submit(operationAfter(record, 'edit', { type: 'adoptEdit' }))
       }
       yield
     }
@@ -185,9 +186,4 @@ export class AddedWorkScan implements Extension {
       return undefined
     }
   }
-}
-
-function adoptCommand({ address, incarnation, seq }: ActorRecord): Command {
-  const commandId = `${address}.${incarnation}.${seq}.edit`
-  return { kind: 'operator', commandId, sender: address, target: address, order: { type: 'adoptEdit' } }
 }

@@ -29,6 +29,7 @@ import type { OpenCommit } from '../commit/open-commit.js'
 import type { ShardOptions } from '../ports/shard-options.js'
 import { currentTask } from '../step/apply-result.js'
 import { type ActorWork, policyOf, withLosses } from '../step/crash-counts.js'
+import { ownOperation } from '../step/own-operation.js'
 
 type LossesDeps = Pick<ShardOptions, 'journal' | 'limits' | 'wasStoppedCleanly' | 'format'>
 
@@ -192,20 +193,14 @@ export class LostAttempts implements Extension {
 
   /** Makes the operation `recover`, by which the actor counts all of its losses. */
   operation(record: ActorRecord): OperatorCommand {
-    const { address } = record
     const position = firstPosition(record.invocations)
     // `lost` has one position for each crash that the actor has not counted, oldest first. The operation has the newest
     // in `until`, and the others in `earlier`.
     const lost = this.needed(record, { position }).map(loss => loss.until)
     if (position <= this.until) lost.push(this.until)
     const until = lost.pop() ?? 0
-    return {
-      kind: 'operator',
-      commandId: `${address}.recover.${until}`,
-      sender: address,
-      target: address,
-      order: { type: 'recover', until, ...(lost.length === 0 ? {} : { earlier: lost }) },
-    }
+    const order = { type: 'recover', until, ...(lost.length === 0 ? {} : { earlier: lost }) } as const
+    return ownOperation(record.address, `recover.${until}`, order)
   }
 
   /** Whether the command is itself the operation `recover` for the last crash. */
