@@ -62,7 +62,7 @@ export function fireEarlierTimersOfTree(command: Command, storedAt: number, step
 /** Whether a descendant of the actor may have a timer that is due by `until`. Only a false answer is certain. */
 export function mayHaveTimerBelow(address: Address, until: number, open: OpenCommit): boolean {
   if (!open.tryActor(address)?.record.children.length) return false
-  const byActor = earliest.get(open) ?? new Map()
+  const byActor = earliest.getOrInsertComputed(open, () => new Map())
   const known = byActor.get(address)
   let dueAt: number = known?.dueAt ?? Number.POSITIVE_INFINITY
   const prefix = `${address}/`
@@ -70,7 +70,7 @@ export function mayHaveTimerBelow(address: Address, until: number, open: OpenCom
   for (const { record } of known ? open.stepped.slice(known.entries) : treeOf(address, open))
     if (record.address.startsWith(prefix))
       for (const timer of record.timers) dueAt = Math.min(dueAt, timer.dueAt)
-  earliest.set(open, byActor.set(address, { dueAt, entries: open.stepped.length }))
+  byActor.set(address, { dueAt, entries: open.stepped.length })
   return dueAt <= until
 }
 

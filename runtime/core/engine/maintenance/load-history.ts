@@ -59,12 +59,11 @@ export function mergeLoads(loads: readonly LoadView[]): LoadView {
   const merged = new Map<number, Sample>()
   for (const { at, commands, failures, histogram } of loads.flatMap(load => load.samples)) {
     if (at < since) continue
-    const sum = merged.get(at) ?? { at, commands: 0, failures: 0, histogram: [] }
+    const sum = merged.getOrInsert(at, { at, commands: 0, failures: 0, histogram: [] })
     sum.commands += commands
     sum.failures += failures
     for (const [bucket, count] of histogram.entries())
       sum.histogram[bucket] = (sum.histogram[bucket] ?? 0) + count
-    merged.set(at, sum)
   }
   const samples = [...merged.values()].sort((a, b) => a.at - b.at)
   return { since, periodMs: PERIOD_MS, samples: samples.map(withPercentiles) }

@@ -28,6 +28,7 @@ import type { Extension } from '../commit/extension.js'
 import type { OpenCommit } from '../commit/open-commit.js'
 import type { ShardOptions } from '../ports/shard-options.js'
 import { currentTask } from '../step/apply-result.js'
+import { isHere } from '../step/attempt-operations.js'
 import { type ActorWork, policyOf, withLosses } from '../step/crash-counts.js'
 import { ownOperation } from '../step/own-operation.js'
 
@@ -157,14 +158,14 @@ export class LostAttempts implements Extension {
   /** Whether counting the losses may change a task of the record. Needs no code of its actor. */
   mayHaveLost(record: ActorRecord): boolean {
     return itemsOf(record.invocations).some(
-      invocation => this.times(record, invocation) > 0 && itemsOf(invocation.tasks).some(isRunning),
+      invocation => this.times(record, invocation) > 0 && itemsOf(invocation.tasks).some(isHere),
     )
   }
 
   /** Names of the actor's activities that were running when the previous process ended. */
   lostWith({ record, binding }: ActorWork): readonly string[] {
     return itemsOf(record.invocations)
-      .filter(({ position, tasks }) => position <= this.until && itemsOf(tasks).some(isRunning))
+      .filter(({ position, tasks }) => position <= this.until && itemsOf(tasks).some(isHere))
       .filter(invocation => policyOf({ record, binding }, invocation) !== undefined)
       .map(({ src }) => `${record.address} ${src}`)
   }
@@ -394,11 +395,6 @@ function attemptOf(
   { incarnation, epoch, task, attempt }: Pick<InvocationToken, 'incarnation' | 'epoch' | 'task' | 'attempt'>,
 ): string {
   return `${address} ${incarnation}.${epoch}.${task}.${attempt}`
-}
-
-/** Whether the attempt may be running on the owner of the shard. One that is `away` runs on a former owner. */
-function isRunning({ state, away }: Task): boolean {
-  return away === undefined && (state === 'ready' || state === 'started')
 }
 
 function appliesTo({ until, to }: Loss, address: Address, position: number): boolean {

@@ -17,14 +17,14 @@ import {
 import type { Delivery } from '#actors/ports/inbox.js'
 import { listsEvent } from '#machines/index.js'
 import type { OpenCommit } from '../commit/open-commit.js'
-import type { ActorInstance } from '../step/actor-instance.js'
+import { type ActorInstance, isRunning } from '../step/actor-instance.js'
 import { busyFor, Readiness } from '../step/busy-machine.js'
 import { commandOrigin } from '../step/command-origin.js'
 import { cannotWaitForRelease } from '../step/held-commands.js'
 import { repetition } from '../step/recent-commands.js'
 import { cannotWaitForFix } from '../step/suspension.js'
 import type { EventQueue } from './event-queue.js'
-import { hasRoom, isRunning, mayMakeRoom } from './room.js'
+import { hasRoom, mayMakeRoom } from './room.js'
 
 /** Whether the command's sender allows it to wait in a queue. A client that waits for the outcome does not. */
 export function mayQueue(

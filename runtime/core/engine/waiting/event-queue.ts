@@ -4,11 +4,11 @@ import type { Limits } from '#actors/limits/limits.js'
 import type { Address } from '#actors/model/address.js'
 import type { ActorEvent, InvocationToken } from '#actors/model/command.js'
 import type { QueuedPlace } from '#actors/model/commit.js'
-import type { ActorInstance } from '../step/actor-instance.js'
+import { type ActorInstance, isRunning } from '../step/actor-instance.js'
 import { taskNameOf } from '../step/attempt-commands.js'
 import { Readiness } from '../step/busy-machine.js'
 import { hasFailedForGood } from '../step/held-commands.js'
-import { hasRoom, isRunning } from './room.js'
+import { hasRoom } from './room.js'
 
 export interface QueuedEvent extends QueuedPlace {
   readonly reason: 'room'

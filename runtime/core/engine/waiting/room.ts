@@ -60,7 +60,3 @@ function isRecordWithin({ weight, record }: ActorInstance, bytes: number): boole
 export function mayMakeRoom({ quarantine, timers, invocations, children }: ActorRecord): boolean {
   return quarantine !== undefined || timers.length + invocations.length + children.length > 0
 }
-
-export function isRunning(actor: ActorInstance | undefined): actor is ActorInstance {
-  return actor?.record.status === 'active' && actor.record.quarantine === undefined
-}

@@ -153,7 +153,7 @@ export class WaitingCommands implements Extension {
       entry = { reason: 'room', queue, type: event.type, replyTo: ask?.replyTo, ...heldFor, ...common }
       queue.add(entry)
     } else {
-      const tree = this.trees.get(rootOf(target)) ?? { commands: new Set(), internal: 0 }
+      const tree = this.trees.getOrInsert(rootOf(target), { commands: new Set(), internal: 0 })
       entry = {
         reason: 'code',
         target,
@@ -163,7 +163,6 @@ export class WaitingCommands implements Extension {
         position,
         ...common,
       }
-      this.trees.set(rootOf(target), tree)
       tree.commands.add(entry)
       if (entry.isInternal) tree.internal++
     }
