@@ -10,9 +10,7 @@ import {
   type LanguageModelUsage,
   type ModelMessage,
   NoObjectGeneratedError,
-  type StopCondition,
   type ToolResultPart,
-  type ToolSet,
 } from 'ai'
 import type { PromiseActorLogic } from 'xstate'
 import { InvalidEventError } from '#actors/errors/errors.js'
@@ -36,14 +34,6 @@ import { recordStep } from './step-parts.js'
 import { ATTEMPT_MS, executeTool, TOOL_ATTEMPTS } from './tool-call.js'
 import type { AgentContext, AgentEvent, AgentInput, AgentOutput, WaitingCall } from './types.js'
 
-export interface LoopRules extends ToolRules {
-  readonly stopWhen?: StopCondition<ToolSet> | StopCondition<ToolSet>[]
-  readonly tokenBudget?: number
-  readonly historyTokens?: number
-}
-
-/** The default of `historyTokens`. With it, the messages fit into an activity's input (`limits.payloadBytesMax`). */
-const HISTORY_TOKENS = 100_000
 const STEPS_MAX = 20
 /** Consecutive responses that may fail the `output` schema. */
 const INVALID_OUTPUTS_MAX = 3
@@ -72,12 +62,12 @@ export function refusalOf(event: ActorEvent, context: unknown, self: Address): I
 }
 
 export function* runLoop(
-  rules: LoopRules,
+  rules: Settings,
   steps: AgentSteps,
   { prompt }: AgentInput,
 ): Step<AgentOutput<unknown>> {
   const { context } = steps
-  const history = new History(prompt, rules.historyTokens ?? HISTORY_TOKENS)
+  const history = new History(prompt, rules.historyTokens)
   const taken: object[] = []
   for (;;) {
     const answer = yield* askModel(rules, steps, history)
@@ -92,7 +82,7 @@ export function* runLoop(
 }
 
 function* askModel(
-  { tokenBudget }: LoopRules,
+  { tokenBudget }: Settings,
   { model, context }: AgentSteps,
   history: History,
 ): Step<ModelResponse> {
@@ -120,7 +110,7 @@ function ended(
 }
 
 function isStopped(
-  stopWhen: LoopRules['stopWhen'] = isStepCount(STEPS_MAX),
+  stopWhen: Settings['stopWhen'] = isStepCount(STEPS_MAX),
   taken: readonly object[],
 ): boolean {
   return [stopWhen].flat().some(condition => {
@@ -176,18 +166,13 @@ export type AgentSteps = WorkflowSteps<
   NoEvent
 >
 
-export interface ToolRules {
-  readonly toolCallConcurrency?: number
-  readonly approvalMs?: number
-}
-
 const TOOL_EVENTS = ['TOOL_APPROVAL', 'TOOL_OUTPUT'] as const
 
 /** Runs the tool calls of a response. Returns the results of refused calls first, and then the others in order. */
 function* runTools(
   steps: AgentSteps,
   { calls, refused }: ModelResponse,
-  { toolCallConcurrency: concurrency = Number.POSITIVE_INFINITY, approvalMs }: ToolRules,
+  { toolCallConcurrency: concurrency = Number.POSITIVE_INFINITY, approvalMs }: Settings,
 ): Step<ToolResultPart[]> {
   const waits = calls.filter(isWaiting)
   const runs = calls.filter(call => !isWaiting(call))
