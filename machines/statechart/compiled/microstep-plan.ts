@@ -132,11 +132,12 @@ function enterStates(
   ops: Op[],
   root?: AnyStateNode,
 ): boolean {
-  const entry = computeEntrySet(edges, history)
+  const entry = new EntrySet(history)
+  for (const edge of edges) entry.add(edge)
   // The parallel states whose done event this microstep has raised, so that none is raised twice.
   const finished = new Set<AnyStateNode>()
   let done = false
-  for (const node of entry.states) {
+  for (const node of [...entry.states].sort((a, b) => a.order - b.order)) {
     active.add(node)
     const { entry: entering, initial, invoked } = states.get(node)!
     const inside = entry.byDefault.has(node) || node === root ? [...entering, ...initial] : entering
@@ -180,24 +181,9 @@ function innermostFirst(a: AnyStateNode, b: AnyStateNode): number {
   return b.order - a.order
 }
 
-export interface EntrySet {
-  /** In document order. */
-  readonly states: readonly AnyStateNode[]
-  /** States entered by default: the actions of their initial transitions run too. */
-  readonly byDefault: ReadonlySet<AnyStateNode>
-}
-
-function computeEntrySet(edges: readonly TransitionEdge[], history: HistoryValue): EntrySet {
-  const entry = new Entry(history)
-  for (const edge of edges) entry.add(edge)
-  return {
-    states: [...entry.states].sort((a, b) => a.order - b.order),
-    byDefault: entry.byDefault,
-  }
-}
-
-class Entry {
+class EntrySet {
   readonly states = new Set<AnyStateNode>()
+  /** States entered by default: the actions of their initial transitions run too. */
   readonly byDefault = new Set<AnyStateNode>()
   readonly #history: HistoryValue
 

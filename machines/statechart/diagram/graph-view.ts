@@ -2,7 +2,13 @@
  * Converts a machine to a graph as plain data, with its states and the resolved targets of its transitions. Diagrams are
  * drawn from it.
  */
-import { alwaysOf, childrenOf, type ResolvedTransition, transitionsOn } from '../interpreter/state-tree.js'
+import {
+  alwaysOf,
+  childrenOf,
+  historyDefault,
+  type ResolvedTransition,
+  transitionsOn,
+} from '../interpreter/state-tree.js'
 import type { AnyStateMachine, AnyStateNode } from '../interpreter/types.js'
 import { guardLabel, listOf, namedAction } from './names.js'
 
@@ -51,7 +57,7 @@ function stateOf(node: AnyStateNode): GraphState {
     entry: listOf(entry).map(action => namedAction(action).type),
     exit: listOf(exit).map(action => namedAction(action).type),
     invokes: node.invoke.map(sourceName),
-    transitions: [...transitionsOf(node), ...historyDefault(node)],
+    transitions: [...transitionsOf(node), ...defaultTransition(node)],
   }
 }
 
@@ -112,17 +118,9 @@ const INVOKED = [
   ['xstate.snapshot.', 'snapshot'],
 ] as const
 
-/** The target of a history state without a recorded value. */
-function historyDefault(node: AnyStateNode): readonly GraphTransition[] {
-  const targets = listOf((node.config as { readonly target?: unknown }).target) as readonly string[]
-  if (node.type !== 'history' || targets.length === 0) return []
-  const found = targets.map(target => stateAt(target, node))
-  return [{ event: '', trigger: '', guard: undefined, actions: [], targets: found.map(state => state.id) }]
-}
-
-function stateAt(target: string, { machine, parent }: AnyStateNode): AnyStateNode {
-  if (target.startsWith('#')) return machine.getStateNodeById(target)
-  let state = parent!
-  for (const key of target.split('.')) state = key === '' ? state : state.states[key]!
-  return state
+/** The transition to the target that a history state has for the case that it has no recorded value. */
+function defaultTransition(node: AnyStateNode): readonly GraphTransition[] {
+  if (node.type !== 'history' || listOf(node.config.target).length === 0) return []
+  const targets = historyDefault(node).map(state => state.id)
+  return [{ event: '', trigger: '', guard: undefined, actions: [], targets }]
 }
