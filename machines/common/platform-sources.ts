@@ -94,27 +94,16 @@ function hrtime(at: number, [seconds, nanoseconds] = [0, 0]): [number, number] {
   return left < 0 ? [wholeSeconds - 1, left + 1e9] : [wholeSeconds, left]
 }
 
-interface Zoned {
-  toPlainDateTime(): unknown
-  toPlainDate(): unknown
-  toPlainTime(): unknown
-}
-
-/** What is used of `Temporal`, which older versions of Node.js lack. */
-interface TemporalGlobal {
-  readonly Now: { timeZoneId(): string }
-  readonly Instant: { fromEpochMilliseconds(ms: number): { toZonedDateTimeISO(zone: unknown): Zoned } }
-}
-
 function wrapTemporal(at: StepSources['at']): void {
-  const temporal = Reflect.get(globalThis, 'Temporal') as TemporalGlobal | undefined
-  if (temporal === undefined) return
-  const instant = (ms: number) => temporal.Instant.fromEpochMilliseconds(Math.floor(ms))
+  // Node.js can be built without `Temporal`.
+  if (typeof Temporal === 'undefined') return
+  const { Now, Instant } = Temporal
+  const instant = (ms: number) => Instant.fromEpochMilliseconds(Math.floor(ms))
   const inZone =
-    (convert: (zoned: Zoned) => unknown): Replacement<number> =>
-    (ms, _, [zone = temporal.Now.timeZoneId()]: [unknown?]) =>
+    (convert: (zoned: Temporal.ZonedDateTime) => unknown): Replacement<number> =>
+    (ms, _, [zone = Now.timeZoneId()]: [Temporal.TimeZoneLike?]) =>
       convert(instant(ms).toZonedDateTimeISO(zone))
-  wrap(temporal.Now, at, {
+  wrap(Now, at, {
     instant,
     zonedDateTimeISO: inZone(zoned => zoned),
     plainDateTimeISO: inZone(zoned => zoned.toPlainDateTime()),
@@ -141,8 +130,7 @@ function wrapDateTimeFormat(at: StepSources['at']): void {
   Reflect.defineProperty(prototype, 'format', {
     get() {
       const format = get!.call(this) as AnyFunction
-      if (!wrappers.has(format)) wrappers.set(format, date => format(date === undefined ? at() : date))
-      return wrappers.get(format)
+      return wrappers.getOrInsert(format, date => format(date === undefined ? at() : date))
     },
   })
 }

@@ -20,17 +20,12 @@ const known = new WeakMap<AnyStateMachine, StateNames>()
 export function stateNames(logic: ActorLogic): StateNames | undefined {
   const machine = machineOf(logic)
   if (machine === undefined) return undefined
-  let names = known.get(machine)
-  if (names === undefined) {
-    names = {
-      paths: new Set(pathsBelow(machine.root)),
-      tags: new Set(tagsIn(machine.root)),
-      // An agent's chart lacks the events that change no state.
-      events: drawnAs(machine).kind === 'agent' ? new Map() : eventsIn(machine.root),
-    }
-    known.set(machine, names)
-  }
-  return names
+  return known.getOrInsertComputed(machine, () => ({
+    paths: new Set(pathsBelow(machine.root)),
+    tags: new Set(tagsIn(machine.root)),
+    // An agent's chart lacks the events that change no state.
+    events: drawnAs(machine).kind === 'agent' ? new Map() : eventsIn(machine.root),
+  }))
 }
 
 function pathsBelow(node: AnyStateNode): string[] {

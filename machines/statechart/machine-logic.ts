@@ -33,19 +33,13 @@ const byReference = new WeakMap<AnyStateMachine, ActorLogic>()
  * @throws SetupError `InvalidDefinition` for invoked or spawned logic without a durable form.
  */
 export function chosenLogic(machine: AnyStateMachine): Chosen {
-  const known = byDefault.get(machine)
-  if (known !== undefined) return known
-  const reason = whyNotCompilable(machine)
-  const chosen: Chosen =
-    reason === undefined
-      ? { logic: new CompiledLogic(machine, machineLogic) as ActorLogic, executor: { kind: 'compiled' } }
-      : {
-          logic: new ReferenceLogic(machine, machineLogic) as ActorLogic,
-          executor: { kind: 'reference', reason },
-        }
-  rememberMachine(chosen.logic, machine)
-  byDefault.set(machine, chosen)
-  return chosen
+  return byDefault.getOrInsertComputed(machine, () => {
+    const reason = whyNotCompilable(machine)
+    const Logic = reason === undefined ? CompiledLogic : ReferenceLogic
+    const logic = new Logic(machine, machineLogic) as ActorLogic
+    rememberMachine(logic, machine)
+    return { logic, executor: reason === undefined ? { kind: 'compiled' } : { kind: 'reference', reason } }
+  })
 }
 
 /** The logic of a machine; cached for each machine. Throws as `chosenLogic` does. */

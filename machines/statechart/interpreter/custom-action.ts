@@ -7,6 +7,7 @@
 import { types } from 'node:util'
 import { encode, ownCopy } from '#actors/codec/codec.js'
 import { Reference, type Sender, senders } from '#actors/model/address.js'
+import { once } from '../../common/once.js'
 import { withSnapshotMethods } from './child-snapshot.js'
 import { replaceReferences } from './references.js'
 import type { Release } from './spawned-children.js'
@@ -175,13 +176,5 @@ class ActionReference extends Reference {
     // While a machine computes a step, a send belongs to that step, even through a reference that an action has kept.
     if (senders.ofStep !== undefined || this.#sender === undefined) super.send(event)
     else this.#sender.send(this, event)
-  }
-}
-
-function once<Value>(make: () => Value): () => Value {
-  let made: { readonly value: Value } | undefined
-  return () => {
-    made ??= { value: make() }
-    return made.value
   }
 }
