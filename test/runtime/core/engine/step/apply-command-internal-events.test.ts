@@ -5,7 +5,7 @@ import { createMachine, raise, sendParent, sendTo, setup } from 'xstate'
 import { limits } from '#actors/limits/limits.js'
 import { verifyJournal } from '#runtime/core/engine/index.js'
 import { Bindings } from '#runtime/core/engine/step/bindings.js'
-import { defineMachine } from '#runtime/index.js'
+import { defineMachine, defineWorkflow } from '#runtime/index.js'
 import { deadLetters } from '#test/support/engine-fixture.js'
 import { withWallets } from '#test/support/wallets.js'
 
@@ -60,6 +60,23 @@ test('those of a parent or child become dead letters', async t => {
   await rt.advance(1)
   const letters = deadLetters(rt).map(({ command, error }) => `${command.target} ${error.code}`)
   assert.deepEqual(letters.sort(), ['shop/s InvalidEvent', 'shop/s/order InvalidEvent'])
+})
+
+test('a machine keeps them if a workflow lists its definition under actors', async t => {
+  const shop = defineWorkflow({
+    type: 'shop',
+    version: '1',
+    actors: { order },
+    *run({ order }) {
+      yield* order()
+    },
+  })
+  const { rt } = withWallets(t, [shop])
+  const handle = rt.actor(shop, 's')
+  await handle.start()
+  await rt.advance(1)
+  // @ts-expect-error the handle's type leaves it out
+  await assert.rejects(handle.child(order, 'order').send({ type: 'order.paid' }), { code: 'InvalidEvent' })
 })
 
 test('one that was sent before the option still replays', async t => {
