@@ -4,10 +4,9 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { assign, not, setup, stateIn } from 'xstate'
-import { defined } from '#actors/util/defined.js'
 import { activity } from '#machines/invoke/activity.js'
 import { ATTEMPTS, tickOf } from './activities.js'
-import { backfillTicks, nextTickOf, type Pattern, type PlanRequest, plan, ticksOf } from './ticks.js'
+import type { Pattern, PlanRequest } from './ticks.js'
 import type {
   Backfill,
   BeginRequest,
@@ -248,20 +247,11 @@ type PlannedTicks = {
   readonly next?: number
 }
 
-const reading = activity<PlannedTicks, Omit<PlanRequest, 'until'> & { readonly now: number }>(
-  async ({ input: { now, ...request } }) => {
-    const period = plan({ ...request, until: now }).due
-    const due = period === undefined ? [] : ticksOf(period, QUEUED_MAX)
-    // A full list may not have all due ticks, so the next plan continues after its last one.
-    const after = due.length < QUEUED_MAX ? now : due.at(-1)!
-    return { due, after, ...defined({ next: nextTickOf(request.pattern)(after) }) }
-  },
-  { retry: { attempts: ATTEMPTS } },
-)
-const listing = activity<readonly number[], { readonly pattern: Pattern } & Backfill>(
-  async ({ input: { pattern, from, to } }) => backfillTicks({ pattern, after: from - 1, until: to }),
-  { retry: { attempts: ATTEMPTS, nonRetryable: ['RangeError'] } },
-)
+/**
+ * The function of the activities that only read. A replay takes their results from the history. A live step ignores
+ * such a result, and converts the state (legacy-state.ts). So the function only has to end, which causes that step.
+ */
+const endAtOnce = async () => undefined as never
 
 function scheduleSetup(access: () => ScheduleAccess) {
   return setup({
@@ -271,15 +261,18 @@ function scheduleSetup(access: () => ScheduleAccess) {
       input: {} as { readonly id: string; readonly plan: SchedulePlan },
     },
     actors: {
-      plan: reading,
-      list: listing,
+      plan: activity<PlannedTicks, Omit<PlanRequest, 'until'> & { readonly now: number }>(endAtOnce, {
+        retry: { attempts: ATTEMPTS },
+      }),
+      list: activity<readonly number[], { readonly pattern: Pattern } & Backfill>(endAtOnce, {
+        retry: { attempts: ATTEMPTS, nonRetryable: ['RangeError'] },
+      }),
       begin: activity<boolean, BeginRequest>(({ input }) => access().begin(input), {
         retry: { attempts: ATTEMPTS, nonRetryable: ['InvalidEvent', 'StepFailed'] },
       }),
-      ended: activity<boolean, { readonly type: string; readonly key: string }>(
-        ({ input, signal }) => access().ended(input, signal),
-        { attemptMs: 2 * 3_600_000 },
-      ),
+      ended: activity<boolean, { readonly type: string; readonly key: string }>(endAtOnce, {
+        attemptMs: 2 * 3_600_000,
+      }),
     },
     actions: {
       set: assign({ plan: ({ event, context }) => (event.type === 'SET' ? event.plan : context.plan) }),
