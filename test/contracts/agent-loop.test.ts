@@ -479,7 +479,7 @@ async function compare(conversation: Conversation, provider: keyof typeof FORMAT
   const inner = defineAgent({ type: 'inner', ...sub.settings })
   const actors = { delegate: defineAgent({ type: 'outer', ...sub.settings, actors: { delegate: inner } }) }
   let options: unknown
-  await using fixture = await agentFixture([], () => ({ ...settings, actors }), { patienceMs: 0 })
+  await using fixture = await agentFixture([], () => ({ ...settings, actors }), { activityWaitMs: 0 })
   const streams: Promise<string>[] = []
   const page = new ChatPage(async request => {
     const response = await chatResponse(fixture.actor, request, {

@@ -281,7 +281,7 @@ async function inVirtualTime(t: TestContext, subject: Subject, { shape, upgrade 
     ...subject.hooks,
     actors: [definition, subject.probe],
     limits: shape === 'loop' ? { ...limits, activitiesRunningMax: 2 } : limits,
-    patienceMs: 20,
+    activityWaitMs: 20,
   })
   t.after(() => client.stop())
   await client.engine.service.submit({

@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { parse } from 'yaml'
-import { realTime, VirtualClock } from '#runtime/tools/testing/virtual-clock.js'
+import { VirtualClock } from '#runtime/tools/testing/virtual-clock.js'
 import { sourceRoot } from '#test/support/source-root.js'
 import { TIMEOUT_MS } from '#test/support/timeouts.js'
 
@@ -87,7 +87,7 @@ test('a file that fails, exits, hangs or cannot load is reported, and the other 
 })
 
 test('under the runner, the two times of a virtual clock differ, and advance together', () => {
-  const clock = new VirtualClock(5_000_000, realTime)
+  const clock = new VirtualClock(5_000_000)
   const elapsedMs = clock.elapsed()
   assert.notEqual(elapsedMs, clock.now())
   clock.moveTo(5_000_250)

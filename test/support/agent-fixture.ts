@@ -30,7 +30,7 @@ export async function agentFixture(
   settings: (model: LanguageModel, url: string) => TestSettings & { model?: LanguageModel } = () => ({}),
   {
     others = [] as AnyDefinition[],
-    patienceMs = TIMEOUT_MS,
+    activityWaitMs = TIMEOUT_MS,
     logger = undefined as RuntimeOptions['logger'],
   } = {},
 ) {
@@ -38,7 +38,7 @@ export async function agentFixture(
   const model = modelAt(server.url)
   const definition = defineAgent({ type: 'clerk', version: '1', model, ...settings(model, server.url) })
   const actors = [definition, ...others]
-  const runtime = new VirtualTimeRuntime({ actors, patienceMs, logger, limits: { digestEvery: 1 } })
+  const runtime = new VirtualTimeRuntime({ actors, activityWaitMs, logger, limits: { digestEvery: 1 } })
   const actor = runtime.actor(definition, 'c')
   return {
     server,

@@ -15,7 +15,7 @@ import { unpackInto } from '#test/released/archives.js'
 import { temporaryDirectory } from './journal-files.js'
 
 /** Activities of these tests answer at once or hang. */
-const patienceMs = 100
+const activityWaitMs = 100
 
 /** A virtual-time runtime that exposes its engine. */
 export async function engineFixture(
@@ -23,7 +23,7 @@ export async function engineFixture(
   limits: Partial<Limits> = {},
   logger: HostLogger = silent,
 ): Promise<VirtualTimeRuntime> {
-  return new VirtualTimeRuntime({ actors, limits, patienceMs, logger })
+  return new VirtualTimeRuntime({ actors, limits, activityWaitMs, logger })
 }
 
 /**

@@ -6,7 +6,7 @@ import { limits } from '#actors/limits/limits.js'
 import { namesOf } from '#cluster/connection/names.js'
 import { type FetchDeps, JournalTransfers } from '#runtime/hosts/member/api/journal-transfer.js'
 import { shardDirectory } from '#runtime/hosts/member/shards/shard-directory.js'
-import { realTime, VirtualClock } from '#runtime/tools/testing/virtual-clock.js'
+import { VirtualClock } from '#runtime/tools/testing/virtual-clock.js'
 import { CommitMaker } from './journal-commits.js'
 import { openForTest, temporaryDirectory } from './journal-files.js'
 
@@ -22,7 +22,7 @@ export async function journalSender(t: TestContext) {
   const directory = temporaryDirectory()
   const path = join(directory.path, 'sender')
   await writeShard(path, ['order/a', 'order/b', 'order/c'])
-  const clock = new VirtualClock(0, realTime)
+  const clock = new VirtualClock(0)
   const fail = (_: object, message: string) => assert.fail(message)
   const deps = { path, clock, logger: { warn: fail, error: fail }, journalOf: () => undefined }
   const transfers = new JournalTransfers(deps)

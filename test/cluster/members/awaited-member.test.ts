@@ -21,7 +21,7 @@ const assigned = (members: readonly LiveMember[]) =>
   )
 
 function after(views: readonly LiveMember[][], limits = {}) {
-  const clock = new VirtualClock(0, { soon: setImmediate })
+  const clock = new VirtualClock(0)
   const advance = (ms: number) => {
     const until = clock.now() + ms
     while (clock.ring(until));

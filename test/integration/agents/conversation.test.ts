@@ -145,7 +145,7 @@ test('resending a message retries its failed answer; a rejected file breaks no l
 
 test('timeout ends an answer, and idleMs the conversation', async () => {
   await using fixture = await agentFixture([hangs], () => ({ timeout: 5_000, idleMs: 60_000 }), {
-    patienceMs: 0,
+    activityWaitMs: 0,
   })
   await fixture.say('Hi', 'model')
   await until(() => fixture.server.requests[0])

@@ -57,7 +57,7 @@ test('a summary is made once, also across a crash; an edit goes back to a summar
         return { text, usage: { ...noUsage(), inputTokens: 1_000 } }
       },
     }),
-    { patienceMs: 0 },
+    { activityWaitMs: 0 },
   )
   for (let turn = 0; turn < 5; turn++) await fixture.say(posted(`q${turn}`))
   await fixture.say(posted('q5'), 'model')
@@ -124,7 +124,7 @@ test('messages that prepareStep has compacted outlast a crash and moves of the w
         messages: stepNumber > 2 ? [...messages.slice(0, 5), ...messages.slice(-2)] : [...messages],
       }),
     }),
-    { patienceMs: 0 },
+    { activityWaitMs: 0 },
   )
   await fixture.actor.start({ prompt: 'Go' })
   await until(() => fixture.server.requests[20])
@@ -165,7 +165,9 @@ test('files of megabytes stay out of the state, keep the history in the window, 
 test('a prompt takes files as bytes, Blobs and URLs, and a stopped question keeps its file', async () => {
   const bytes = bytesOf(600_000)
   const url = `data:image/png;base64,${bytes.toString('base64')}`
-  await using fixture = await agentFixture([says('Cats'), hangs, says('A cat')], undefined, { patienceMs: 0 })
+  await using fixture = await agentFixture([says('Cats'), hangs, says('A cat')], undefined, {
+    activityWaitMs: 0,
+  })
   const task = fixture.runtime.actor(fixture.definition, 'task')
   const content = [bytes, new Blob([bytes]) as never, new URL(url)].map(data => ({
     type: 'file' as const,

@@ -179,7 +179,7 @@ test('the model gets an error result when a tool times out', async () => {
   await using fixture = await agentFixture(
     [callsTools(['wait', {}]), says('Late')],
     () => ({ tools: { wait }, timeout: { tools: { waitMs: 50 } } }),
-    { patienceMs: 0 },
+    { activityWaitMs: 0 },
   )
   await fixture.say('Go', 'tool')
   await fixture.runtime.advance(50)

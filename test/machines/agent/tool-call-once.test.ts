@@ -112,7 +112,7 @@ test("the model gets a tool's own error as it is, and is warned after a timeout"
   await using w = await agentFixture(
     [callsTools(['declined', {}]), ...script()],
     () => ({ tools, timeout: { tools: { refundMs: 50 } } }),
-    { patienceMs: 0 },
+    { activityWaitMs: 0 },
   )
   await w.actor.send({ type: 'MESSAGE', message: 'Refund it' })
   await until(async () =>

@@ -40,7 +40,7 @@ function haltingModel(...texts: string[]) {
 
 async function readHalf(settings: TestSettings = {}, secondText = 'Wait.') {
   const { model, end } = haltingModel('Unplug it.', secondText)
-  const fixture = await agentFixture([], () => ({ model, ...settings }), { patienceMs: 0 })
+  const fixture = await agentFixture([], () => ({ model, ...settings }), { activityWaitMs: 0 })
   const route = routeOf(fixture.actor, {})
   const page = await route.page()
   const sent = page.sendMessage({ text: 'Help' })

@@ -11,7 +11,7 @@ import { assertReplays, listeningLogger } from '#test/support/engine-fixture.js'
 import { mostInASecond, queuedJob, startJobs } from '#test/support/queued-job.js'
 
 function fixture(t: Pick<TestContext, 'after'>, options: VirtualTimeOptions) {
-  const rt = new VirtualTimeRuntime({ patienceMs: 0, logger: listeningLogger(), ...options })
+  const rt = new VirtualTimeRuntime({ activityWaitMs: 0, logger: listeningLogger(), ...options })
   t.after(() => rt.stop())
   const poll = async (max: number, queue = 'mail') => {
     const tasks = rt.engine.api.poll({ queue, max, timeoutMs: 1 })

@@ -11,7 +11,7 @@ import { mostInASecond, queuedJob, startJobs, type Work } from '#test/support/qu
 
 function fixture(t: TestContext, options: VirtualTimeOptions) {
   const logger = listeningLogger()
-  const rt = new VirtualTimeRuntime({ patienceMs: 0, logger, ...options })
+  const rt = new VirtualTimeRuntime({ activityWaitMs: 0, logger, ...options })
   t.after(async () => {
     assertReplays(rt)
     await rt.stop()

@@ -15,7 +15,7 @@ const T0 = Date.UTC(2026, 0, 1)
 beforeEach(() => void Object.assign(shop, { isDown: true, shipped: [] }))
 
 function open() {
-  const runtime = new VirtualTimeRuntime({ actors: shopActors, patienceMs: 20, logger: silent })
+  const runtime = new VirtualTimeRuntime({ actors: shopActors, activityWaitMs: 20, logger: silent })
   const request = async (path: string, body?: object) => {
     const init = body && {
       method: 'POST',

@@ -59,7 +59,7 @@ function shard(t: TestContext, stepMs: number, isMember = false) {
       on: { ADD: { actions: [count, sendTo(() => ref('stock', 's'), { type: 'TAKE' })] } },
     }),
   })
-  const clock = Object.assign(new VirtualClock(0, { soon: setImmediate }), {
+  const clock = Object.assign(new VirtualClock(0), {
     elapsed: () => state.steps * stepMs,
   })
   const [journal, inbox] = [new MemoryJournal(), new MemoryInbox(limits)]

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Description } from '#actors/contract/views.js'
 import { HiddenNames } from '#runtime/core/views/hidden-names.js'
-import { realTime, VirtualClock } from '#runtime/tools/testing/virtual-clock.js'
+import { VirtualClock } from '#runtime/tools/testing/virtual-clock.js'
 
 const away = { describe: () => Promise.reject(new Error('shard 0 has no owner')) }
 
 test("until the runtime's list is known, only 'system' and 'doctor' are served", async () => {
-  const hidden = new HiddenNames(['pin'], new VirtualClock(0, realTime))
+  const hidden = new HiddenNames(['pin'], new VirtualClock(0))
   await assert.rejects(hidden.refresh(away, 'get'), /no owner/)
   await hidden.refresh(away, 'system')
   await hidden.refresh(away, 'doctor')
@@ -16,7 +16,7 @@ test("until the runtime's list is known, only 'system' and 'doctor' are served",
 })
 
 test('a known list outlasts an outage, and a read that hangs delays requests only once', async t => {
-  const clock = new VirtualClock(0, realTime)
+  const clock = new VirtualClock(0)
   const hidden = new HiddenNames([], clock)
   hidden.add({ redact: ['card'] })
   clock.moveTo(2_000)

@@ -90,7 +90,7 @@ const hanging = defineWorkflow({
 const actors = [v1, parcel, trip, tally, short, hanging]
 const runtime = new VirtualTimeRuntime({
   actors,
-  patienceMs: 50,
+  activityWaitMs: 50,
   logger: pino({ level: 'silent' }),
 })
 const { api } = runtime.engine

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import type { Command } from '#actors/model/command.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
 import { RealWaits } from '#runtime/hosts/embedded/event-time.js'
 import { VirtualClock } from '#runtime/tools/testing/virtual-clock.js'
 import { engineFixture } from '#test/support/engine-fixture.js'
@@ -17,7 +16,7 @@ async function waiting(t: TestContext) {
   await actor.start({})
   await rt.advance(0)
   const life = () => rt.engine.shard.host.read('worker/w')!
-  const clock = new VirtualClock(0, new SystemClock())
+  const clock = new VirtualClock(0)
   const logged: string[] = []
   const waits = new RealWaits(clock, (command: Command) => {
     const failure = command.kind === 'result' && command.outcome.status === 'error' && command.outcome.error

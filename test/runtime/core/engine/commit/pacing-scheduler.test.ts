@@ -8,7 +8,6 @@ import { Followers } from '#runtime/core/engine/dispatch/followers.js'
 import { MemoryInbox } from '#runtime/core/engine/inbox/command-sources.js'
 import { ShardHost } from '#runtime/core/engine/shard-host.js'
 import { Bindings } from '#runtime/core/engine/step/bindings.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
 import { shardFeatures } from '#runtime/features/built-in.js'
 import { defineMachine } from '#runtime/index.js'
 import { VirtualClock } from '#runtime/tools/testing/virtual-clock.js'
@@ -87,7 +86,7 @@ async function sending(shard: Shard, count: number, times: number): Promise<void
 
 /** Two busy shards: the first commit of each has completed, and the second commit of `a` is in flight. */
 async function busy() {
-  const clock = new VirtualClock(0, new SystemClock())
+  const clock = new VirtualClock(0)
   const commitScheduler = new CommitScheduler(clock, limits)
   const [a, b] = [new Shard(clock, commitScheduler), new Shard(clock, commitScheduler)]
   for (const shard of [a, b]) shard.send(10)

@@ -1,13 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HeartbeatSaver } from '#runtime/core/engine/dispatch/attempt.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
 import { VirtualClock } from '#runtime/tools/testing/virtual-clock.js'
 
 const limits = { heartbeatStoreMs: 5_000, heartbeatStoreBytes: 1_000 }
 
 function storing(before?: unknown) {
-  const clock = new VirtualClock(0, new SystemClock())
+  const clock = new VirtualClock(0)
   const stored: [atMs: number, details: unknown][] = []
   const store = (details: unknown) => void stored.push([clock.now(), details])
   const advance = (toMs: number) => {

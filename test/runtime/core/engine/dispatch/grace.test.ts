@@ -16,7 +16,7 @@ async function running(t: TestContext, options: ActivityOptions) {
     return Promise.race([opened, once(signal, 'abort').then(() => signal.throwIfAborted())])
   })
   const logger = listeningLogger()
-  const rt = new VirtualTimeRuntime({ actors: [job], patienceMs: 0, logger })
+  const rt = new VirtualTimeRuntime({ actors: [job], activityWaitMs: 0, logger })
   t.after(() => rt.stop())
   await startJobs(rt, job, 1)
   await rt.advance(0)

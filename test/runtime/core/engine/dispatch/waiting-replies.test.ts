@@ -7,13 +7,12 @@ import type { AppliedCommand, CommandOutcome } from '#actors/ports/inbox.js'
 import { Followers } from '#runtime/core/engine/dispatch/followers.js'
 import { WaitingReplies } from '#runtime/core/engine/dispatch/waiting-replies.js'
 import type { ActorInstance } from '#runtime/core/engine/step/actor-instance.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
 import { VirtualClock } from '#runtime/tools/testing/virtual-clock.js'
 
 /** Held replies for commands to `job/j`, which by default wait until the state `late`. */
 function fixture(bounds: Parameters<typeof limitsWith>[0] = {}) {
   const limits = limitsWith({ recentCommandsMax: 8, untilHeldMs: 100, ...bounds })
-  const clock = new VirtualClock(0, new SystemClock())
+  const clock = new VirtualClock(0)
   const followers = new Followers(error => assert.fail(String(error)))
   const replies = new WaitingReplies({ followers, clock, limits })
   /** The state value and seq of each reply. */

@@ -18,7 +18,7 @@ import { ownServices } from '#test/support/own-services.js'
 import { queuedJob, startJobs } from '#test/support/queued-job.js'
 
 function fixture(t: TestContext, options: VirtualTimeOptions) {
-  const rt = new VirtualTimeRuntime({ patienceMs: 0, logger: listeningLogger(), ...options })
+  const rt = new VirtualTimeRuntime({ activityWaitMs: 0, logger: listeningLogger(), ...options })
   t.after(() => rt.stop())
   return rt
 }

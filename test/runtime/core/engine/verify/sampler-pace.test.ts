@@ -3,7 +3,6 @@ import { test } from 'node:test'
 import { limitsWith } from '#actors/limits/limits.js'
 import { Bindings } from '#runtime/core/engine/step/bindings.js'
 import { Sampler } from '#runtime/core/engine/verify/sampler.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
 import { VirtualClock } from '#runtime/tools/testing/virtual-clock.js'
 import { order } from '#test/bench/order-machine.js'
 import { CommitMaker, T0 } from '#test/support/journal-commits.js'
@@ -13,7 +12,7 @@ const SECONDS = 60
 
 /** How many actors a host samples in a minute with one commit per second. */
 function taken(hosts: number): number {
-  const clock = new VirtualClock(T0, new SystemClock())
+  const clock = new VirtualClock(T0)
   const journal = new MemoryJournal()
   let reads = 0
   journal.read = () => {

@@ -22,7 +22,7 @@ const third = defineMachine({ machine, version: '3', previous: [first] })
 
 async function heldStart(t: TestContext) {
   const journal = new MemoryJournal()
-  const clock = new VirtualClock(0, { soon: setImmediate })
+  const clock = new VirtualClock(0)
   const inbox = new MemoryInbox(limits)
   let host: ShardHost | undefined
   t.after(() => host?.kill())

@@ -8,7 +8,7 @@ for (const isTerminal of [true, false])
     const { isTTY } = process.stderr
     t.after(() => Object.assign(process.stderr, { isTTY }))
     process.stderr.isTTY = isTerminal
-    const clock = new VirtualClock(0, { soon: setImmediate })
+    const clock = new VirtualClock(0)
     const write = t.mock.method(process.stderr, 'write', () => true).mock
     await withProgress({ clock }, async onProgress => {
       onProgress('copying shards', 0, 1)
