@@ -5,14 +5,12 @@
  * pause runs.
  */
 
-import { joined } from '#actors/codec/split-bytes.js'
 import { typeOf } from '#actors/model/address.js'
-import { required } from '#actors/util/invariant.js'
 import { type PauseRules, snapshotOf } from '#runtime/core/engine/index.js'
 import { BATCH_TYPE } from './batches/batch-workflow.js'
 import { GROUP_TYPE } from './consumer-groups/group-actor.js'
 import type { GroupState } from './consumer-groups/group-state.js'
-import { groupsIn } from './consumer-groups/unread-events.js'
+import { statesOfGroups } from './consumer-groups/unread-events.js'
 import { SCHEDULE_TYPE } from './schedules/schedule-actor.js'
 
 /**
@@ -48,11 +46,8 @@ export const pauseRules: PauseRules = {
 
   /** Counts the claims too, since handlers may run under them. A local consumer releases its claim in a pause. */
   leases({ journal, bindings, clock }) {
-    return [...groupsIn(journal, 'active')].flatMap(address => {
-      const { record } = required(journal.read(address), 'a listed group has a record')
-      const { logic } = bindings.of(record)
-      const { leases, claims = [] } = logic.snapshot(logic.decode(joined(record.state))).context as GroupState
-      return [...leases, ...claims].filter(({ expiresAt }) => expiresAt > clock.now())
-    }).length
+    return statesOfGroups({ journal, bindings })
+      .flatMap(({ leases, claims = [] }) => [...leases, ...claims])
+      .filter(({ expiresAt }) => expiresAt > clock.now()).length
   },
 }

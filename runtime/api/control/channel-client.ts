@@ -21,7 +21,7 @@ import { successIn } from './wire-reply.js'
 
 type Verbs = Pick<Api, ChannelVerb>
 
-interface ChannelOptions {
+export interface ChannelOptions {
   /** The runtime's data directory. */
   readonly path: string
   readonly clock: Clock

@@ -74,7 +74,6 @@ export class ControlConnection {
       if (this.#requests.size >= remoteConnectionsMax + remoteRequestsMax)
         throw new OverloadedError('the requests of this client', this.#requests.size)
       const outgoing = this.#open(wire, this.#agent, reject)
-      if (outgoing === undefined) return
       this.#track(outgoing, replyMsMax)
       outgoing.once('response', incoming => {
         this.readAll(this.#chunks(incoming), wire.replyBytesMax).then(
@@ -98,7 +97,6 @@ export class ControlConnection {
       if (this.#streams.size >= 2 * this.#limits.remoteStreamsMax)
         throw new OverloadedError('the streams of this client', this.#streams.size)
       const outgoing = this.#open(wire, false, reject)
-      if (outgoing === undefined) return
       const { remoteReplyMsMax } = this.#limits
       const cancel = this.#clock.after(remoteReplyMsMax, () =>
         outgoing.destroy(new SilentError(this.#directory, remoteReplyMsMax)),
@@ -125,7 +123,6 @@ export class ControlConnection {
   tunnel(target: string): Promise<Tunnel> {
     return new Promise((resolve, reject) => {
       const outgoing = this.#open({ method: 'CONNECT', path: target, headers: {} }, false, reject)
-      if (outgoing === undefined) return
       this.#track(outgoing, this.#limits.remoteReplyMsMax)
       outgoing.once('connect', ({ statusCode, headers }, socket) => {
         const close = () => void socket.destroy()
@@ -160,20 +157,15 @@ export class ControlConnection {
   }
 
   /**
-   * Begins a request, which the caller must end. If that is impossible, this calls `reject` and returns undefined.
+   * Begins a request, which the caller must end. If the request fails later, this calls `reject`.
    * @param agent the pool of connections, or false for a connection that only this request uses
+   * @throws NotRunningError; the signal's reason
    */
-  #open(
-    wire: WireRequest,
-    agent: Agent | false,
-    reject: (error: unknown) => void,
-  ): ClientRequest | undefined {
+  #open(wire: WireRequest, agent: Agent | false, reject: (error: unknown) => void): ClientRequest {
     const { method, path, headers, body, signal } = wire
+    signal?.throwIfAborted()
     const socketPath = this.#closed ? undefined : findControl(this.#directory)
-    if (socketPath === undefined || signal?.aborted === true) {
-      reject(signal?.aborted === true ? signal.reason : this.#notRunning())
-      return undefined
-    }
+    if (socketPath === undefined) throw this.#notRunning()
     const length = body === undefined ? {} : { 'content-length': String(body.length) }
     const outgoing = http.request({
       socketPath,

@@ -14,7 +14,8 @@ export interface CommandCount {
 
 export class StepCounts {
   readonly #counts = new Map<string, CommandCount>()
-  readonly #lateMs: number[] = []
+  /** How late each timer fired, in its actor's own time. */
+  readonly lateMs: number[] = []
   /** When the timer was due that is being stepped. */
   #dueAt: number | undefined
   /** For each workflow that has ended with events that it had not received. */
@@ -31,11 +32,6 @@ export class StepCounts {
 
   get commands(): Iterable<CommandCount> {
     return this.#counts.values()
-  }
-
-  /** How late each timer fired, in its actor's own time. */
-  get lateMs(): readonly number[] {
-    return this.#lateMs
   }
 
   /** Called before the step, since the timer is no longer in the record after it. */
@@ -66,7 +62,7 @@ export class StepCounts {
     }
     // A timer whose step has failed before is parked and has no due time any more.
     if (stepResult.kind !== 'applied' || this.#dueAt === undefined || !Number.isFinite(this.#dueAt)) return
-    this.#lateMs.push(stepResult.entry.at - this.#dueAt)
+    this.lateMs.push(stepResult.entry.at - this.#dueAt)
     this.#dueAt = undefined
   }
 

@@ -27,12 +27,18 @@ interface Deps {
   readonly bindings: Bindings
 }
 
-/** Returns the progress of the groups whose actors are in this journal. */
-export function progressOfGroups({ journal, bindings }: Deps): GroupProgress[] {
-  return [...groupsIn(journal, 'active')].flatMap(address => {
+/** Returns the states of the active groups whose actors are in this journal. */
+export function statesOfGroups({ journal, bindings }: Deps): GroupState[] {
+  return [...groupsIn(journal, 'active')].map(address => {
     const { record } = journal.read(address)!
     const { logic } = bindings.of(record)
-    const state = logic.snapshot(logic.decode(joined(record.state))).context as GroupState
+    return logic.snapshot(logic.decode(joined(record.state))).context as GroupState
+  })
+}
+
+/** Returns the progress of the groups whose actors are in this journal. */
+export function progressOfGroups(deps: Deps): GroupProgress[] {
+  return statesOfGroups(deps).flatMap(state => {
     const { source, incarnation } = state
     return source === undefined ? [] : { source, offsets: acknowledgedOffsets(state), incarnation }
   })

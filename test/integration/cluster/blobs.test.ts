@@ -76,7 +76,7 @@ test('the sweep overwrites objects and chunks that no commit named, and nothing 
   const member = await fixture.start('a', { shards: 2 })
   const store = await storeOf(t, fixture)
   const held = (await member.actor(shelf, 'a').start({ item: new Blob(['held']) })).snapshot.context.item!
-  await member.handlerDeps.blobs!().write(await sha256(Buffer.from('secret-blob')), new Blob(['secret-blob']))
+  await member.handlerDeps.blobs().write(await sha256(Buffer.from('secret-blob')), new Blob(['secret-blob']))
   await store.js.publish('$O.perdure_blobs.C.left-by-a-killed-client', 'secret-chunk')
   await fixture.stop('a')
   const sweeping = await fixture.start('a', { shards: 2 }, limits)
@@ -96,7 +96,7 @@ test('an erasure with wait deletes the young blobs that its actor has lost, and 
   const brief = shelfWith({ type: 'brief', retainMs: 1 })
   const fixture = await RepairFixture.open(t, [brief, shelf])
   const member = await fixture.start('a', { shards: 2 }, { retentionSweepMs: 10 })
-  const blobs = member.handlerDeps.blobs!()
+  const blobs = member.handlerDeps.blobs()
   const upload = async (text: string) => blobs.write(await sha256(Buffer.from(text)), new Blob([text]))
   const exists = async (text: string) => (await blobs.size(await sha256(Buffer.from(text)))) !== undefined
   const ann = member.actor(brief, 'ann')

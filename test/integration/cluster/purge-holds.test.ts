@@ -42,7 +42,7 @@ test('commands, messages, commits and blobs stay until a backup releases its res
   await reservation.needMessages(true)
 
   const checkpoints = t.mock.method(CheckpointStore.prototype, 'store').mock
-  const blobs = member.handlerDeps.blobs!()
+  const blobs = member.handlerDeps.blobs()
   const unusedBlob = await sha256(Buffer.from('unused'))
   await blobs.write(unusedBlob, new Blob(['unused']))
   // The log is purged up to the older of two checkpoints, so each round waits for a checkpoint.

@@ -114,7 +114,14 @@ suite('the parameters of a request', () => {
   })
   const clock = new SystemClock()
   const server = createServer(
-    httpHandler(api, { clock, limits, onEnd: () => () => {}, logger: console, isLocal: true }),
+    httpHandler(api, {
+      clock,
+      limits,
+      onEnd: () => () => {},
+      blobs: assert.fail,
+      logger: console,
+      isLocal: true,
+    }),
   )
   before(() => once(server.listen(0, '127.0.0.1'), 'listening'))
   after(() => server.close().closeAllConnections())
