@@ -192,6 +192,27 @@ for (const hasFailed of [false, true])
     assert.deepEqual(letters, ['ledger/l', 'ledger/l'])
   })
 
+test('an event that a cancellation turns into a dead letter may return, and a delayed one is gone', async t => {
+  const wallet = defineWorkflow({
+    type: 'wallet',
+    version: '1',
+    types: { events: {} as { type: 'CREDIT' | 'REMIND' } },
+    *run() {
+      yield* sleep('1d')
+    },
+  })
+  const { runtime } = await start(t, { actors: [wallet] })
+  const actor = runtime.actor(wallet, 'w')
+  await actor.start()
+  await actor.send({ type: 'CREDIT' })
+  await actor.send({ type: 'REMIND' }, { delayMs: '1h' })
+  assert.deepEqual(inShort((await actor.cancel('r')).dropped), [
+    'event REMIND 1',
+    'event CREDIT 1 may return',
+  ])
+  assert.equal((await Array.fromAsync(runtime.deadLetters.list())).length, 1)
+})
+
 test('a failed compensation is named once, by whatever dismisses it', async t => {
   const { runtime, payoutOf, payrollOf, audit, debts } = await start(t)
   const failed = await payoutOf('failed')
