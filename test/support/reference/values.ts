@@ -23,6 +23,7 @@ const BYTES: Units = [
 ]
 const TIMES: Units = [
   [86_400_000, ' d'],
+  [3_600_000, ' h'],
   [60_000, ' min'],
   [1_000, ' s'],
   [1, ' ms'],
@@ -60,6 +61,7 @@ function limitsObject(): { source: Source; object: SyntaxNode } {
 
 function amountOf(name: string, value: number): string {
   if (value >= NO_LIMIT) return 'none'
+  if (value === 0) return '0'
   const units = /Bytes/.test(name) ? BYTES : /Ms(Max)?$/.test(name) ? TIMES : []
   const [size, unit] = units.find(([size]) => value % size === 0) ?? [1, '']
   return `${(value / size).toLocaleString('en-US')}${unit}`
