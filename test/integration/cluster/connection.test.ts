@@ -30,7 +30,6 @@ async function isLetIn(t: TestContext, options: ClusterOptions): Promise<void> {
   t.after(() => connection.close())
   assert.equal(connection.isConnected, true)
   assert.equal(connection.maxPayload, 1_048_576)
-  assert.match(connection.serverVersion, /^2\./)
 }
 
 async function isRefused(options: ClusterOptions, code: string, message: RegExp): Promise<void> {

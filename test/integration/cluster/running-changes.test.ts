@@ -143,6 +143,16 @@ test('under a lowered max_payload large commits are written and earlier ones rea
   await probed(empty, 'readyz', /^503.*max_payload of at least/)
 })
 
+test('a connection knows that its new server is unfit before it reports the reconnect', async t => {
+  const cluster = await OperatedCluster.open(t, actors)
+  await cluster.member('a')
+  const { connection } = await cluster.access()
+  const { promise: problem, resolve } = Promise.withResolvers<string | undefined>()
+  connection.onChange(state => state === 'connected' && resolve(connection.problem))
+  await cluster.replaceServer({ maxPayloadBytes: 100_000 })
+  assert.match(String(await problem), /max_payload of at least/)
+})
+
 test('a running member lowers its limits with max_payload, and logs when a record would not fit', async t => {
   const jetstream = 'limits { batch { max_msgs: 120 } }'
   const cluster = await OperatedCluster.open(t, actors, {
