@@ -2,9 +2,9 @@
  * Delivers the latest value of each key of a bucket, and then every change. It stands in for the NATS client's own
  * watch, whose consumer cannot be deleted, and so counts against the account's `max_consumers` for five minutes.
  */
-import { AckPolicy, DeliverPolicy, jetstreamManager } from '@nats-io/jetstream'
+import { AckPolicy, DeliverPolicy } from '@nats-io/jetstream'
 import { createInbox, type Msg, type NatsConnection, nanos } from '@nats-io/transport-node'
-import { domainOf } from '../connection/connection.js'
+import { managerOf } from '../connection/connection.js'
 import { consumersOf } from '../connection/consumers.js'
 import { subscriptionsOf } from '../connection/subscriptions.js'
 import { numbersOf, storedAtOf } from '../streams/stream-session.js'
@@ -51,8 +51,8 @@ export class BucketWatch {
   }
 
   /** Creates the consumer. Entries may arrive before this resolves. @throws ConsumerLimitError, or the NATS client's */
-  async start(timeout: number | undefined): Promise<void> {
-    const jsm = await jetstreamManager(this.#nc, { ...domainOf(this.#nc), timeout, checkAPI: false })
+  async start(timeout: number): Promise<void> {
+    const jsm = await managerOf(this.#nc, timeout)
     if (this.#isStopped) return
     const { release } = await consumersOf(this.#nc).add(jsm, `KV_${this.#bucket}`, {
       deliver_subject: this.#inbox,

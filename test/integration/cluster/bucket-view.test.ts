@@ -62,3 +62,11 @@ test('a watch that has missed an entry is replaced without waiting for the next 
   assert.ok(!isLosing && view.entries.has('missed'))
   await untilEqual(async () => (await listConsumers()).length, 1)
 })
+
+test('the first watch gives a slow server as much time as other requests to a bucket', async t => {
+  const { nc, view } = await viewOn(t)
+  const { mock } = t.mock.method(nc, 'request')
+  await view.open()
+  const creation = mock.calls.find(call => call.arguments[0].includes('CONSUMER.CREATE'))
+  assert.equal(creation?.arguments[2]?.timeout, 5_000)
+})
