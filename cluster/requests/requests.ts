@@ -123,11 +123,11 @@ export class Requests {
 
   /**
    * Makes a subject for several replies. The caller sends the request itself. The listener gets the replies until it
-   * ends the feed, or the time is over.
+   * ends the feed.
    * @param what names who is asked, for error messages
    */
-  listen(what: string, listener: FeedListener, timeoutMs?: number): Feed {
-    return this.#wait(what, timeoutMs, listener)
+  listen(what: string, listener: FeedListener): Feed {
+    return this.#wait(what, undefined, listener)
   }
 
   /** Like `listen`, for a request that is open already: it does not count twice towards the limit. */

@@ -251,7 +251,6 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
   }
 
   #close(queue: ActorQueue): void {
-    if (queue.idleWaiters.length > 0) return
     this.#queues.delete(queue.root)
     if (this.#queues.size > 0) return
     this.#quiet?.resolve()

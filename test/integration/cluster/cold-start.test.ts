@@ -354,7 +354,7 @@ Fixture.test(
     await fixture.send(12)
     const chunks = async () => {
       const info = await fixture.jsm.streams.info(names.checkpointsStream, {
-        subjects_filter: names.checkpoints(SHARD),
+        subjects_filter: names.checkpointChunks(SHARD, '*'),
       })
       return Object.keys(info.state.subjects ?? {})
     }

@@ -32,7 +32,7 @@ test('concurrent members create the streams once, and all get the same layout', 
   }
   assert.equal(first?.shards, 16)
   assert.equal(first?.incarnation, 1)
-  assert.deepEqual(first?.durability, { replicas: 1, sync: 'unknown' })
+  assert.deepEqual(first?.durability, { replicas: 1 })
   assert.deepEqual(first?.warnings, [])
   const again = await prepareStreams(connections[0]!, 'both')
   assert.deepEqual([again.shards, again.commandsCreated], [16, first?.commandsCreated])
@@ -62,7 +62,8 @@ for (const [name, creator] of [
 
 test('a command is stored under its shard and deduplicated by id; a full stream refuses', async t => {
   const connection = await connectionFor(t, server.url)
-  const { names } = await prepareStreams(connection, 'keeps', { shards: 4, commandBytesMax: 2_000 })
+  const { names } = await prepareStreams(connection, 'keeps', { shards: 4 })
+  await connection.jsm.streams.update(names.commandsStream, { max_bytes: 2_000 })
   const publish = (id: string, body = '{}') => {
     const made = headers()
     made.set('Nats-Msg-Id', id)

@@ -157,8 +157,6 @@ export interface FetchDeps {
   readonly layout: Pick<ClusterLayout, 'names'>
   readonly limits: Limits
   readonly signal?: AbortSignal
-  /** Called with the size of each chunk that has arrived. */
-  onBytes?(bytes: number): void
 }
 
 /**
@@ -184,7 +182,6 @@ export async function fetchJournal(
         if (chunk === undefined) continue
         await handle.writeFile(chunk)
         if (file === 'journal') hash.update(chunk)
-        deps.onBytes?.(chunk.length)
         offset += chunk.length
         isEnd = chunk.length === 0
       }

@@ -63,11 +63,6 @@ export class DetachedAttempts {
     })
   }
 
-  /** How many attempts are running. */
-  get running(): number {
-    return [...this.#runners].reduce((sum, { runner }) => sum + runner.running, 0)
-  }
-
   /** Writes a command for the new owner into the log, and repeats that until it is stored. */
   send(session: string, command: Command, store: (command: Command) => Promise<void>): void {
     const sending = this.#send(session, command, store).finally(() => this.#sending.delete(sending))

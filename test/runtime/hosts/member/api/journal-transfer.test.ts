@@ -22,13 +22,11 @@ test('a member deletes its copy of a journal once the receiver has stopped askin
 test('a journal that arrives damaged is refused, and neither side keeps a copy', async t => {
   const { deps, transfers, fetchDeps, receiver } = await journalSender(t)
   const copies = join(deps.path, 'transfers')
-  let isDamaged = false
-  // The first chunk is of the manifest, which has the checksum of the intact copy.
-  const onBytes = () => {
-    if (!isDamaged) flipByte(join(copies, readdirSync(copies)[0]!, 'journal.db'), 1_000)
-    isDamaged = true
-  }
-  const fetched = fetchJournal('sender', 0, receiver, { ...fetchDeps, onBytes })
+  const handle = transfers.handle.bind(transfers)
+  // The first reply is of the manifest, which has the checksum of the intact copy.
+  const damage = () => flipByte(join(copies, readdirSync(copies)[0]!, 'journal.db'), 1_000)
+  t.mock.method(transfers, 'handle', (body: Uint8Array) => handle(body).finally(damage), { times: 1 })
+  const fetched = fetchJournal('sender', 0, receiver, fetchDeps)
   await assert.rejects(fetched, /does not match its checksum/)
   assert.equal(existsSync(receiver), false)
   assert.deepEqual([transfers.isSending(0), readdirSync(copies)], [false, []])
