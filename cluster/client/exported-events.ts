@@ -15,8 +15,8 @@ import { asUnavailable } from '../connection/connection.js'
 import { shardOf } from '../connection/names.js'
 import { HEADER } from '../log/log-message.js'
 import { hasNotices, isNotice } from '../log/omissions.js'
-import type { VerifyDeps } from '../log/verify-position.js'
 import { streamInfo } from '../streams/check-streams.js'
+import type { ClusterDeps } from '../streams/cluster-deps.js'
 import { eventIn, sourceOf } from './events.js'
 import { fetchAfter, PAGE_MESSAGES_MAX } from './stream-events.js'
 
@@ -56,14 +56,14 @@ interface Cursor {
 
 export class ExportedEvents {
   readonly #shard: number
-  readonly #deps: VerifyDeps
+  readonly #deps: ClusterDeps
   /**
    * Where the reading of recent pages has ended, so that the next page needs no search. The keys are made of the
    * stream's time of creation, the type and the page's offset.
    */
   readonly #cursors = new Map<string, Readonly<Cursor>>()
 
-  constructor(shard: number, deps: VerifyDeps) {
+  constructor(shard: number, deps: ClusterDeps) {
     this.#shard = shard
     this.#deps = deps
   }

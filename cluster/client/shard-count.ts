@@ -5,28 +5,19 @@
  */
 
 import { UnavailableError } from '#actors/errors/errors.js'
-import type { Limits } from '#actors/limits/limits.js'
-import type { Clock } from '#actors/ports/clock.js'
 import { coalesced } from '#actors/util/coalesced.js'
-import type { ClusterConnection } from '../connection/connection.js'
 import { subscriptionsOf } from '../connection/subscriptions.js'
 import { streamInfo } from '../streams/check-streams.js'
+import type { ClusterDeps } from '../streams/cluster-deps.js'
 import { type ClusterLayout, shardsOf } from '../streams/stream-plans.js'
 
-interface ShardCountDeps {
-  readonly connection: ClusterConnection
-  readonly layout: ClusterLayout
-  readonly clock: Clock
-  readonly limits: Limits
-}
-
 export class ShardCount {
-  readonly #deps: ShardCountDeps
+  readonly #deps: ClusterDeps
   #trustedUntil: number
   #reading: Promise<void> | undefined
 
   /** Follows the cluster's number of shards until the connection is closed. */
-  constructor(deps: ShardCountDeps) {
+  constructor(deps: ClusterDeps) {
     const { connection, layout, clock, limits } = deps
     this.#deps = deps
     this.#trustedUntil = clock.elapsed() + limits.streamsCheckMs

@@ -10,7 +10,7 @@ import type { Limits } from '#actors/limits/limits.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import { HEADER_RESERVE_BYTES } from '../connection/connection-settings.js'
 import { messageOf } from '../connection/message-of.js'
-import type { AwaitedReply } from '../requests/pending-request.js'
+import type { ExpectedReply } from '../requests/pending-request.js'
 import type { Requests } from '../requests/requests.js'
 import { isFull } from '../streams/check-streams.js'
 import { EncodedHeaders } from '../wire/header.js'
@@ -68,7 +68,7 @@ export async function publishAtomically(
   if (messages.some(({ message }) => message.body.length > connection.maxPayload - HEADER_RESERVE_BYTES))
     return { kind: 'impossible', why: `max_payload was lowered to ${connection.maxPayload} bytes meanwhile` }
   const id = messages.length === 1 ? undefined : nuid.next()
-  let ack: AwaitedReply | undefined
+  let ack: ExpectedReply | undefined
   try {
     ack = requests.expect('the log', limits.clusterAckMs)
     for (const [index, { message, follows }] of messages.entries()) {

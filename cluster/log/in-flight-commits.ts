@@ -10,15 +10,14 @@
  */
 
 import { LogMismatchError, SetupError, UnavailableError } from '#actors/errors/errors.js'
-import type { Limits } from '#actors/limits/limits.js'
-import type { Clock } from '#actors/ports/clock.js'
 import { sleep } from '#actors/ports/timers.js'
 import type { Stalls } from '../connection/stalls.js'
 import type { Requests } from '../requests/requests.js'
+import type { ClusterDeps } from '../streams/cluster-deps.js'
 import { type ExpectingMessage, type PublishOutcome, publishAtomically } from './atomic-publish.js'
 import type { PreparedAppend } from './commit-messages.js'
 import type { StoredLogMessage } from './log-message.js'
-import { type LogDeps, logState, messageAfter, messageAt } from './stream-reads.js'
+import { logState, messageAfter, messageAt } from './stream-reads.js'
 import { whyMissing } from './verify-position.js'
 
 /** The limits on the bytes of one atomic publish, and on this member's atomic publishes in flight. */
@@ -51,13 +50,12 @@ export interface Append {
   readonly follows: Followed | undefined
 }
 
-export interface InFlightCommitsDeps extends LogDeps {
+export interface InFlightCommitsDeps extends ClusterDeps {
   readonly requests: Requests
-  readonly clock: Clock
-  readonly limits: Limits
   readonly observer?: ClusterObserver
   readonly storage?: LogStorage
   readonly stalls?: Stalls
+  /** Returns the number of live members. */
   members?(): number
 }
 

@@ -2,8 +2,9 @@
 
 import { SetupError } from '#actors/errors/errors.js'
 import { FIRST_FORMAT, OLDEST_WRITTEN_FORMAT } from '#actors/model/formats.js'
+import type { ClusterDeps } from '../streams/cluster-deps.js'
 import type { MemberInfo } from './member-record.js'
-import { findRunningMember, isDisconnected, type UniqueIdDeps } from './unique-id.js'
+import { findRunningMember, isDisconnected } from './unique-id.js'
 
 type Announced = Pick<MemberInfo, 'id' | 'format'>
 
@@ -19,7 +20,7 @@ export function isTooOld({ format = FIRST_FORMAT }: Announced): boolean {
 export async function assertNoOlderMember(
   me: string,
   members: readonly Announced[],
-  deps: UniqueIdDeps,
+  deps: ClusterDeps,
 ): Promise<void> {
   const running = await Promise.all(
     members

@@ -4,20 +4,6 @@
  */
 import { UnavailableError } from '#actors/errors/errors.js'
 
-/** A wait for one reply. */
-export interface AwaitedReply {
-  /** Where the reply must be sent. */
-  readonly subject: string
-  /** @throws UnavailableError when nobody answers, the timeout expires, or the client is closed; TooLargeError */
-  readonly reply: Promise<Uint8Array>
-  /** Whether the reply came or the wait ended. */
-  readonly isOver: boolean
-  /** Whether the wait ended because nobody serves the subject: then nobody has received the request. */
-  readonly hasNoResponder: boolean
-  /** Ends the wait. */
-  cancel(): void
-}
-
 /** Gets the replies to one request, in order, until it ends the feed. */
 export interface FeedListener {
   next(reply: Uint8Array): void
@@ -91,9 +77,13 @@ export class PendingRequest implements Feed {
   }
 }
 
-export class ExpectedReply implements AwaitedReply, FeedListener {
+/** A wait for one reply. */
+export class ExpectedReply implements FeedListener {
+  /** @throws UnavailableError when nobody answers, the timeout expires, or the client is closed; TooLargeError */
   readonly reply: Promise<Uint8Array>
+  /** Whether the reply came or the wait ended. */
   isOver = false
+  /** Whether the wait ended because nobody serves the subject: then nobody has received the request. */
   hasNoResponder = false
   /** Set right after construction. */
   feed!: PendingRequest
@@ -107,6 +97,7 @@ export class ExpectedReply implements AwaitedReply, FeedListener {
     this.reply.catch(() => {})
   }
 
+  /** Where the reply must be sent. */
   get subject(): string {
     return this.feed.subject
   }

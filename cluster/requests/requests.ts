@@ -16,7 +16,6 @@ import { type Denial, DeniedError } from '../connection/permissions.js'
 import { publishIfOpen } from '../connection/publish-if-open.js'
 import { type LastingSubscription, subscriptionsOf } from '../connection/subscriptions.js'
 import {
-  type AwaitedReply,
   ExpectedReply,
   type Feed,
   type FeedListener,
@@ -115,7 +114,7 @@ export class Requests {
    * Makes a subject for one reply, and waits for that reply. The caller sends the request itself.
    * @param what names who is asked, for error messages
    */
-  expect(what: string, timeoutMs: number, sentTo?: string): AwaitedReply {
+  expect(what: string, timeoutMs: number, sentTo?: string): ExpectedReply {
     const expected = this.#expectReply(what, timeoutMs)
     expected.feed.sentTo = sentTo
     return expected
@@ -142,7 +141,7 @@ export class Requests {
    * time.
    * @throws UnavailableError when the request cannot be sent.
    */
-  ask(subject: string, what: string, body: Uint8Array, timeoutMs: number): AwaitedReply {
+  ask(subject: string, what: string, body: Uint8Array, timeoutMs: number): ExpectedReply {
     const expected = this.#expectReply(what, timeoutMs)
     this.#ask(subject, body, expected.feed)
     return expected

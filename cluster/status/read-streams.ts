@@ -2,15 +2,13 @@
  * Reads the status of servers, streams, checkpoints and log floors, for the command line.
  */
 import type { StreamInfo } from '@nats-io/jetstream'
-import type { Limits } from '#actors/limits/limits.js'
-import type { Clock } from '#actors/ports/clock.js'
 import { CheckpointStore, type StoredCheckpoint } from '../checkpoints/checkpoint-store.js'
 import { type LogFloor, LogFloors } from '../checkpoints/log-floor.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import { type Names, streamNames } from '../connection/names.js'
 import { type LogDeps, lastMessage } from '../log/stream-reads.js'
 import { unlessGone } from '../streams/check-streams.js'
-import type { ClusterLayout } from '../streams/stream-plans.js'
+import type { ClusterDeps } from '../streams/cluster-deps.js'
 
 export interface StreamRow {
   readonly stream: string
@@ -88,12 +86,7 @@ export interface CheckpointRow {
 }
 
 /** One row for each shard, in their order. */
-export async function readCheckpoints(deps: {
-  readonly connection: ClusterConnection
-  readonly layout: ClusterLayout
-  readonly clock: Clock
-  readonly limits: Limits
-}): Promise<readonly CheckpointRow[]> {
+export async function readCheckpoints(deps: ClusterDeps): Promise<readonly CheckpointRow[]> {
   const store = new CheckpointStore(deps)
   const floors = new LogFloors(deps.connection, deps.layout)
   return Promise.all(

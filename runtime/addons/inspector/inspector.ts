@@ -8,9 +8,7 @@
  */
 import { WebSocket } from 'ws'
 import { toErrorValue } from '#actors/codec/codec.js'
-import type { Limits } from '#actors/limits/limits.js'
 import type { Address } from '#actors/model/address.js'
-import type { Clock } from '#actors/ports/clock.js'
 import {
   type ActorInstance,
   type Bindings,
@@ -19,7 +17,7 @@ import {
   instanceAfter,
   instanceAt,
 } from '#runtime/core/engine/index.js'
-import type { HostLogger } from '#runtime/core/util/default-logger.js'
+import type { HostDeps } from '#runtime/core/util/host-deps.js'
 import type { Inspection, InspectSource } from '#runtime/hosts/inspector-options.js'
 import { currentStateMessages, type InspectedStep, leavingMessages, messagesOf } from './messages.js'
 import { isMessage, type Message } from './protocol.js'
@@ -30,12 +28,9 @@ import { isSelected, VisibleActors } from './visible-actors.js'
 const RELAYED_MESSAGES_MAX = 200
 
 /** The inspected runtime. */
-export interface InspectDeps {
+export interface InspectDeps extends HostDeps {
   readonly source: InspectSource
   readonly bindings: Bindings
-  readonly clock: Clock
-  readonly limits: Limits
-  readonly logger: HostLogger
 }
 
 /** WebSocket close code that asks the viewer to connect again later. */

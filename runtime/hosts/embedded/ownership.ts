@@ -11,14 +11,13 @@
 import { toErrorValue } from '#actors/codec/codec.js'
 import { SetupError } from '#actors/errors/errors.js'
 import type { Limits } from '#actors/limits/limits.js'
-import type { Clock } from '#actors/ports/clock.js'
 import { Wakeup } from '#actors/util/listeners.js'
 import { lockedError, tryLockElection } from '#journal/index.js'
 import type { Runtime } from '#runtime/api/client/types.js'
 import type { ControlApi } from '#runtime/api/control/control-api.js'
 import { isAway } from '#runtime/api/remote/reconnecting.js'
 import type { Grace, RunOwner } from '#runtime/core/engine/index.js'
-import type { HostLogger } from '#runtime/core/util/default-logger.js'
+import type { HostDeps } from '#runtime/core/util/host-deps.js'
 import type { DetachedDeps, DetachedSession } from './detached-attempts.js'
 
 /** How often a starting runtime, and one that stands by, try the locks. */
@@ -29,12 +28,9 @@ const YIELD_MS = 500
 /** The pause after a standby could not start on the directory. */
 const FAILED_PAUSE_MS = 5_000
 
-export interface OwnershipDeps<Owner> {
+export interface OwnershipDeps<Owner> extends HostDeps {
   /** Absolute path of the data directory. */
   readonly path: string
-  readonly clock: Clock
-  readonly limits: Limits
-  readonly logger: HostLogger
   readonly control: Pick<ControlApi, 'describe' | 'requestHandover'> & RunOwner & DetachedDeps['control']
   mintId(): string
   /**

@@ -4,25 +4,16 @@
  * on running, since the last backup needs its journals.
  */
 import { UnavailableError } from '#actors/errors/errors.js'
-import type { Limits } from '#actors/limits/limits.js'
-import type { Clock } from '#actors/ports/clock.js'
 import { repeat } from '#actors/ports/timers.js'
 import {
   type ClusterConnection,
-  type ClusterLayout,
+  type ClusterDeps,
   isClosed,
   type LongDisconnect,
   retiredMessage,
   streamInfo,
   watchDisconnect,
 } from '#cluster/index.js'
-
-interface Deps {
-  readonly connection: ClusterConnection
-  readonly layout: ClusterLayout
-  readonly clock: Clock
-  readonly limits: Limits
-}
 
 /** Whether a retirement has closed the stream. It is false if the servers do not answer. */
 async function findsClosed(connection: ClusterConnection, stream: string): Promise<boolean> {
@@ -31,7 +22,7 @@ async function findsClosed(connection: ClusterConnection, stream: string): Promi
 }
 
 /** Refuses to resume a retired cluster. @throws UnavailableError */
-export async function assertMayResume({ connection, layout: { names } }: Deps): Promise<void> {
+export async function assertMayResume({ connection, layout: { names } }: ClusterDeps): Promise<void> {
   if (await findsClosed(connection, names.commandsStream))
     throw new UnavailableError(retiredMessage(names), undefined, false)
 }
@@ -40,7 +31,10 @@ export async function assertMayResume({ connection, layout: { names } }: Deps): 
  * Like `watchDisconnect`, but a closed log counts as an outage at once, since a stopping member would wait for its
  * commits in vain.
  */
-export function watchLogOutage({ connection, layout, clock, limits }: Deps, ms: number): LongDisconnect {
+export function watchLogOutage(
+  { connection, layout, clock, limits }: ClusterDeps,
+  ms: number,
+): LongDisconnect {
   const disconnect = watchDisconnect(connection, clock, ms)
   let isLogClosed = false
   let stopChecking = (): void => {}

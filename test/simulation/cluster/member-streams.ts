@@ -6,13 +6,9 @@
 import { FencedError, UnavailableError } from '#actors/errors/errors.js'
 import type { Commit, StatesBefore } from '#actors/model/commit.js'
 import type { LogPosition } from '#actors/ports/journal.js'
+import type { LastPosition } from '#cluster/index.js'
 import { commitForm } from '#journal/index.js'
-import type {
-  Follower,
-  LogEnd,
-  ShardInboxes,
-  ShardStreams,
-} from '#runtime/hosts/member/shards/member-shard.js'
+import type { Follower, ShardInboxes, ShardStreams } from '#runtime/hosts/member/shards/member-shard.js'
 import type { Random } from '../random.js'
 import type { Sabotage } from '../sabotage.js'
 import type { Owner, Scheduler } from '../scheduler.js'
@@ -93,7 +89,7 @@ export function memberStreams(deps: MemberStreamsDeps): ShardStreams {
   }
 }
 
-export function logEndOf(streams: SharedStreams, shard: number): LogEnd | undefined {
+export function logEndOf(streams: SharedStreams, shard: number): LastPosition | undefined {
   const last = streams.last(shard)
   if (last === undefined) return undefined
   return { ...positionOf(last), epoch: last.epoch, member: last.member, commitId: '', chunks: 1 }

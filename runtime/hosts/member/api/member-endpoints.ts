@@ -4,12 +4,7 @@
  */
 
 import { HEADER_RESERVE_BYTES } from '#cluster/connection/connection-settings.js'
-import {
-  type ClusterClient,
-  type ClusterConnection,
-  type ClusterLayout,
-  PublicService,
-} from '#cluster/index.js'
+import { type ClusterClient, type ClusterDeps, PublicService } from '#cluster/index.js'
 import type { Transport } from '#runtime/api/remote/transport.js'
 import type { HostDeps } from '#runtime/core/util/host-deps.js'
 import type { Endpoint } from '../../embedded/embedded-runtime.js'
@@ -18,7 +13,7 @@ import { type JournalTransfers, TRANSFER_VERB } from './journal-transfer.js'
 import { handleMemberVerb, type MemberVerbDeps } from './member-verbs.js'
 import { WireService } from './wire-service.js'
 
-export interface MemberEndpointsDeps extends HostDeps {
+export interface MemberEndpointsDeps extends HostDeps, ClusterDeps {
   /** The API of the whole cluster, since public requests may be about actors of any shard. */
   readonly api: Transport
   readonly verbs: MemberVerbDeps
@@ -28,8 +23,6 @@ export interface MemberEndpointsDeps extends HostDeps {
   readonly member: string
   /** Version of Perdure. */
   readonly version: string
-  readonly connection: ClusterConnection
-  readonly layout: ClusterLayout
   readonly client: ClusterClient
   mintId(): string
 }

@@ -14,10 +14,8 @@ import type { ActorView, AskReply, ReceiptReply } from '#actors/contract/views.j
 import { NoStateError, TimeoutError, TooLargeError } from '#actors/errors/errors.js'
 import { requestStatuses, setupStatuses } from '#actors/errors/http-status.js'
 import { asPublicError, errorBody, internalError } from '#actors/errors/wire-error.js'
-import type { Limits } from '#actors/limits/limits.js'
 import { type Command, isIfActive } from '#actors/model/command.js'
 import type { JournalEntry } from '#actors/model/commit.js'
-import type { Clock } from '#actors/ports/clock.js'
 import { defined } from '#actors/util/defined.js'
 import {
   type PublicMessage,
@@ -30,18 +28,15 @@ import { MSGPACK } from '#runtime/api/http/paths.js'
 import { Reconnecting } from '#runtime/api/remote/reconnecting.js'
 import type { Transport } from '#runtime/api/remote/transport.js'
 import { receipt as receiptOf } from '#runtime/api/verbs/command-verbs.js'
-import type { HostLogger } from '#runtime/core/util/default-logger.js'
+import type { HostDeps } from '#runtime/core/util/host-deps.js'
 import { assertBodyNames } from '#runtime/core/views/parameters.js'
 import { releaseAll } from '#runtime/features/queues/worker-verbs.js'
 
-export interface WireServiceDeps {
+export interface WireServiceDeps extends HostDeps {
   readonly api: Api
   readonly submit: Transport['submit']
   /** Name of the cluster. */
   readonly name: string
-  readonly clock: Clock
-  readonly limits: Limits
-  readonly logger: HostLogger
   /** Bytes that a message may have, headers included. May change with a reconnection. */
   replyBytesMax(): number
   /** Aborted when the member begins to stop, which ends the polls of workers. */

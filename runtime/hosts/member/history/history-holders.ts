@@ -11,8 +11,7 @@ import { FORMAT_OF } from '#actors/model/formats.js'
 import { coalesced } from '#actors/util/coalesced.js'
 import type {
   ClusterClient,
-  ClusterConnection,
-  ClusterLayout,
+  ClusterDeps,
   ClusterMetadata,
   LogFloor,
   LogFloors,
@@ -47,11 +46,9 @@ interface StoredStart {
   readonly from: number
 }
 
-export interface HistoryHoldersDeps {
+export interface HistoryHoldersDeps extends ClusterDeps {
   /** The member's data directory. */
   readonly path: string
-  readonly connection: ClusterConnection
-  readonly layout: ClusterLayout
   readonly client: ClusterClient
   readonly metadata: ClusterMetadata
   readonly membership: Membership

@@ -10,8 +10,7 @@
 import { UnavailableError } from '#actors/errors/errors.js'
 import {
   type ClusterCommitLog,
-  type ClusterConnection,
-  type ClusterLayout,
+  type ClusterDeps,
   type ClusterMetadata,
   type LostTails,
   streamInfo,
@@ -21,9 +20,7 @@ import type { HostLogger } from '#runtime/core/util/default-logger.js'
 import { type ShardCopy, shardsSetAside } from '../shards/shard-directory.js'
 import type { MemberDirectory } from './member-directory.js'
 
-interface EmptyShardsDeps {
-  readonly connection: ClusterConnection
-  readonly layout: ClusterLayout
+interface EmptyShardsDeps extends ClusterDeps {
   readonly log: Pick<ClusterCommitLog, 'last'>
   readonly metadata: ClusterMetadata
   readonly lostTails: LostTails
