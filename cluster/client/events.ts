@@ -12,9 +12,6 @@ import { publishIfOpen } from '../connection/publish-if-open.js'
 import { subscriptionsOf } from '../connection/subscriptions.js'
 import { HEADER } from '../log/log-message.js'
 
-/** Header written by the server: stream, sequence, filter, transform and subject that the message was copied from. */
-const SOURCE = 'Nats-Stream-Source'
-
 /**
  * Decodes published events, which the servers copy from the log to `EVENTS`. After a leader change some may be copied again; they are
  * recognized by their position in the log and skipped.
@@ -45,7 +42,7 @@ export class PublishedEvents {
 
 /** Where in the log a message was copied from. */
 export function sourceOf(head: MsgHdrs): { incarnation: number; sequence: number } | undefined {
-  const [, sequence, , , subject] = head.get(SOURCE).split(' ')
+  const [, sequence, , , subject] = head.get(HEADER.source).split(' ')
   // The subject in the log begins with `<cluster>.j.<incarnation>`. The incarnation grows when the log is recreated.
   const position = { incarnation: Number(subject?.split('.')[2]), sequence: Number(sequence) }
   return Number.isInteger(position.incarnation) && Number.isInteger(position.sequence) ? position : undefined

@@ -12,7 +12,7 @@ import { HEADER_RESERVE_BYTES } from '../connection/connection-settings.js'
 import { messageOf } from '../connection/message-of.js'
 import type { ExpectedReply } from '../requests/pending-request.js'
 import type { Requests } from '../requests/requests.js'
-import { isFull } from '../streams/check-streams.js'
+import { isFull, readStoreReply, type StoreReply } from '../streams/check-streams.js'
 import { EncodedHeaders } from '../wire/header.js'
 import { HEADER, type LogMessage } from './log-message.js'
 
@@ -36,12 +36,6 @@ export type PublishOutcome =
   | { readonly kind: 'busy'; readonly why: string }
   /** None was written, and trying again cannot help. */
   | { readonly kind: 'impossible'; readonly why: string }
-
-interface PublishReply {
-  readonly error?: { readonly err_code: number; readonly description: string }
-  readonly seq?: number
-  readonly count?: number
-}
 
 /** Error codes for a condition that does not hold. */
 const REFUSED_CODES: readonly number[] = [10071, 10164]
@@ -78,7 +72,7 @@ export async function publishAtomically(
       const headers = new EncodedHeaders([...fields, ...message.headers])
       connection.nc.publish(message.subject, message.body, { headers, reply: isLast ? ack.subject : '' })
     }
-    return outcomeOf(replyIn(await ack.reply), messages.length)
+    return outcomeOf(readStoreReply(await ack.reply), messages.length)
   } catch (error) {
     ack?.cancel()
     return { kind: 'unknown', why: messageOf(error) }
@@ -94,12 +88,7 @@ function atomicFields(id: string, sequence: number, isLast: boolean): [string, s
   return fields
 }
 
-/** @throws Error when the bytes are not a reply. */
-function replyIn(body: Uint8Array): PublishReply {
-  return JSON.parse(Buffer.from(body.buffer, body.byteOffset, body.length).toString())
-}
-
-function outcomeOf(reply: PublishReply, count: number): PublishOutcome {
+function outcomeOf(reply: StoreReply, count: number): PublishOutcome {
   const { error, seq } = reply
   if (error !== undefined) {
     const why = `${error.description} (${error.err_code})`

@@ -322,8 +322,7 @@ export class InFlightCommits {
           mismatchSince.delete(append)
           return true
         }
-        const since = mismatchSince.get(append) ?? clock.elapsed()
-        mismatchSince.set(append, since)
+        const since = mismatchSince.getOrInsert(append, clock.elapsed())
         if (clock.elapsed() - since < limits.clusterLagMsMax) return true
         append.fail(mismatch)
         return false

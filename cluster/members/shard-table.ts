@@ -127,7 +127,12 @@ export class ShardTable {
   #read(key: string, bytes: Uint8Array): ShardRecord | undefined {
     const shard = Number(key)
     if (!Number.isInteger(shard) || shard < 0 || shard >= this.shards) return undefined
-    const value = readObject(bytes)
-    return typeof value?.epoch === 'number' ? (value as unknown as ShardRecord) : undefined
+    return readShardRecord(bytes)
   }
+}
+
+/** Undefined for an invalid record. */
+export function readShardRecord(bytes: Uint8Array): ShardRecord | undefined {
+  const value = readObject(bytes)
+  return typeof value?.epoch === 'number' ? (value as unknown as ShardRecord) : undefined
 }

@@ -153,7 +153,7 @@ export const CANNOT_STORE =
   'A server whose disk was full must be restarted'
 
 /** Whether a message was refused for lack of space: in the account, on the servers' disks, or in the stream. */
-export function isFull({ err_code: code, description }: StoreRefusal): boolean {
+export function isFull({ err_code: code, description }: StoreError): boolean {
   if (FULL_CODES.includes(code)) return true
   return code === FAILED_CODE && /maximum (bytes|messages)|no space|quota|resource/i.test(description)
 }
@@ -163,9 +163,21 @@ export function isOutOfSpace(error: unknown): boolean {
   return error instanceof JetStreamApiError && isFull(error.apiError())
 }
 
-interface StoreRefusal {
+export interface StoreError {
   readonly err_code: number
   readonly description: string
+}
+
+/** A stream's reply to a message that was published to it. `count` is the number of messages in an atomic publish. */
+export interface StoreReply {
+  readonly seq?: number
+  readonly count?: number
+  readonly error?: StoreError
+}
+
+/** @throws Error when the bytes are not a valid reply. */
+export function readStoreReply(body: Uint8Array): StoreReply {
+  return JSON.parse(Buffer.from(body.buffer, body.byteOffset, body.length).toString())
 }
 
 /** Whether the stream was restored from a snapshot of NATS: that keeps the times of its messages, but not the time of its creation. */

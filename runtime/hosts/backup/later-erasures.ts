@@ -55,13 +55,9 @@ export class LaterErasures {
       // restore may be of another backup.
       const audit = [...this.#due.values()].filter(({ actor }) => (shards.get(actor) ?? 0) === shard)
       // With a thread, a large journal is not compacted in memory.
-      const journal = openJournal({ ...this.#deps, path, ownThread: true })
-      try {
-        // Consumer groups of any shard may have copies of their events.
-        await commitErasures(roots, audit, { ...this.#deps, ...offlineFeatures(), journal })
-      } finally {
-        journal.close()
-      }
+      using journal = openJournal({ ...this.#deps, path, ownThread: true })
+      // Consumer groups of any shard may have copies of their events.
+      await commitErasures(roots, audit, { ...this.#deps, ...offlineFeatures(), journal })
       this.#deps.signal.throwIfAborted()
     }
   }

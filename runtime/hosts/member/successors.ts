@@ -100,8 +100,7 @@ export class Successors {
     this.#found.clear()
     for (const { number, journal, isOwned } of this.#member.shards()) {
       if (!isOwned || journal === undefined) continue
-      const position = this.#positions.get(number) ?? journal.position
-      this.#positions.set(number, position)
+      const position = this.#positions.getOrInsert(number, journal.position)
       const assigned = membership.assignedTo(number)
       // The members do not know of the stop yet, and would give the shard back.
       if (assigned.includes(membership.id)) continue

@@ -49,6 +49,21 @@ export async function copiesOf(
   )
 }
 
+/** A copy of a shard that runs on a member, as its owner or as a standby. */
+export interface RunningCopy extends LocalShard {
+  readonly member: string
+  readonly historyFrom: number
+}
+
+/** Lists the copies of a shard in the members' replies, without those that are broken. */
+export function copiesIn(replies: readonly MemberCopies[], shard: number): RunningCopy[] {
+  return replies.flatMap(({ member, copies }) =>
+    copies
+      .filter(copy => copy.shard === shard && copy.role !== 'broken')
+      .map(copy => ({ ...copy, member, historyFrom: copy.historyFrom ?? 1 })),
+  )
+}
+
 /** Asks a member to drain, and waits for that at most `leaveMsMax`. @throws UnavailableError */
 export async function drainMember(cluster: ConnectedCluster, member: string): Promise<Drained> {
   const waitMs = limits.leaveMsMax + limits.remoteReplyMsMax

@@ -18,7 +18,7 @@ import type {
   Membership,
 } from '#cluster/index.js'
 import { shardsIn } from '#runtime/core/shard/directory-mode.js'
-import { copiesOf } from '../api/member-replies.js'
+import { copiesIn, copiesOf } from '../api/member-replies.js'
 import type { KeptShard } from '../shards/checkpoint-keeper.js'
 
 const KEY = 'history-holders'
@@ -124,11 +124,11 @@ export class HistoryHolders {
   async #longestRunning(shard: number, ownFrom: number, position: number): Promise<number> {
     const { membership, layout } = this.#deps
     const others = membership.members().flatMap(({ id }) => (id === membership.id ? [] : id))
-    const copies = (await copiesOf(this.#deps, others))
-      .flatMap(reply => reply.copies)
-      .filter(copy => copy.shard === shard && copy.role !== 'broken')
-      .filter(copy => copy.incarnation === layout.incarnation && copy.position >= position)
-    return Math.min(ownFrom, ...copies.map(copy => copy.historyFrom ?? 1))
+    const copies = copiesIn(await copiesOf(this.#deps, others), shard)
+    const caughtUp = copies.filter(
+      copy => copy.incarnation === layout.incarnation && copy.position >= position,
+    )
+    return Math.min(ownFrom, ...caughtUp.map(copy => copy.historyFrom))
   }
 
   async #store(): Promise<void> {
