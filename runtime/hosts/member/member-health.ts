@@ -12,13 +12,8 @@ export interface WatchedMember {
   /** By number: shards that cannot be started here. */
   readonly broken: ReadonlyMap<number, unknown>
   readonly historyKeeper: { readonly unready: string | undefined }
-  readonly isConnected: boolean
+  readonly connection: ClusterConnection
   readonly isStopping: boolean
-  readonly connectionProblem: string | undefined
-  /** Why a subscription that commands need is missing. */
-  readonly missingSubscription: string | undefined
-  /** Why its dials fail, while it has no connection. */
-  readonly outageCause: string | undefined
   /** Why it has stopped by itself. */
   readonly failure: Error | undefined
 }
@@ -30,12 +25,13 @@ export interface WatchedMember {
  * others get such shards at the same time, and must go on serving.
  */
 export function memberHealth(member: WatchedMember, storage: StorageHealth, wasReady: boolean): Health {
-  const { membership, shards, broken, isConnected, isStopping } = member
+  const { membership, shards, broken, connection, isStopping } = member
   const failure = member.failure?.message
   if (failure !== undefined) return { unhealthy: failure, unready: failure }
   if (isStopping) return { unready: 'the member is stopping' }
-  if (!isConnected) return { unready: member.connectionProblem ?? describeOutage(member.outageCause) }
-  if (member.missingSubscription !== undefined) return { unready: member.missingSubscription }
+  if (!connection.isConnected)
+    return { unready: connection.problem ?? describeOutage(connection.dialFailures.cause) }
+  if (connection.missingSubscription !== undefined) return { unready: connection.missingSubscription }
   // Checked before the lease, since it may be the reason why the lease is not renewed.
   if (storage.problem !== undefined) return { unready: storage.problem }
   const validity = membership.validity()

@@ -1,7 +1,6 @@
 /** A member's metrics as text: those of the engine, over all its shards, and those of its part in the cluster. */
-import type { Clock } from '#actors/ports/clock.js'
 import { within } from '#actors/ports/timers.js'
-import type { ClusterCommitLog, ClusterMetadata, StreamRow } from '#cluster/index.js'
+import { type ClusterCommitLog, type ClusterDeps, type ClusterMetadata, readStreams } from '#cluster/index.js'
 import { groupLags } from '#runtime/api/verbs/system/group-lags.js'
 import { LagCounter, type ReadEvents } from '#runtime/api/verbs/system/lag.js'
 import { stuckCounts } from '#runtime/api/verbs/system/stuck-counts.js'
@@ -10,7 +9,7 @@ import type { EngineMetrics } from '#runtime/core/observe/engine-metrics.js'
 import type { Load } from '#runtime/core/observe/load.js'
 import type { ShardService } from '#runtime/core/shard/shard-service.js'
 import { suspendedCounts } from '#runtime/core/shard/suspended-counts.js'
-import type { HostLogger } from '#runtime/core/util/default-logger.js'
+import type { HostDeps } from '#runtime/core/util/host-deps.js'
 import { RepeatedFailures } from '#runtime/core/util/repeated-failures.js'
 import type { StorageHealth } from '#runtime/core/util/storage-health.js'
 import { lastClusterBackupAt } from './api/backup-metadata.js'
@@ -19,8 +18,8 @@ import type { MemberShard } from './shards/member-shard.js'
 
 type MeasuredMember = Omit<WatchedMember, 'isStopping'> & { readonly counts: MemberCounts }
 
-interface MeasuredDeps {
-  readonly log: Pick<ClusterCommitLog, 'last'>
+interface MetricsDeps extends HostDeps, ClusterDeps {
+  readonly metadata: ClusterMetadata
   readonly storage: StorageHealth
 }
 
@@ -33,43 +32,32 @@ export class MemberMetrics {
   readonly engine: EngineMetrics
   readonly cluster: ClusterMetrics
   readonly #load = new MemberLoad()
-  readonly #metadata: ClusterMetadata
-  readonly #clock: Clock
+  readonly #deps: MetricsDeps
   readonly #failures: RepeatedFailures
   readonly #lags: LagCounter
-  readonly #readStreams: () => Promise<readonly StreamRow[]>
   #countingLags: Promise<void> | undefined
   #backupAt: number | undefined
 
-  constructor(
-    engine: EngineMetrics,
-    cluster: ClusterMetrics,
-    metadata: ClusterMetadata,
-    clock: Clock,
-    logger: HostLogger,
-    readEvents: ReadEvents,
-    readStreams: () => Promise<readonly StreamRow[]>,
-  ) {
-    this.#readStreams = readStreams
+  constructor(engine: EngineMetrics, cluster: ClusterMetrics, readEvents: ReadEvents, deps: MetricsDeps) {
+    this.#deps = deps
     this.#lags = new LagCounter(readEvents)
-    this.#failures = new RepeatedFailures(logger)
-    this.#metadata = metadata
-    this.#clock = clock
+    this.#failures = new RepeatedFailures(deps.logger)
     this.engine = engine
     this.cluster = cluster
   }
 
-  async text(member: MeasuredMember, deps: MeasuredDeps): Promise<string> {
+  async text(member: MeasuredMember, log: Pick<ClusterCommitLog, 'last'>): Promise<string> {
+    const { metadata, clock, storage } = this.#deps
     const [state, missingReplicas, backupAt] = await Promise.all([
-      stateOf(member, deps.log),
-      member.isConnected ? this.#countMissingReplicas() : new Map<string, number>(),
-      member.isConnected
-        ? this.#failures.watch('read the time of the last backup', lastClusterBackupAt(this.#metadata))
+      stateOf(member, log),
+      member.connection.isConnected ? this.#countMissingReplicas() : new Map<string, number>(),
+      member.connection.isConnected
+        ? this.#failures.watch('read the time of the last backup', lastClusterBackupAt(metadata))
         : undefined,
     ])
     // If the time cannot be read now, the last known one is reported.
     this.#backupAt = backupAt ?? this.#backupAt
-    this.engine.backedUp('backup', this.#backupAt, this.#clock.now())
+    this.engine.backedUp('backup', this.#backupAt, clock.now())
     this.engine.queues.set(member.shards.flatMap(({ running }) => running?.host.queues.backlogs() ?? []))
     // These are the services of the shards that this member owns, and whose hosts have neither stopped nor failed.
     const owned = member.shards.flatMap(
@@ -77,16 +65,20 @@ export class MemberMetrics {
     )
     this.engine.setSuspended((await Promise.all(owned.map(suspendedCounts))).flat())
     this.engine.setStuck((await Promise.all(owned.map(stuckCounts))).flat())
-    await within(this.#clock, GROUP_LAGS_MS_MAX, () => this.#countLags(owned))
+    await within(clock, GROUP_LAGS_MS_MAX, () => this.#countLags(owned))
     this.engine.paused.set(Number(member.membership.pause !== undefined))
     const load = this.#load.of(loadsOf(member))
-    return `${await this.engine.text(load, deps.storage)}\n${await this.cluster.text({ ...state, missingReplicas })}`
+    return `${await this.engine.text(load, storage)}\n${await this.cluster.text({ ...state, missingReplicas })}`
   }
 
   /** Counts by stream the replicas that are not current. The map is empty if the servers fail to answer in time. */
   async #countMissingReplicas(): Promise<Map<string, number>> {
-    const reading = this.#failures.watch('read the replicas of the streams', this.#readStreams())
-    const streams = (await within(this.#clock, STREAMS_MS_MAX, () => reading)) ? await reading : []
+    const { connection, layout, clock } = this.#deps
+    const reading = this.#failures.watch(
+      'read the replicas of the streams',
+      readStreams(connection, layout.names),
+    )
+    const streams = (await within(clock, STREAMS_MS_MAX, () => reading)) ? await reading : []
     return new Map(streams?.map(row => [row.stream, Math.max(0, row.replicas - row.replicasCurrent)]))
   }
 
@@ -121,7 +113,8 @@ async function stateOf(
   member: MeasuredMember,
   log: Pick<ClusterCommitLog, 'last'>,
 ): Promise<Omit<MemberState, 'missingReplicas'>> {
-  const { membership, shards, broken, counts, isConnected } = member
+  const { membership, shards, broken, counts } = member
+  const { isConnected } = member.connection
   const owned = shards.filter(shard => shard.isOwned)
   const standbys = shards.filter(shard => !shard.isOwned)
   const { ageMs: leaseAgeMs, losses: leaseLosses, missed: heartbeatsMissed } = membership.leaseStats

@@ -9,10 +9,8 @@ import {
   type ClusterConnection,
   type ClusterDeps,
   isClosed,
-  type LongDisconnect,
   retiredMessage,
   streamInfo,
-  watchDisconnect,
 } from '#cluster/index.js'
 
 /** Whether a retirement has closed the stream. It is false if the servers do not answer. */
@@ -27,34 +25,44 @@ export async function assertMayResume({ connection, layout: { names } }: Cluster
     throw new UnavailableError(retiredMessage(names), undefined, false)
 }
 
+export interface LogOutage {
+  /** Resolves once the outage has lasted. */
+  readonly lasted: Promise<void>
+  hasLasted: boolean
+  /** Stops watching. */
+  cancel(): void
+}
+
 /**
- * Like `watchDisconnect`, but a closed log counts as an outage at once, since a stopping member would wait for its
- * commits in vain.
+ * Detects a disconnect that lasts longer than `ms`. A closed log counts as such an outage at once, since a stopping
+ * member would wait for its commits in vain.
  */
-export function watchLogOutage(
-  { connection, layout, clock, limits }: ClusterDeps,
-  ms: number,
-): LongDisconnect {
-  const disconnect = watchDisconnect(connection, clock, ms)
-  let isLogClosed = false
-  let stopChecking = (): void => {}
-  const closed = new Promise<void>(resolve => {
-    const check = async (): Promise<void> => {
-      if (!(await findsClosed(connection, layout.names.journalStream))) return
-      isLogClosed = true
-      resolve()
-    }
-    stopChecking = repeat(clock, limits.streamsCheckMs, check)
-    void check()
-  })
-  return {
-    lasted: Promise.race([disconnect.lasted, closed]),
-    get hasLasted() {
-      return disconnect.hasLasted || isLogClosed
-    },
+export function watchLogOutage({ connection, layout, clock, limits }: ClusterDeps, ms: number): LogOutage {
+  const { promise: lasted, resolve } = Promise.withResolvers<void>()
+  const noteLasted = (): void => {
+    outage.hasLasted = true
+    resolve()
+  }
+  let stopWaiting = (): void => {}
+  const checkConnection = (): void => {
+    stopWaiting()
+    stopWaiting = connection.isConnected ? () => {} : clock.after(ms, noteLasted)
+  }
+  const checkLog = async (): Promise<void> => {
+    if (await findsClosed(connection, layout.names.journalStream)) noteLasted()
+  }
+  const stopListening = connection.onChange(checkConnection)
+  const stopChecking = repeat(clock, limits.streamsCheckMs, checkLog)
+  const outage: LogOutage = {
+    lasted,
+    hasLasted: false,
     cancel() {
-      disconnect.cancel()
+      stopWaiting()
+      stopListening()
       stopChecking()
     },
   }
+  checkConnection()
+  void checkLog()
+  return outage
 }
