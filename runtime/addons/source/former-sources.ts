@@ -64,7 +64,8 @@ async function progressOf(name: string, shards: Shards): Promise<FormerSource> {
   const marks = positions.map(ofShard => markIn(ofShard, name, generation))
   return {
     name,
-    // A source stores its position after it has applied the messages, so a stop or a crash may leave that position behind.
+    // A source stores its position after it has applied the messages, so a stop or a crash may leave that position
+    // behind.
     upTo: Math.max(sequence, Math.min(...marks.map(lastWholeMessage))),
     applied: [...inherited, ...[...formerMarks, marks].map(marks => ({ subjects, marks }))],
   }
