@@ -244,7 +244,9 @@ const OF_RUNNING_ACTORS = new Map<string | undefined, string>([
   [UNBEGUN_WORK, 'unbegun work of a waiting actor'],
 ])
 
-/** A paused call and a call in doubt always wait for an operator. Calls that have kept failing for `STUCK_MS` do too. */
+/**
+ * A paused call and a call in doubt always wait for an operator. Calls that have kept failing for `STUCK_MS` do too.
+ */
 function needsDecision({ kind, firstAt, lastAt }: ProblemView): boolean {
   return kind === 'paused' || kind === 'inDoubt' || (kind === 'retrying' && lastAt - firstAt >= STUCK_MS)
 }

@@ -1,4 +1,6 @@
-/** Help for JSON in an argument. Most such mistakes come from the shell, which removes quotes or splits the argument. */
+/**
+ * Help for JSON in an argument. Most such mistakes come from the shell, which removes quotes or splits the argument.
+ */
 
 export const QUOTE_JSON =
   `Quote JSON as one argument: '{"n":1}' in sh and PowerShell, ` +

@@ -121,7 +121,10 @@ export function Consent({ label, given, children }: ConsentProps) {
   )
 }
 
-/** A button that acts at once, or reads what its dialog needs. An error is a toast, since the button may be gone by then. */
+/**
+ * A button that acts at once, or reads what its dialog needs. An error is a toast, since the button may be gone by
+ * then.
+ */
 export function ActionButton({ run, ...rest }: ButtonProps & { run(): Promise<unknown> }) {
   const action = useAction(() => run().catch(error => toast(messageOf(error), 'danger')))
   return <Button {...rest} isPending={action.isPending} onClick={() => action.run()} />

@@ -130,7 +130,9 @@ export async function applyOperation(
   return command('retry', { ...target, reason, resume: isFailed || undefined, ...Object(operation.retry) })
 }
 
-/** Whether the page may leave a bulk action to a batch. A batch is an actor, so the caller needs the right to its type. */
+/**
+ * Whether the page may leave a bulk action to a batch. A batch is an actor, so the caller needs the right to its type.
+ */
 export function useMayBatch(): boolean {
   const mayStart = useOwnTypes()?.includes(BATCH_TYPE) ?? true
   // Until 2.1: before this format, a batch cannot be limited to a list of actors.
