@@ -331,6 +331,24 @@ async function clerksBatch(t: TestContext, { runtime, till, origin, browser }: S
   )
 }
 
+async function reopenedSelection(t: TestContext, { runtime, till, open }: Shop): Promise<void> {
+  const tills = ['u-1', 'u-2', 'u-3'].map(key => runtime.actor(till, key))
+  for (const one of tills) await one.start(undefined)
+  const tab = await open(t, 'find?type=till&q=u-')
+  await tab.shows('till/u-3')
+  await tab.click(tab.page.getByLabel('Select all on this page'))
+  await tab.click('Send event')
+  await tab.shows('Send event: 3 actors')
+  await tills[0]!.send({ type: 'SALE' })
+  await tab.click('Send to 3')
+  await tab.shows('2 of 3 confirmed')
+  await tab.page.keyboard.press('Escape')
+  await tab.shows('1 selected')
+  await tab.click('Send event')
+  await tab.shows('Send event: 1 actor')
+  assert.deepEqual(await tab.page.locator('.targets bdi').allTextContents(), ['till/u-1'])
+}
+
 async function pausedSchedule(t: TestContext, { runtime, label, open }: Shop): Promise<void> {
   const schedule = await runtime.schedule('nightly', {
     cron: '0 0 9 1 3 * 2099',
@@ -371,6 +389,7 @@ export async function decisionTasks(t: TestContext, fixture: Fixture): Promise<v
   const embedded = {
     'after a lost response, another outcome is told that the first was applied': otherOutcome,
     'paused calls are settled in Find, as far as the search finds them': settleInFind,
+    'after a refusal, only the actors that were left stay selected': reopenedSelection,
     'an open entry shows nothing of an erased actor once its key is started again': erasedActor,
     'a change of a redacted field is not denied': hiddenChange,
     "a retry is named so, and the audit's filter finds a key with a slash": retryIsNamed,

@@ -107,8 +107,20 @@ function SelectionDialog({ operation, selection, onClose }: DialogProps) {
     return { actors: selection.actors, targets, applyEach }
   })
   const run = async (chosen: BatchOperation, reason?: string) => {
-    await applyEach(target => applyOperation(target, chosen, reason || undefined))
-    selection.set(actors.filter(appliesTo), false)
+    const confirmed = new Set<string>()
+    try {
+      await applyEach(async target => {
+        const outcome = await applyOperation(target, chosen, reason || undefined)
+        confirmed.add(target.address)
+        return outcome
+      })
+    } finally {
+      // Only those that are left stay selected, so that the next dialog does not send an event to the others again.
+      selection.set(
+        actors.filter(({ id }) => confirmed.has(id)),
+        false,
+      )
+    }
     onClose()
   }
   const form = { count: targets.length, run, onClose }
