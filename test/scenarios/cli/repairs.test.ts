@@ -85,6 +85,33 @@ test('dead letters are counted, retried and dropped by type, error and time', as
   assert.deepEqual(await json('dead', 'list'), [])
 })
 
+test('with the token of a list, dead letters that came later are left, and a changed list is refused', async t => {
+  const fail = () => {
+    throw new RangeError('a bug')
+  }
+  const machine = createMachine({ on: { ADD: { actions: assign(fail) } } })
+  const list = defineMachine({ type: 'list', version: '1', machine })
+  const { path, start, json } = directory(t, list)
+  await using runtime = await start()
+  await runtime.actor(list, 'a').start(undefined)
+  const addLetter = (n: number) => makeDeadLetter(runtime, 'list/a', { type: 'ADD', n })
+  const seenFlag = async () =>
+    /add (--seen) (\S+)/.exec((await perdure(path, 'dead', 'list')).stderr)?.slice(1) ?? assert.fail()
+  for (const n of [1, 2]) await addLetter(n)
+
+  const outdated = await seenFlag()
+  await perdure(path, 'dead', 'retry', (await json('dead', 'list'))[0].id)
+  assert.match((await perdure(path, 'dead', 'retry', ...outdated)).stderr, /has changed since/)
+
+  const confirmed = await seenFlag()
+  await addLetter(3)
+  assert.equal((await json('dead', 'drop', '--type', 'list', ...confirmed)).length, 2)
+  assert.deepEqual(
+    (await json('dead', 'list')).map(({ command }) => command.event.n),
+    [3],
+  )
+})
+
 test('history and problems show the bug of a suspended actor once, and why leads to all of it', async t => {
   const message = `a typo${', and more'.repeat(40)}: correct it`
   const job = defineWorkflow({

@@ -2,13 +2,14 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
+import { defineWorkflow, step } from '#runtime/index.js'
 import { listeningLogger } from '#test/support/engine-fixture.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { startRuntime } from '#test/support/members.js'
 import { serverFor } from '#test/support/nats/nats-fixture.js'
 import { pausedPayout, payout } from '#test/support/paused-payouts.js'
-import { memberLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { memberLimits, NEVER_MS } from '#test/support/timeouts.js'
+import { until, untilEqual } from '#test/support/until.js'
 import { perdure } from './in-process.js'
 
 /** The arguments that a shell makes of the printed command. */
@@ -71,6 +72,36 @@ for (const isCluster of [false, true])
     assert.equal(all.stdout, '1 settled, 0 left\n')
   })
 
+test("a further failed attempt refuses a new key for a problem's calls, but no other outcome", async t => {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  const transfer = ({ idempotencyKey: _ }: { idempotencyKey: string }) => {
+    throw new Error('the bank timed out')
+  }
+  const retrying = defineWorkflow({
+    type: 'retrying',
+    *run() {
+      yield* step('transfer', transfer, { retry: { initialMs: NEVER_MS, maxMs: NEVER_MS } })
+    },
+  })
+  await using runtime = await startRuntime({ actors: [retrying], path, logger: listeningLogger() })
+  const actor = runtime.actor(retrying, 'a')
+  const nextAttempt = async () => (await actor.pending())[0]?.attempt
+  await actor.start(undefined)
+  await untilEqual(nextAttempt, 2)
+  const { id } = (await runtime.problems())[0]!
+  const settle = (...words: string[]) => perdure(path, 'problems', 'settle', id, ...words)
+  const seenFlag = async () => /(--seen) ([\w-]+)/.exec((await settle('newKey', 'checked')).stderr)!.slice(1)
+
+  assert.equal((await settle('newKey', 'checked', ...(await seenFlag()))).stdout, '1 settled, 0 left\n')
+  await until(async () => (await actor.pending()).find(({ state }) => state === 'waiting'))
+  const [earlier, attempt] = [await seenFlag(), await nextAttempt()]
+  await actor.retry()
+  await untilEqual(nextAttempt, attempt! + 1)
+  assert.match((await settle('newKey', 'checked', ...earlier)).stderr, /has changed since/)
+  assert.equal((await settle('failed', 'checked', ...earlier)).stdout, '1 settled, 0 left\n')
+})
+
 test('a batch acts only on the actors of its preview', async t => {
   const { path, remove } = temporaryDirectory()
   t.after(remove)
@@ -87,5 +118,7 @@ test('a batch acts only on the actors of its preview', async t => {
   const later = await pausedPayout(runtime, 'later')
   for (const _ of ['starts', 'follows'])
     assert.equal((await batch(...confirmed)).stdout, '2 matched, 2 applied, 0 failed\n')
+  const other = await perdure(path, 'batch', 'cancel', 'payout', 'under a used id', ...confirmed)
+  assert.deepEqual([other.code === 0, other.stdout], [false, ''])
   assert.equal((await later.getSnapshot())?.status, 'active')
 })

@@ -23,13 +23,13 @@ import { BATCH_START_ID, isBuiltInProblem } from '#runtime/features/batches/clie
 import { eventOf, nonEmpty, payload } from '../input/arguments.js'
 import { type FilterFlags, filterOf, withFilterOptions } from '../input/filter-flags.js'
 import { assertKnownType, unknownFilter } from '../input/known-names.js'
-import { type SeenSet, seenActors, seenOption } from '../input/seen-set.js'
+import { type SeenSet, seenActors, seenHint, seenOption } from '../input/seen-set.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
 import { interruptible } from '../output/interruption.js'
 import { printError, printJson, printLine } from '../output/output.js'
 import { pagesOf, withApi, withSourceOptions } from '../sources/source.js'
-import { harmlessOption, printRetrySummary, printSeenFlag, type RetryFlags, retryOperation } from './retry.js'
+import { harmlessOption, printRetrySummary, type RetryFlags, retryOperation } from './retry.js'
 import { BEGIN, dismissOption, RERUN } from './revisions.js'
 
 interface Flags extends RetryFlags, FilterFlags {
@@ -173,7 +173,7 @@ async function previewBatch(input: BatchInput, flags: Flags): Promise<void> {
     if (matched > first.length) printLine(`and ${matched - first.length} more`)
     if (quarantined)
       printLine(`${quarantined} more are suspended or quarantined: the suspended ones would be retried too`)
-    if (seen !== undefined && matched > 0) printSeenFlag(seen)
+    if (seen !== undefined && matched > 0) printLine(seenHint(seen))
   })
 }
 
@@ -189,6 +189,12 @@ export async function runBatch(
   const id = flags.id ?? mintCommandId()
   const address = addressOf(BATCH_TYPE, id)
   const { type } = input.query
+  const confirmedList = async (api: Api, token: string): Promise<BatchInput['seen']> => {
+    // A batch that exists has changed its actors, so their token no longer holds. Its own list is repeated instead.
+    const [first] = await api.history({ address, limit: 1 })
+    if (first?.command.kind === 'start') return (first.command.input as BatchInput).seen
+    return seenList((await readSet(api)).shownWith(token))
+  }
   const ended = await interruptible(signal =>
     withApi(
       flags,
@@ -198,12 +204,8 @@ export async function runBatch(
         const problem = await invalidFilterReason(api, input.query)
         if (problem !== undefined) return problem
         // The command id is fixed, so repeating the command with the same `--id` only follows the existing batch.
-        if (flags.seen === undefined) await api.start({ address, input, id: BATCH_START_ID })
-        // A batch that exists has changed its actors, so their token no longer holds.
-        else if ((await api.get({ address })) === undefined) {
-          const seen = seenList((await readSet(api)).shownWith(flags.seen))
-          await api.start({ address, input: { ...input, seen }, id: BATCH_START_ID })
-        }
+        const seen = flags.seen === undefined ? undefined : await confirmedList(api, flags.seen)
+        await api.start({ address, input: { ...input, ...(seen && { seen }) }, id: BATCH_START_ID })
         if (!flags.json) printError(`batch ${id} continues if this command is stopped`)
         return followProgress(api, address, signal, flags)
       },

@@ -1,16 +1,25 @@
 /** `perdure dead`: lists, counts, redrives or removes dead letters. */
 import { Command } from 'commander'
 import type { Api } from '#actors/contract/contract.js'
+import { decideEach } from '#actors/contract/decide-each.js'
 import type { DeadLetterView, ReceiptReply, SendReply } from '#actors/contract/views.js'
 import { DOUBLE_CLICK, RETRY_ONE_BY_ONE } from '#actors/errors/double-click.js'
 import { DeadLetterNotFoundError, PerdureError } from '#actors/errors/errors.js'
 import { explained, nameOrCode } from '#actors/errors/wire-error.js'
 import { idOf, rootOf } from '#actors/model/address.js'
-import { limitConcurrency } from '#actors/util/concurrency-limit.js'
 import { nonEmpty, parseInteger, pastTime } from '../input/arguments.js'
+import { seenHint, seenLetters, seenOption } from '../input/seen-set.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
-import { fields, formatFields, printJson, printLine, printTable, printText } from '../output/output.js'
+import {
+  fields,
+  formatFields,
+  printError,
+  printJson,
+  printLine,
+  printTable,
+  printText,
+} from '../output/output.js'
 import { formatTime, formatValue, receiptText } from '../output/text.js'
 import { pagesOf, reasonOption, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
@@ -25,8 +34,6 @@ interface Filter {
 
 /** How many letters are asked for in one request. Each letter may be as large as a payload. */
 const PAGE_LETTERS = 100
-/** How many actors get a letter at the same time. Their commands then share commits. */
-const ACTORS_AT_ONCE = 32
 
 export function deadCommand(): Command {
   const command = new Command('dead')
@@ -126,6 +133,7 @@ async function list(flags: SourceFlags & Filter & { readonly limit?: number }): 
     for await (const letter of letters)
       rows.push({
         id: letter.id,
+        at: letter.at,
         time: formatTime(letter.at),
         actor: letter.address,
         event: letter.event,
@@ -133,6 +141,7 @@ async function list(flags: SourceFlags & Filter & { readonly limit?: number }): 
       })
     if (rows.length === 0) return printLine('no dead letters')
     printTable(rows, fields('id', 'time', 'actor', 'event', 'error'))
+    if (flags.limit === undefined) printError(seenHint(seenLetters(rows).token))
   })
 }
 
@@ -196,20 +205,22 @@ interface LetterAction {
   apply(api: Api, id: string, reason: string | undefined): Promise<ReceiptReply | SendReply>
 }
 
-type LetterActionFlags = SourceFlags & Filter & { readonly reason?: string; readonly all?: boolean }
+type LetterActionFlags = SourceFlags &
+  Filter & { readonly reason?: string; readonly all?: boolean; readonly seen?: string }
 
 function actionSubcommand(name: string, description: string, how: LetterAction): Command {
   const command: Command = new Command(name)
     .description(description)
     .argument('[ids...]', "the ids of the letters, as 'dead list' shows them")
     .option('--all', 'all letters')
+    .addOption(seenOption('dead list'))
     .action(async (ids: readonly string[], flags: LetterActionFlags) => {
-      const { all, type, event, error, since, before } = flags
-      const isFiltered = [all, type, event, error, since, before].some(filter => filter !== undefined)
+      const { all, seen, type, event, error, since, before } = flags
+      const isFiltered = [all, seen, type, event, error, since, before].some(filter => filter !== undefined)
       // Exactly one of the two must be given: filters or ids.
       if (isFiltered === ids.length > 0)
         command.error(
-          'error: expected either ids of letters, or --all, --type, --event, --error, --since or --before',
+          'error: expected either ids of letters, or --all, --seen, --type, --event, --error, --since or --before',
         )
       await withApi({ ...flags, isBulk: true }, async api => {
         if (isFiltered) await applyToMatching(api, flags, how)
@@ -265,31 +276,25 @@ function printFailure(id: string, { code, message }: PerdureError, flags: Letter
  */
 async function applyToMatching(api: Api, flags: LetterActionFlags, how: LetterAction): Promise<void> {
   // All letters are read first: a retry that fails makes a new letter, which would match again.
-  const letters = await Array.fromAsync(lettersOf(api, flags), ({ id, address, error }) => ({
+  const matching = await Array.fromAsync(lettersOf(api, flags), ({ id, at, address, error }) => ({
     id,
-    root: rootOf(address),
+    at,
+    address: rootOf(address),
     isSkipped: how.skipsDoubleClicks === true && error.name === DOUBLE_CLICK,
   }))
-  let failed = 0
-  const fatalErrors: unknown[] = []
-  const applyInOrder = async (ofOneActor: typeof letters): Promise<void> => {
-    for (const { id, isSkipped } of ofOneActor) {
-      if (fatalErrors.length > 0) return
-      try {
-        if (isSkipped) throw new PerdureError('NotHandled', RETRY_ONE_BY_ONE)
-        await applyToOne(api, id, flags, how)
-      } catch (thrown) {
-        if (!isOfLetter(thrown)) return void fatalErrors.push(thrown)
-        failed++
-        printFailure(id, thrown, flags)
-      }
+  const letters = flags.seen === undefined ? matching : seenLetters(matching).shownWith(flags.seen)
+  const left = await decideEach(letters, async ({ id, isSkipped }) => {
+    try {
+      if (isSkipped) throw new PerdureError('NotHandled', RETRY_ONE_BY_ONE)
+      await applyToOne(api, id, flags, how)
+    } catch (thrown) {
+      if (isOfLetter(thrown)) printFailure(id, thrown, flags)
+      throw thrown
     }
-  }
-  const limit = limitConcurrency(ACTORS_AT_ONCE)
-  const byActor = Map.groupBy(letters, ({ root }) => root).values()
-  await Promise.all(byActor.map(ofOneActor => limit(() => applyInOrder(ofOneActor))))
-  if (fatalErrors.length > 0) throw fatalErrors[0]
-  if (!flags.json) printLine(`${letters.length} matched, ${failed} failed`)
+  })
+  const fatalError = left.values().find(error => !isOfLetter(error))
+  if (fatalError !== undefined) throw fatalError
+  if (!flags.json) printLine(`${letters.length} matched, ${left.size} failed`)
 }
 
 /** Returns false for an error that all remaining letters would get too, as from a runtime that cannot be reached. */

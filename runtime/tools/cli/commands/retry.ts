@@ -4,6 +4,7 @@ import type { RetrySummary } from '#actors/contract/retry-summary.js'
 import type { Address } from '#actors/model/address.js'
 import type { BatchOperation } from '#actors/model/command.js'
 import { address, nonEmpty } from '../input/arguments.js'
+import { seenHint } from '../input/seen-set.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
 import { fields, printJson, printLine, printTable } from '../output/output.js'
@@ -58,10 +59,6 @@ export function retryOperation({ harmless }: RetryFlags): BatchOperation {
   return { retry: harmless === undefined ? true : { harmless } }
 }
 
-export function printSeenFlag(token: string): void {
-  printLine(`to act on these and no others, add --seen ${token}`)
-}
-
 export function printRetrySummary(
   { resumed, left, reasons, published, steps }: RetrySummary,
   seen: string,
@@ -74,5 +71,5 @@ export function printRetrySummary(
     printLine(`${count} published '${type}' after the failure: check that no consumer has compensated for it`)
   if (left > 0) printTable(reasons, { left: row => row.count, ...fields('example', 'reason') }, ['left'])
   for (const name of steps) printLine(`if '${name}' undid nothing and may run again, name it with --harmless`)
-  if (resumed + left > 0) printSeenFlag(seen)
+  if (resumed + left > 0) printLine(seenHint(seen))
 }

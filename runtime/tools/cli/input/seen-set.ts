@@ -9,7 +9,7 @@
 import { hash } from 'node:crypto'
 import { Option } from 'commander'
 import type { ProblemMember } from '#actors/contract/problems.js'
-import type { ListedView } from '#actors/contract/views.js'
+import type { DeadLetterView, ListedView } from '#actors/contract/views.js'
 import { PerdureError } from '#actors/errors/errors.js'
 import { seenOf } from '#actors/model/seen.js'
 import { nonEmpty } from './arguments.js'
@@ -21,10 +21,20 @@ interface Shown<Item> {
   readonly item: Item
   readonly since: number
   readonly state: unknown
+  /** The attempts of its retrying calls. Only a new key needs them to stay the same. */
+  readonly attempts?: readonly unknown[]
 }
 
 export function seenOption(shownBy: string): Option {
   return new Option('--seen <token>', `only what '${shownBy}' has shown with this token`).argParser(nonEmpty)
+}
+
+export function seenHint(token: string): string {
+  return `to act on these and no others, add --seen ${token}`
+}
+
+function digestOf(values: readonly unknown[]): string {
+  return hash('sha256', JSON.stringify(values), 'hex').slice(0, HASH_CHARS)
 }
 
 export class SeenSet<Item> {
@@ -36,15 +46,20 @@ export class SeenSet<Item> {
 
   get token(): string {
     const newest = this.#shown.reduce((most, { since }) => Math.max(most, Math.ceil(since)), 0)
-    const digest = hash('sha256', JSON.stringify(this.#shown.map(({ state }) => state)), 'hex')
-    return `${newest.toString(36)}-${digest.slice(0, HASH_CHARS)}`
+    const token = `${newest.toString(36)}-${digestOf(this.#shown.map(({ state }) => state))}`
+    const attempts = this.#shown.flatMap(({ attempts }) => attempts ?? [])
+    return attempts.length === 0 ? token : `${token}-${digestOf(attempts)}`
   }
 
-  /** Returns the items that were shown with the token. @throws PerdureError if any of them has changed or is gone */
-  shownWith(token: string): Item[] {
+  /**
+   * Returns the items that were shown with the token. @throws PerdureError if any of them has changed or is gone
+   * @param countsAttempts whether a further failed attempt is a change. Only the token's third part shows one.
+   */
+  shownWith(token: string, countsAttempts = false): Item[] {
+    const compared = (text: string) => (countsAttempts ? text : text.split('-', 2).join('-'))
     const newest = Number.parseInt(token, 36)
     const earlier = this.#shown.filter(({ since }) => since <= newest)
-    if (new SeenSet(earlier).token === token) return earlier.map(({ item }) => item)
+    if (compared(new SeenSet(earlier).token) === compared(token)) return earlier.map(({ item }) => item)
     throw new PerdureError(
       'NotHandled',
       'some of what you have seen has changed since, so nothing was done: look at it again, and use the new token',
@@ -59,12 +74,14 @@ export function seenMembers(problem: string, members: readonly ProblemMember[]):
     members.map(item => {
       const { address, at, letter, calls = [] } = item
       if (!isRetrying) return { item, since: at, state: [address, at, letter, calls] }
-      // A further failed attempt is no change. It moves `at`, and the number with which a call's `seen` begins.
+      // A further failed attempt leaves the state as it is. It moves `at`, and the number with which a call's `seen`
+      // begins.
       const since = calls.reduce((most, call) => Math.max(most, call.since ?? 0), 0)
       return {
         item,
         since,
         state: [address, calls.map(call => ({ ...call, seen: call.seen?.replace(/^\d+/, '') }))],
+        attempts: calls.map(({ seen }) => seen),
       }
     }),
   )
@@ -81,4 +98,11 @@ export function seenActors(actors: readonly ListedView[]) {
         : { item, since: at, state: [address, at, seq] }
     }),
   )
+}
+
+/** A dead letter never changes: one that fails again gets a new id. */
+export function seenLetters<Letter extends Pick<DeadLetterView, 'id' | 'at'>>(
+  letters: readonly Letter[],
+): SeenSet<Letter> {
+  return new SeenSet(letters.map(item => ({ item, since: item.at, state: item.id })))
 }
