@@ -3,7 +3,7 @@
 import { toErrorValue } from '#actors/codec/codec.js'
 import type { Input } from '#actors/contract/contract.js'
 import type { MentionPage } from '#actors/contract/mentions.js'
-import { PerdureError } from '#actors/errors/errors.js'
+import { InvalidEventError, PerdureError } from '#actors/errors/errors.js'
 import { defined } from '#actors/util/defined.js'
 import { DeniedError } from '#cluster/index.js'
 import type { ShardRequests } from './shard-requests.js'
@@ -20,7 +20,9 @@ export async function mentionsOfAllShards(
   shards: number,
 ): Promise<MentionPage> {
   const cursors: readonly ShardCursor[] =
-    after === undefined ? Array.from({ length: shards }, (_, shard) => ({ shard })) : JSON.parse(after)
+    after === undefined
+      ? Array.from({ length: shards }, (_, shard) => ({ shard }))
+      : parseCursors(after, shards)
   const pages = await Promise.all(
     cursors.map(async ({ shard, ...from }) => {
       const page = await requests.of<MentionPage>(shard, 'mentions', { texts, ...from }).catch(unreadShard)
@@ -35,6 +37,19 @@ export async function mentionsOfAllShards(
     acceptedLosses: pages.flatMap(page => page.acceptedLosses),
     ...defined({ next: rest.length > 0 ? JSON.stringify(rest) : undefined }),
   }
+}
+
+/** @throws InvalidEventError if the text is not the `next` of a page */
+function parseCursors(text: string, shards: number): ShardCursor[] {
+  const isCursor = ({ shard }: ShardCursor): boolean =>
+    Number.isInteger(shard) && shard >= 0 && shard < shards
+  try {
+    const cursors: ShardCursor[] = JSON.parse(text)
+    if (cursors.length > 0 && cursors.every(isCursor)) return cursors
+  } catch {
+    // The text is no JSON, or no list of objects.
+  }
+  throw new InvalidEventError('mentions', "the 'next' of a page as 'after'", 'another text')
 }
 
 /** Names the shard or file in what a page says about missing data. */

@@ -51,6 +51,8 @@ test('it finds every place on two members and in their backup, and agrees with t
   await plant(member)
   await using client = await connect({ actors: [box], servers, logger })
   assertAllFound(await client.mentions(plantedTexts))
+  for (const after of ['x', '{}', '[]', '[null]', `[{"shard":${SHARDS}}]`])
+    await assert.rejects(member.api.mentions({ texts: ['nobody'], after }), { code: 'InvalidEvent' }, after)
 
   const backup = join(path, 'backup')
   await member.backup(backup)
