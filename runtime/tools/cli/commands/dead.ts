@@ -116,7 +116,7 @@ async function* lettersOf(
 
 function listSubcommand(): Command {
   const command = new Command('list')
-    .description('List the letters, oldest first. Works on a stopped runtime too.')
+    .description('List the letters, oldest first in each shard. Works on a stopped runtime too.')
     .option('--limit <n>', 'maximum number to show', parseInteger)
     .action(list)
   return withHelp(withFilter(command), ['dead list', 'dead list --type order --since 2h'])
