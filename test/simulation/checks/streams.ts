@@ -73,8 +73,9 @@ export function checkNoReply(evidence: Evidence): void {
     )
     const letters = evidence.of(address).durableModel.buried.get(`${address} ${order.id}`) ?? 0
     if (entries.length + letters === 0) evidence.fail(`${order.id} to ${address} was stored and lost`)
-    const isWhole = entries.some(one => one.outcome !== 'failed' && one.command.redriven === undefined)
-    if (isWhole && letters > 0) evidence.fail(`${order.id} to ${address} was stepped, and kept as a letter`)
+    // An event that its actor has no transition for gets both an entry and a letter.
+    const isApplied = entries.some(one => one.outcome === 'applied' && one.command.redriven === undefined)
+    if (isApplied && letters > 0) evidence.fail(`${order.id} to ${address} was applied, and kept as a letter`)
   }
 }
 

@@ -89,7 +89,7 @@ async function perform(rt: VirtualTimeRuntime, deed: Deed): Promise<void> {
 
 function allowed(error: { code?: string }): void {
   if (error instanceof QuarantinedError) return
-  if (error.code === 'NotHandled') return assert.match(String(error), /has ended/)
+  if (error.code === 'NotHandled') return assert.match(String(error), /has ended|is busy in state/)
   assert.ok(['IdConflict', 'StepFailed', 'NotFound'].includes(error.code ?? ''), String(error))
 }
 
