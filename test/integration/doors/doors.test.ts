@@ -23,7 +23,7 @@ const EXCEPTIONS: Readonly<Record<string, RegExp>> = {
 
 /** Fields that depend on the time or the host. A client and an owner word the same refusal differently. */
 const VARYING =
-  /^(at|\w+At|since|until|from|to|now|position|incarnation|durability|commandId|digest|stack|keySeed|keyHashes|seen|worker|message|sentence|trace|machine|_nodes)$/
+  /^(at|\w+At|since|until|from|to|now|position|incarnation|durability|commandId|digest|stack|keySeed|keyHashes|worker|message|sentence|trace|machine|_nodes)$/
 const CASES_AT_ONCE = 8
 
 /** Outside a soak, only every second of the cases that vary a field's value. */
@@ -183,7 +183,11 @@ function comparable(value: unknown): unknown {
     const isCommandId = name === 'id' && 'duplicate' in this
     return VARYING.test(name) || isCommandId || this[name] instanceof Uint8Array ? undefined : field
   })
-  return JSON.parse(text.replace(/key\d+|[\da-f]{8}-[\da-f-]{27}|task\.\d+|\d+\.\d{12,}\.\d{12,}/g, 'ID'))
+  // After a new key, a call's `seen` ends in a random number.
+  const withoutNewKeys = text.replace(/("seen":"\d+\.\w+)\.\d+"/g, '$1"')
+  return JSON.parse(
+    withoutNewKeys.replace(/key\d+|[\da-f]{8}-[\da-f-]{27}|task\.\d+|\d+\.\d{12,}\.\d{12,}/g, 'ID'),
+  )
 }
 
 function firstDifference(path: string, found: unknown, expected: unknown): string | undefined {
