@@ -5,7 +5,7 @@ import { type AnyEventObject, forwardTo, setup } from 'xstate'
 import { limits } from '#actors/limits/limits.js'
 import { verifyJournal } from '#runtime/core/engine/index.js'
 import { Bindings } from '#runtime/core/engine/step/bindings.js'
-import { type AnyDefinition, defineMachine, defineStore } from '#runtime/index.js'
+import { type AnyDefinition, defineMachine, defineStore, defineWorkflow } from '#runtime/index.js'
 import { bookingWith } from '#test/support/early-booking.js'
 import { assertReplays, deadLetters, sendUnawaited } from '#test/support/engine-fixture.js'
 import { withWallets } from '#test/support/wallets.js'
@@ -150,4 +150,25 @@ test('an erasure logs no dead letters for the events that were held, and a termi
       isErased ? [false, 0] : [true, 1],
     )
   }
+})
+
+test('a machine that a workflow calls keeps its defer and its doubleClickMs', async t => {
+  const { world, booking } = bookingWith({ doubleClickMs: 0 })
+  const trip = defineWorkflow({
+    type: 'trip',
+    version: '1',
+    actors: { booking },
+    *run({ booking }) {
+      yield* booking({})
+    },
+  })
+  const { rt } = withWallets(t, [trip])
+  await rt.actor(trip, 't').start()
+  await rt.advance(1)
+  const child = rt.actor(trip, 't').child(booking, 'booking')
+  for (const event of [CONFIRM, REFUND, REFUND]) assert.equal((await child.send(event)).held, true)
+  world.error = undefined
+  await rt.advance('1m')
+  assert.equal((await child.getSnapshot())?.context.refunds.length, 2)
+  assertReplays(rt)
 })
