@@ -14,6 +14,7 @@ import { Providers } from '#test/scenarios/order-service/providers.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { OrderService } from '#test/support/order-service.js'
 import { until } from '#test/support/until.js'
+import { NODE_FLAGS } from './service-client.js'
 
 const { values: flags } = parseArgs({
   options: {
@@ -105,6 +106,7 @@ async function runSale(path: string): Promise<void> {
     const service = new OrderService({ ...env, PROBE_PORT, PERDURE_PATH: join(path, PROBE_PORT) })
     services.push(service)
     await service.start([
+      ...NODE_FLAGS,
       '--import',
       reportMemory,
       resolve(flags.checkout, 'dist/apps/orders/service/main.js'),

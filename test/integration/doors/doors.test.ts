@@ -183,7 +183,7 @@ function comparable(value: unknown): unknown {
     const isCommandId = name === 'id' && 'duplicate' in this
     return VARYING.test(name) || isCommandId || this[name] instanceof Uint8Array ? undefined : field
   })
-  // After a new key, a call's `seen` ends in a random number.
+  // Once a call has been settled with `newKey`, its `seen` ends in a random number.
   const withoutNewKeys = text.replace(/("seen":"\d+\.\w+)\.\d+"/g, '$1"')
   return JSON.parse(
     withoutNewKeys.replace(/key\d+|[\da-f]{8}-[\da-f-]{27}|task\.\d+|\d+\.\d{12,}\.\d{12,}/g, 'ID'),
