@@ -1,26 +1,26 @@
 /** Builds a client for a runtime in another process from a transport, the definitions and the local clock. */
 
 import { resolve } from 'node:path'
-import { refuseOption } from '#actors/contract/queues.js'
-import type { Description } from '#actors/contract/views.js'
-import { type LimitOptions, limitsWith } from '#actors/limits/limits.js'
-import { OptionNames } from '#actors/options/option-names.js'
-import type { ClusterOptions } from '#cluster/index.js'
-import type { AnyDefinition } from '#machines/index.js'
-import type { BaseClient } from './api/client/base-client.js'
-import type { Client } from './api/client/types.js'
-import { ACCESS_NAMES, type AccessOptions, accessOf } from './api/http/access.js'
-import { CONNECTION_NAMES } from './api/nats/connection-options.js'
-import { clusterBackup } from './compose.js'
-import { Bindings } from './core/engine/index.js'
-import { startInEmptyContext } from './core/util/async-context.js'
-import { mintCommandId } from './core/util/command-id.js'
-import { type HostLogger, quietLogger } from './core/util/default-logger.js'
-import { type Location, noteStarted } from './core/util/hot-reload.js'
-import { SystemClock } from './core/util/system-clock.js'
-import { HiddenNames } from './core/views/hidden-names.js'
-import { redactingLogger } from './core/views/redacting-logger.js'
-import { builtInDefinitions } from './features/built-in.js'
+import { refuseOption } from '#actors/contract/queues.ts'
+import type { Description } from '#actors/contract/views.ts'
+import { type LimitOptions, limitsWith } from '#actors/limits/limits.ts'
+import { OptionNames } from '#actors/options/option-names.ts'
+import type { ClusterOptions } from '#cluster/index.ts'
+import type { AnyDefinition } from '#machines/index.ts'
+import type { BaseClient } from './api/client/base-client.ts'
+import type { Client } from './api/client/types.ts'
+import { ACCESS_NAMES, type AccessOptions, accessOf } from './api/http/access.ts'
+import { CONNECTION_NAMES } from './api/nats/connection-options.ts'
+import { clusterBackup } from './compose.ts'
+import { Bindings } from './core/engine/index.ts'
+import { startInEmptyContext } from './core/util/async-context.ts'
+import { mintCommandId } from './core/util/command-id.ts'
+import { type HostLogger, quietLogger } from './core/util/default-logger.ts'
+import { type Location, noteStarted } from './core/util/hot-reload.ts'
+import { SystemClock } from './core/util/system-clock.ts'
+import { HiddenNames } from './core/views/hidden-names.ts'
+import { redactingLogger } from './core/views/redacting-logger.ts'
+import { builtInDefinitions } from './features/built-in.ts'
 
 /** Give either `path` for a local data directory, or `servers` and the other NATS options for a cluster. */
 export type ConnectOptions = ConnectCommon & (ConnectPath | ConnectServers)
@@ -93,19 +93,19 @@ async function openClient(options: ConnectOptions): Promise<Client & BaseClient>
     return description
   }
   const limits = limitsWith(options.limits, given)
-  const { activeTrace } = await import('./core/observe/tracing.js')
+  const { activeTrace } = await import('./core/observe/tracing.ts')
   const deps = { bindings, clock, limits, logger, mintId: mintCommandId, activeTrace }
   // Imported lazily: embedded programs do not load NATS, and most never connect.
-  const { RemoteClient } = await import('./api/client/remote-client.js')
+  const { RemoteClient } = await import('./api/client/remote-client.ts')
   if (options.servers === undefined) {
     if (typeof Object(options).path !== 'string')
       refuseOption('path', "a data directory, or 'servers'", options.path)
-    const { controlApi } = await import('./api/control/control-api.js')
+    const { controlApi } = await import('./api/control/control-api.ts')
     const transport = controlApi({ path: resolve(options.path), clock, limits })
     const client = await RemoteClient.open(transport, transport.describe().then(noteHidden), deps)
     return Object.assign(client, { access })
   }
-  const { clusterTransport, describeCluster } = await import('./api/nats/connect-cluster.js')
+  const { clusterTransport, describeCluster } = await import('./api/nats/connect-cluster.ts')
   const cluster = { ...deps, cluster: options }
   const transport = await clusterTransport(cluster)
   const client = await RemoteClient.open(

@@ -1,5 +1,5 @@
 /**
- * Builds the console's page into one module, `dist/runtime/api/http/page-files.js`, which holds every file gzipped. As a
+ * Builds the console's page into one module, `dist/console-page.js`, which holds every file gzipped. As a
  * module it is part of any bundle that the runtime is part of. bundle.mjs calls this; run it alone after a change to the
  * page only.
  */
@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url'
 import { gzipSync } from 'node:zlib'
 import { build } from 'esbuild'
 
-export const PAGE_FILES = 'dist/runtime/api/http/page-files.js'
+export const PAGE_FILES = 'dist/console-page.js'
 const PAGE = 'runtime/tools/console'
 const LAYOUT_WORKER = 'node_modules/elkjs/lib/elk-worker.min.js'
 /** Notices that a package keeps apart from its license file. */

@@ -14,8 +14,8 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { ensureNatsServer, userCache } from '../dist/runtime/tools/testing/nats-server/find-server.js'
-import { cachedEslint, cachedOrms, cachedProgram, PROGRAMS } from '../dist/test/support/programs.js'
+import { ensureNatsServer, userCache } from '#runtime/tools/testing/nats-server/find-server.ts'
+import { cachedEslint, cachedOrms, cachedProgram, PROGRAMS } from './support/programs.ts'
 
 const INSTALLERS = {
   'nats-server': installNatsServer,

@@ -8,10 +8,10 @@
  */
 
 import { createHash } from 'node:crypto'
-import { BlobNotFoundError, UnavailableError } from '../errors/errors.js'
-import { limits } from '../limits/limits.js'
-import { required } from '../util/invariant.js'
-import { isLazy, lazyBlob, range } from './lazy-blob.js'
+import { BlobNotFoundError, UnavailableError } from '../errors/errors.ts'
+import { limits } from '../limits/limits.ts'
+import { required } from '../util/invariant.ts'
+import { isLazy, lazyBlob, range } from './lazy-blob.ts'
 
 /** Where stored blobs are read. */
 export interface BlobSource {

@@ -3,8 +3,8 @@
  * unchanged objects. An object's identity does not show that it is unchanged, since user code may have changed it in
  * place. So all of its keys and values are compared, which is still faster than encoding them.
  */
-import { Reference } from '../model/address.js'
-import { NativeDate, prototypeHere } from '../util/objects.js'
+import { Reference } from '../model/address.ts'
+import { NativeDate, prototypeHere } from '../util/objects.ts'
 
 /** Flags for what a part has at any depth. */
 export const HAS_DATE = 1

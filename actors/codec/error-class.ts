@@ -5,8 +5,8 @@
  *
  * Invariant: a restored instance is stored in the same way again, so it keeps what its class's `encode` leaves out.
  */
-import { isError } from '../util/objects.js'
-import { hasLegacyValues } from './legacy.js'
+import { isError } from '../util/objects.ts'
+import { hasLegacyValues } from './legacy.ts'
 
 export const CLASS_INSTANCE = 'classInstance'
 

@@ -5,8 +5,8 @@
  *
  * Invariant: filtering a value a second time changes nothing.
  */
-import { prototypeHere, setOwn } from '../util/objects.js'
-import { isOpaque, opaqueFormOf } from './classes.js'
+import { prototypeHere, setOwn } from '../util/objects.ts'
+import { isOpaque, opaqueFormOf } from './classes.ts'
 
 // These patterns match the result of `wordsOf`.
 const CREDENTIAL = [

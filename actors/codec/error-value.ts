@@ -10,11 +10,11 @@
  *
  * Invariant: nothing here throws. A property whose getter throws counts as missing.
  */
-import { type ErrorValue, PerdureError, SetupError, UnserialisableError } from '../errors/errors.js'
-import { defined } from '../util/defined.js'
-import { isError } from '../util/objects.js'
-import { opaqueFormOf } from './classes.js'
-import { CLASS_INSTANCE, withoutDefinedClass } from './error-class.js'
+import { type ErrorValue, PerdureError, SetupError, UnserialisableError } from '../errors/errors.ts'
+import { defined } from '../util/defined.ts'
+import { isError } from '../util/objects.ts'
+import { opaqueFormOf } from './classes.ts'
+import { CLASS_INSTANCE, withoutDefinedClass } from './error-class.ts'
 import {
   type FieldSearch,
   fieldsOf,
@@ -24,8 +24,8 @@ import {
   keptPart,
   read,
   withholdInClientErrors,
-} from './error-fields.js'
-import { hasLegacyValues } from './legacy.js'
+} from './error-fields.ts'
+import { hasLegacyValues } from './legacy.ts'
 
 /** Bounds of one stored error. Longer parts are cut or left out. */
 const ERROR_MESSAGE_CHARS_MAX = 8 * 1024

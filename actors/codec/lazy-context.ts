@@ -4,10 +4,10 @@
  *
  * Invariant: the result equals that of decoding all bytes, and shares no object with the state.
  */
-import { NativeDate } from '../util/objects.js'
-import { encodedLength } from './codec.js'
-import { flagsOf, HAS_OTHER_SPECIAL, isPart, type Part, SLOTS, VALUE } from './encoded-part.js'
-import type { Encoding } from './incremental.js'
+import { NativeDate } from '../util/objects.ts'
+import { encodedLength } from './codec.ts'
+import { flagsOf, HAS_OTHER_SPECIAL, isPart, type Part, SLOTS, VALUE } from './encoded-part.ts'
+import type { Encoding } from './incremental.ts'
 
 /** Smaller fields are built as fast as a getter is defined. */
 const LAZY_BYTES_MIN = 512

@@ -5,11 +5,11 @@
  * Invariant: nothing here throws.
  */
 import { inspect, types } from 'node:util'
-import { storedError } from '../errors/wire-error.js'
-import { isError } from '../util/objects.js'
-import { CLASS_INSTANCE } from './error-class.js'
-import { read } from './error-fields.js'
-import { classesOf } from './error-value.js'
+import { storedError } from '../errors/wire-error.ts'
+import { isError } from '../util/objects.ts'
+import { CLASS_INSTANCE } from './error-class.ts'
+import { read } from './error-fields.ts'
+import { classesOf } from './error-value.ts'
 
 const DEPTH_MAX = 32
 const VALUES_MAX = 100_000

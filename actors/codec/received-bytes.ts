@@ -4,7 +4,7 @@
  *
  * Invariant: bytes that pass are decoded in time and memory that are linear in their length.
  */
-import { HEADER_BYTES, LENGTH_BYTES } from './unpacker.js'
+import { HEADER_BYTES, LENGTH_BYTES } from './unpacker.ts'
 
 /** What references may add to a message. Records may add as much, and `KEY_BYTES_PER_BYTE` for each byte of the message. */
 const REPEATED_BYTES_MAX = 4 * 1024 * 1024

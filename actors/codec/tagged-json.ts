@@ -1,9 +1,9 @@
 /** Reads the JSON of `toJson` and `toReplyJson` back into values. Only for text that is known to be tagged: users' JSON is not. */
 
-import { setOwn } from '../util/objects.js'
-import { reviveJsonBlobs } from './blob.js'
-import { opaqueEntries } from './classes.js'
-import { assemble } from './special.js'
+import { setOwn } from '../util/objects.ts'
+import { reviveJsonBlobs } from './blob.ts'
+import { opaqueEntries } from './classes.ts'
+import { assemble } from './special.ts'
 
 export function fromTaggedJson(json: string): unknown {
   const parsed: unknown = JSON.parse(json)

@@ -4,10 +4,10 @@
  *
  * The check takes time in proportion to the memory of the value. Only values that have already turned out to be large are checked.
  */
-import { UnserialisableError } from '../errors/errors.js'
-import { prototypeHere } from '../util/objects.js'
-import { itemsOf, SharedList } from '../util/shared-list.js'
-import { dismantle } from './special.js'
+import { UnserialisableError } from '../errors/errors.ts'
+import { prototypeHere } from '../util/objects.ts'
+import { itemsOf, SharedList } from '../util/shared-list.ts'
+import { dismantle } from './special.ts'
 
 /** Values that are repeated, or are holes. Each takes a byte or more, so this many do not fit into a record of the default size. */
 const REPEATED_VALUES_MAX = 4 * 1024 * 1024

@@ -2,7 +2,7 @@
  * Removes the undefined fields of nested objects, as JSON does, so that values can be compared however they were sent.
  */
 
-import { isPlainObject } from './error-fields.js'
+import { isPlainObject } from './error-fields.ts'
 
 /** Returns the value itself if it has no such field. Only plain objects and arrays are searched. */
 export function withoutUndefinedFields(value: unknown): unknown {

@@ -1,7 +1,7 @@
 /** The input and the response of the verb `audit`, and the response of the route `/caller`. */
 
-import { CALLER_CHANNELS } from '../model/caller.js'
-import { type Described, described, integer, number, object, oneOf, type Role, string } from './schema.js'
+import { CALLER_CHANNELS } from '../model/caller.ts'
+import { type Described, described, integer, number, object, oneOf, type Role, string } from './schema.ts'
 
 /** The `address` in the records of `pause` and `resume`. */
 export const WHOLE_RUNTIME = 'perdure:runtime/all'

@@ -1,7 +1,7 @@
 /** Represents commands as events, for histories and lists of dead letters. */
 
-import type { ActorEvent, Command } from '../model/command.js'
-import { requestOf } from '../model/revision.js'
+import type { ActorEvent, Command } from '../model/command.ts'
+import { requestOf } from '../model/revision.ts'
 
 /** Commands that are not events of the actor get a type that begins with `$`. */
 export function commandAsEvent(command: Command): ActorEvent {

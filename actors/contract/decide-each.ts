@@ -3,10 +3,10 @@
  * The whole set is read before the first request, and each request is checked and audited by itself.
  */
 
-import type { SeenCall } from '../model/settlement.js'
-import type { Api } from './contract.js'
-import { positionOf } from './filled-page.js'
-import type { ProblemMember } from './problems.js'
+import type { SeenCall } from '../model/settlement.ts'
+import type { Api } from './contract.ts'
+import { positionOf } from './filled-page.ts'
+import type { ProblemMember } from './problems.ts'
 
 /** The members in one page. The number is small, because each actor may come with thousands of calls. */
 const PAGE_MEMBERS = 100

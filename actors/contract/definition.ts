@@ -1,6 +1,6 @@
 /** The response of the verb `definition`: a type's chart, its schemas and what it can invoke, as data. */
 
-import { array, boolean, type Described, described, integer, object, oneOf, string, typed } from './schema.js'
+import { array, boolean, type Described, described, integer, object, oneOf, string, typed } from './schema.ts'
 
 /** A JSON Schema of draft 2020-12. */
 export type JsonSchema = Readonly<Record<string, unknown>>

@@ -2,9 +2,9 @@
  * Joins several responses into one full page. An owner cuts each response at its own `pageRowsMax`, so a short response
  * does not mean that the list has ended.
  */
-import { rowPositionOf } from '../model/list.js'
-import type { Api, Input } from './contract.js'
-import type { ListedView } from './views.js'
+import { rowPositionOf } from '../model/list.ts'
+import type { Api, Input } from './contract.ts'
+import type { ListedView } from './views.ts'
 
 /**
  * Reads until it has `limit` rows or there are no more. A request without a `limit` is made only once. A row that comes

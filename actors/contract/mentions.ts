@@ -1,6 +1,6 @@
 /** The results of the verb `mentions`, which searches all stored data for texts. */
 
-import type { Address } from '../model/address.js'
+import type { Address } from '../model/address.ts'
 
 /**
  * Where a text is stored. `state` is the actor's present state, with its timers, running calls and held events.

@@ -1,6 +1,6 @@
 /** Responses of the verbs that summarize many actors: `problems`, `problemMembers`, `states` and `suggest`. */
 
-import type { ErrorValue, TracedErrorValue } from '../errors/errors.js'
+import type { ErrorValue, TracedErrorValue } from '../errors/errors.ts'
 import {
   anything,
   array,
@@ -12,9 +12,9 @@ import {
   oneOf,
   string,
   typed,
-} from './schema.js'
-import { SourceView } from './system.js'
-import { CallView, UnservedQueue } from './waits.js'
+} from './schema.ts'
+import { SourceView } from './system.ts'
+import { CallView, UnservedQueue } from './waits.ts'
 
 /** A call that was stopped while it may have taken effect. */
 const InDoubtView = object(

@@ -1,7 +1,7 @@
 /** Sums up what a retry would do with failed actors, for the command line and the console. */
 
-import type { Address } from '../model/address.js'
-import type { RetryPreview } from './problems.js'
+import type { Address } from '../model/address.ts'
+import type { RetryPreview } from './problems.ts'
 
 /** The actors that a retry would not resume, for one reason. Numbers and addresses in the reason may differ. */
 export interface LeftActors {

@@ -1,6 +1,6 @@
 /** Responses of the verbs `system` and `doctor`. Times are milliseconds since 1970. */
 
-import { STORED_NAME } from '../model/stored-names.js'
+import { STORED_NAME } from '../model/stored-names.ts'
 import {
   array,
   boolean,
@@ -12,7 +12,7 @@ import {
   oneOf,
   record,
   string,
-} from './schema.js'
+} from './schema.ts'
 
 const LoadSample = object(
   {

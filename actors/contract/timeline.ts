@@ -1,7 +1,7 @@
 /** The response of the verb `timeline`: a window of an actor's history as rows of states, steps, timers, children and events. */
 
-import type { TracedErrorValue } from '../errors/errors.js'
-import { CALLER_CHANNELS } from '../model/caller.js'
+import type { TracedErrorValue } from '../errors/errors.ts'
+import { CALLER_CHANNELS } from '../model/caller.ts'
 import {
   anything,
   array,
@@ -13,7 +13,7 @@ import {
   oneOf,
   string,
   typed,
-} from './schema.js'
+} from './schema.ts'
 
 /** Entries in a window for which no `limit` is given. */
 export const TIMELINE_ENTRIES = 100

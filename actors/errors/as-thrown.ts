@@ -6,7 +6,7 @@
  * `thrownValueOf` puts them back.
  */
 
-import { takePayload } from '../codec/codec.js'
+import { takePayload } from '../codec/codec.ts'
 import {
   fieldsOf,
   isOfClient,
@@ -14,13 +14,13 @@ import {
   keptPart,
   read,
   withoutUrlSecrets,
-} from '../codec/error-fields.js'
-import { AS_THROWN, ERROR_DETAILS_BYTES_MAX } from '../codec/error-value.js'
-import { BUILT_IN_ERRORS } from '../codec/special.js'
-import { defined } from '../util/defined.js'
-import { isError } from '../util/objects.js'
-import type { ErrorValue } from './errors.js'
-import { errorOf, storedError } from './wire-error.js'
+} from '../codec/error-fields.ts'
+import { AS_THROWN, ERROR_DETAILS_BYTES_MAX } from '../codec/error-value.ts'
+import { BUILT_IN_ERRORS } from '../codec/special.ts'
+import { defined } from '../util/defined.ts'
+import { isError } from '../util/objects.ts'
+import type { ErrorValue } from './errors.ts'
+import { errorOf, storedError } from './wire-error.ts'
 
 interface AsThrown {
   /** What was thrown, if that was no `Error`. It is in a list, since it may be undefined. */

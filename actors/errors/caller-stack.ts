@@ -5,7 +5,7 @@
  * Browsers load this module too.
  */
 
-import { PerdureError, SetupError } from './errors.js'
+import { PerdureError, SetupError } from './errors.ts'
 
 /**
  * Returns a copy of a Perdure error with the current stack, and any other value unchanged. It makes a copy because

@@ -3,7 +3,7 @@
  * read those fields, and would change the responses of services that have not asked for it.
  */
 
-import { PerdureError, type RequestErrorCode, SetupError, type SetupErrorCode } from './errors.js'
+import { PerdureError, type RequestErrorCode, SetupError, type SetupErrorCode } from './errors.ts'
 
 /** A union of literals, because frameworks such as Hono do not accept any `number` as a status. */
 type ErrorStatus = 400 | 404 | 409 | 422 | 500 | 503 | 504 | 507

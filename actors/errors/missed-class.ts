@@ -3,8 +3,8 @@
  * must not change, since recorded runs have taken their branches by it.
  */
 
-import { type WarningLogger, warnOnce } from '../options/option-names.js'
-import { sharedByCopies } from '../util/other-copies.js'
+import { type WarningLogger, warnOnce } from '../options/option-names.ts'
+import { sharedByCopies } from '../util/other-copies.ts'
 
 export const KEEP_NAMES =
   "Build with class names kept (esbuild: --keep-names). That deploy renames the classes again, so first run 'perdure verify --waiting', and follow its notes"

@@ -5,10 +5,10 @@
  * The name in the source is not known here, so every result is a guess, and leads only to a warning.
  */
 
-import { isPlainObject } from '../codec/error-fields.js'
-import type { ErrorValue } from './errors.js'
-import { listedNamesOf } from './listed-class.js'
-import { KEEP_NAMES, withoutBundlerMarkers } from './missed-class.js'
+import { isPlainObject } from '../codec/error-fields.ts'
+import type { ErrorValue } from './errors.ts'
+import { listedNamesOf } from './listed-class.ts'
+import { KEEP_NAMES, withoutBundlerMarkers } from './missed-class.ts'
 
 const WRONG_BRANCH =
   "Perdure recognizes error classes by their names, so 'instanceof' in catch and onError can match the wrong class, or fail after the next build"

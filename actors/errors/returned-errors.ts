@@ -3,13 +3,13 @@
  * the name of its class. If an HTTP client has attached its request to an error, or the error cannot be stored as it
  * is, it is reduced to what a thrown error would keep.
  */
-import { opaqueFormOf } from '../codec/classes.js'
-import { normalize } from '../codec/codec.js'
-import { isPlainObject } from '../codec/error-fields.js'
-import { ERROR_DEPTH_MAX, nameOf } from '../codec/error-value.js'
-import { limits } from '../limits/limits.js'
-import { isError } from '../util/objects.js'
-import { errorOf, storedError } from './wire-error.js'
+import { opaqueFormOf } from '../codec/classes.ts'
+import { normalize } from '../codec/codec.ts'
+import { isPlainObject } from '../codec/error-fields.ts'
+import { ERROR_DEPTH_MAX, nameOf } from '../codec/error-value.ts'
+import { limits } from '../limits/limits.ts'
+import { isError } from '../util/objects.ts'
+import { errorOf, storedError } from './wire-error.ts'
 
 /**
  * Returns a copy of a value with storable errors in its objects and arrays, or the value itself if it has no errors.

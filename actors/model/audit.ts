@@ -4,8 +4,8 @@
  */
 
 import { hash } from 'node:crypto'
-import { type Address, rootOf } from './address.js'
-import type { Caller } from './caller.js'
+import { type Address, rootOf } from './address.ts'
+import type { Caller } from './caller.ts'
 
 /** The reason with which an erasure terminates its actor. */
 export const ERASED = 'erased'

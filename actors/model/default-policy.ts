@@ -1,7 +1,7 @@
 /** The defaults of an activity's policy, and the values of a policy that depend on a call. */
 
-import type { Limits } from '../limits/limits.js'
-import type { ActivityPolicy, PolicyValues } from './logic.js'
+import type { Limits } from '../limits/limits.ts'
+import type { ActivityPolicy, PolicyValues } from './logic.ts'
 
 /** Entries store only the values that differ from these defaults, so the defaults must never change. */
 export const DEFAULT_POLICY = {

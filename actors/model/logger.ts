@@ -1,8 +1,8 @@
 /** The logger that activities and workflows get: a child of the application's logger, with pino's methods. */
 import { format, inspect } from 'node:util'
-import { read, withoutUrlSecrets } from '../codec/error-fields.js'
-import { isAnyError, loggable, withLoggableErrors } from '../codec/loggable.js'
-import { prototypeHere } from '../util/objects.js'
+import { read, withoutUrlSecrets } from '../codec/error-fields.ts'
+import { isAnyError, loggable, withLoggableErrors } from '../codec/loggable.ts'
+import { prototypeHere } from '../util/objects.ts'
 
 interface LogMethod {
   (message: string, ...values: unknown[]): void

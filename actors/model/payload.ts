@@ -1,6 +1,6 @@
 /** The payload of a command is the user's value in it: an input, an event or a result. */
-import { encodedLength } from '../codec/codec.js'
-import type { Command } from './command.js'
+import { encodedLength } from '../codec/codec.ts'
+import type { Command } from './command.ts'
 
 /** The SQL view `history` omits larger payloads, since it would hold a second, uncompressed copy of them. */
 export const SHOWN_PAYLOAD_BYTES_MAX = 4 * 1024

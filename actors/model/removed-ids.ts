@@ -5,9 +5,9 @@
  * - Its id is a digest of the actor's address and the command's id.
  */
 
-import { digest } from '../codec/digest.js'
-import { type Address, hashOfRoot } from './address.js'
-import type { IndexedId } from './command-id.js'
+import { digest } from '../codec/digest.ts'
+import { type Address, hashOfRoot } from './address.ts'
+import type { IndexedId } from './command-id.ts'
 
 const PREFIX = 'perdure:removed/'
 

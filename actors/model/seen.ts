@@ -4,7 +4,7 @@
  * (runtime/core/engine/commit/stale-decisions.ts). Views of calls and of a problem's members have their own `seen`.
  */
 
-import { PerdureError } from '../errors/errors.js'
+import { PerdureError } from '../errors/errors.ts'
 
 /** Names an actor's state. The time tells it from the same entry of another actor that has got its key. */
 export function seenOf({ seq, at }: { readonly seq: number; readonly at: number }): string {

@@ -3,8 +3,8 @@
  * cluster's shards.
  */
 
-import { encodeToken } from './address.js'
-import { type Comparable, compareStrings, compareValues } from './attributes.js'
+import { encodeToken } from './address.ts'
+import { type Comparable, compareStrings, compareValues } from './attributes.ts'
 
 export interface StatesQuery {
   readonly type?: string

@@ -3,7 +3,7 @@
  * `baggage`. Each part may be missing. Transports carry the parts as the headers of these names.
  */
 
-import type { Command } from './command.js'
+import type { Command } from './command.ts'
 
 /** Baggage is limited because it is stored with every entry, timer and invocation of its trace. */
 const BAGGAGE_CHARS_MAX = 2_048

@@ -3,7 +3,7 @@
  * A note names such work where it is out of step with the new version. Notes never change what an upgrade does.
  */
 
-import type { Address } from './address.js'
+import type { Address } from './address.ts'
 
 /** A warning about a timer, a delayed event or a running call that is out of step with an actor's new version. */
 export interface UpgradeNote {

@@ -4,8 +4,8 @@
  * is imported from a snapshot of XState has not begun its invokes either. The actor's record notes that with a mark.
  */
 
-import type { ErrorValue } from '../errors/errors.js'
-import { WORK_NOT_BEGUN } from './problem.js'
+import type { ErrorValue } from '../errors/errors.ts'
+import { WORK_NOT_BEGUN } from './problem.ts'
 
 /** Work that did not begin when its actor began to wait (runtime/core/engine/step/added-work.ts). */
 export interface WorkMark {

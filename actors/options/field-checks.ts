@@ -1,9 +1,9 @@
 /** Checks the fields of queries, batches and schedules. An unknown field is refused: a misspelled condition would match every actor. */
 
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import { whereProblem } from '../model/attributes.js'
-import { A_DURATION, toMs } from './duration.js'
-import { suggestion } from './option-names.js'
+import { whereProblem } from '../model/attributes.ts'
+import { A_DURATION, toMs } from './duration.ts'
+import { suggestion } from './option-names.ts'
 
 /** Returns what is wrong with a value, or undefined. */
 export type Check = (value: unknown) => string | undefined

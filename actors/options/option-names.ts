@@ -4,8 +4,8 @@
  * options.
  */
 
-import { InvalidOptionError, SetupError } from '../errors/errors.js'
-import { nearMiss, plainName } from '../util/similar-names.js'
+import { InvalidOptionError, SetupError } from '../errors/errors.ts'
+import { nearMiss, plainName } from '../util/similar-names.ts'
 
 /** Receives warnings. Without one they go to `process.emitWarning`. */
 export interface WarningLogger {

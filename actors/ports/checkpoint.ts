@@ -7,7 +7,7 @@
  * from a checkpoint begins there (`Journal.historyFrom`). Without history a checkpoint has less than a tenth of the journal's size (orders of six entries), and
  * does not grow with its age.
  */
-import type { LogPosition } from './journal.js'
+import type { LogPosition } from './journal.ts'
 
 /** Describes a checkpoint, and is used to verify it after a download. */
 export interface CheckpointMetadata {

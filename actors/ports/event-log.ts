@@ -18,10 +18,10 @@ import {
   object,
   record,
   string,
-} from '../contract/schema.js'
-import { Event } from '../contract/views.js'
-import { InvalidEventError } from '../errors/errors.js'
-import { type Address, parentOf, typeOf } from '../model/address.js'
+} from '../contract/schema.ts'
+import { Event } from '../contract/views.ts'
+import { InvalidEventError } from '../errors/errors.ts'
+import { type Address, parentOf, typeOf } from '../model/address.ts'
 
 /** The offset before all events. */
 export const START_OFFSET = '0.0'

@@ -2,7 +2,7 @@
  * Lets concurrent callers finish their own preparations, and then go on together, so that they can share a costly step.
  */
 
-import type { Clock } from './clock.js'
+import type { Clock } from './clock.ts'
 
 /** A round ends without the missing callers if none of them arrives in this time. */
 const STALL_MS = 5_000

@@ -1,7 +1,7 @@
 /** What a scan of all stored data yields (`Journal.storedData`). */
 
-import type { MentionPlace } from '../contract/mentions.js'
-import type { Address } from '../model/address.js'
+import type { MentionPlace } from '../contract/mentions.ts'
+import type { Address } from '../model/address.ts'
 
 /** One record, entry, command or other row. */
 export interface StoredValue {

@@ -1,5 +1,5 @@
 /** Pauses, timeouts and repeated work on a `Clock`. */
-import type { Clock } from './clock.js'
+import type { Clock } from './clock.ts'
 
 export function sleep(clock: Pick<Clock, 'after'>, ms: number): Promise<void> {
   return new Promise(resolve => clock.after(ms, resolve))

@@ -1,5 +1,5 @@
 /** Limits how many tasks run at the same time. The others begin in the order of their calls. */
-import { onAbort } from './listeners.js'
+import { onAbort } from './listeners.ts'
 
 /** A task whose signal aborts while it waits does not begin, and its call rejects with the signal's reason. */
 export function limitConcurrency(

@@ -6,7 +6,7 @@
  * Invariants: at most `max` commands are in flight; each is first applied, then settled, each exactly once.
  */
 import { build, type Histogram } from 'hdr-histogram-js'
-import type { OrderCommand } from './order-record.js'
+import type { OrderCommand } from './order-record.ts'
 
 interface Sent {
   readonly command: OrderCommand

@@ -3,10 +3,10 @@
  * shop.
  */
 import { defineMachine } from 'perdure'
-import { currentAfterSale, currentOrder } from '../orders/actors/definitions.js'
-import { orderActivities } from '../orders/actors/order/activities.js'
+import { currentAfterSale, currentOrder } from '../orders/actors/definitions.ts'
+import { orderActivities } from '../orders/actors/order/activities.ts'
 
-export { riskProfile } from '../orders/actors/definitions.js'
+export { riskProfile } from '../orders/actors/definitions.ts'
 
 const actors = orderActivities({ initialMs: 50, maxMs: '2s' }, { initialMs: 50, maxMs: '30s' })
 

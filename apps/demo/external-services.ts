@@ -3,10 +3,10 @@
  * write to files; and a reviewer.
  */
 import { join } from 'node:path'
-import type { OrderServices } from '../orders/actors/order/activities.js'
-import { CircuitBreaker, type CircuitName } from '../orders/service/providers/circuit-breaker.js'
-import { Desk } from './desk.js'
-import { GatewayClient } from './gateway/gateway-client.js'
+import type { OrderServices } from '../orders/actors/order/activities.ts'
+import { CircuitBreaker, type CircuitName } from '../orders/service/providers/circuit-breaker.ts'
+import { Desk } from './desk.ts'
+import { GatewayClient } from './gateway/gateway-client.ts'
 
 export interface ExternalServices {
   readonly services: OrderServices

@@ -1,5 +1,5 @@
 /** Services that succeed at once, for measuring Perdure alone. */
-import type { OrderServices } from '../orders/actors/order/activities.js'
+import type { OrderServices } from '../orders/actors/order/activities.ts'
 
 export const instantServices: OrderServices = {
   charge: async ({ key }) => ({ receiptId: key }),

@@ -9,10 +9,10 @@ import { createHash } from 'node:crypto'
 import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import Database from 'better-sqlite3'
-import type { OrderPayment } from '../orders/actors/order/events.js'
-import { paymentsIn } from './money.js'
-import type { OrderCommand } from './order-record.js'
-import { orderState } from './order-state.js'
+import type { OrderPayment } from '../orders/actors/order/events.ts'
+import { paymentsIn } from './money.ts'
+import type { OrderCommand } from './order-record.ts'
+import { orderState } from './order-state.ts'
 
 export interface JournalFindings {
   /** Final states by order id, sorted. */

@@ -3,7 +3,7 @@
  * the input plus some milliseconds, so that it may hit any phase: a step, a commit, a charge, or the restart after the
  * previous kill.
  */
-import { Random } from './random.js'
+import { Random } from './random.ts'
 
 const delayMsMax = 40
 /** Milliseconds until the next try when no process was running. */

@@ -4,15 +4,15 @@
  * Argument: its options as JSON. Exit codes: 0 when all guarantees were kept, 1 when not, 130 when interrupted. Other
  * errors are sent to the parent process.
  */
-import { isClusterFaultless, runClusterDemo } from './cluster/cluster-demo.js'
-import { clusterDemoJson, clusterDemoTable } from './cluster/cluster-report.js'
-import { type DemoOptions, isFaultless, runDemo } from './demo.js'
-import { openDemoDirectory } from './demo-directory.js'
-import { parseFaults } from './gateway/faults.js'
-import { plain } from './plain-text.js'
-import { showProgress } from './progress.js'
-import { demoJson, demoTable } from './report.js'
-import { demoSummary } from './summary.js'
+import { isClusterFaultless, runClusterDemo } from './cluster/cluster-demo.ts'
+import { clusterDemoJson, clusterDemoTable } from './cluster/cluster-report.ts'
+import { type DemoOptions, isFaultless, runDemo } from './demo.ts'
+import { openDemoDirectory } from './demo-directory.ts'
+import { parseFaults } from './gateway/faults.ts'
+import { plain } from './plain-text.ts'
+import { showProgress } from './progress.ts'
+import { demoJson, demoTable } from './report.ts'
+import { demoSummary } from './summary.ts'
 
 interface ProgramOptions {
   readonly orders: number

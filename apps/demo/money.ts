@@ -1,8 +1,8 @@
 /**
  * Checks that the money is right: compares the gateway's ledger with the final state and the amount of each order.
  */
-import type { OrderPayment } from '../orders/actors/order/events.js'
-import { isPaidFor } from './order-state.js'
+import type { OrderPayment } from '../orders/actors/order/events.ts'
+import { isPaidFor } from './order-state.ts'
 
 export interface MoneyFindings {
   /** Orders for which the shop has received too much or too little. */

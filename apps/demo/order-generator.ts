@@ -3,10 +3,10 @@
  * like fraud. Memory is limited: only open orders (a few weeks) and the latest customers are kept.
  */
 
-import type { OrderRecord } from '../orders/input/records.js'
-import { EventHeap } from './event-heap.js'
-import { planOrder } from './order-plan.js'
-import { Random } from './random.js'
+import type { OrderRecord } from '../orders/input/records.ts'
+import { EventHeap } from './event-heap.ts'
+import { planOrder } from './order-plan.ts'
+import { Random } from './random.ts'
 
 const minuteMs = 60_000
 

@@ -3,8 +3,8 @@
  * Problems (events in an impossible order, cancellations, unpaid orders) are more frequent, so that a small run
  * contains them.
  */
-import { type OrderRecord, writtenTime } from '../orders/input/records.js'
-import type { Random } from './random.js'
+import { type OrderRecord, writtenTime } from '../orders/input/records.ts'
+import type { Random } from './random.ts'
 
 const minuteMs = 60_000
 const hourMs = 60 * minuteMs

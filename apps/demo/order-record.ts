@@ -2,7 +2,7 @@
  * Turns a record of the input into a command for its order. Some records have a field `final_status`. It tells how the
  * order ended, so it is left out of the command.
  */
-import { type OrderRecord, timeOf } from '../orders/input/records.js'
+import { type OrderRecord, timeOf } from '../orders/input/records.ts'
 
 /** A command for an order actor, to be sent to the runtime process. */
 export interface OrderCommand {

@@ -1,10 +1,10 @@
 /**
  * The processes of the demo: the runtime, with its supervisor, and the payment gateway.
  */
-import { ledgerFile, logFile } from './demo-directory.js'
-import type { GatewayFaults } from './gateway/faults.js'
-import { startGateway } from './gateway/start-gateway.js'
-import { Supervisor } from './supervisor.js'
+import { ledgerFile, logFile } from './demo-directory.ts'
+import type { GatewayFaults } from './gateway/faults.ts'
+import { startGateway } from './gateway/start-gateway.ts'
+import { Supervisor } from './supervisor.ts'
 
 export interface PipelineOptions {
   /** Directory for all files. */

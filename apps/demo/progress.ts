@@ -2,8 +2,8 @@
  * Shows the progress of a demo: a bar on a terminal, otherwise a line for each quarter.
  */
 import { SingleBar } from 'cli-progress'
-import type { DemoProgress } from './demo.js'
-import { plain } from './plain-text.js'
+import type { DemoProgress } from './demo.ts'
+import { plain } from './plain-text.ts'
 
 const lineEveryPercent = 25
 const barEveryMs = 100

@@ -1,8 +1,8 @@
 /**
  * Messages between supervisor and runtime process. They contain lists, to reduce their number under load.
  */
-import type { CircuitName } from '../orders/service/providers/circuit-breaker.js'
-import type { OrderCommand } from './order-record.js'
+import type { CircuitName } from '../orders/service/providers/circuit-breaker.ts'
+import type { OrderCommand } from './order-record.ts'
 
 /** Maximum number of commands in flight: enough to fill commits, and few enough to be sent again at once. */
 export const inFlightMax = 128

@@ -1,7 +1,7 @@
 /** Purchases for measurements, without the later events of their orders. */
-import type { OrderFact } from '../orders/actors/order/events.js'
-import { generateOrders } from './order-generator.js'
-import { commandOf } from './order-record.js'
+import type { OrderFact } from '../orders/actors/order/events.ts'
+import { generateOrders } from './order-generator.ts'
+import { commandOf } from './order-record.ts'
 
 export interface Purchase {
   readonly orderId: string

@@ -2,11 +2,11 @@
  * Formats the result of a demo as a table for people and as a JSON object for programs.
  */
 import Table from 'cli-table3'
-import type { Percentiles } from './commands-in-flight.js'
-import type { DemoResult } from './demo.js'
-import { plain } from './plain-text.js'
-import type { Speed } from './speed.js'
-import { type VerdictTime, wantedPerSecond } from './verdict-time.js'
+import type { Percentiles } from './commands-in-flight.ts'
+import type { DemoResult } from './demo.ts'
+import { plain } from './plain-text.ts'
+import type { Speed } from './speed.ts'
+import { type VerdictTime, wantedPerSecond } from './verdict-time.ts'
 
 /** The object that `--json` prints. Rates are for each second, times in milliseconds, sizes in bytes. */
 export interface DemoJson {

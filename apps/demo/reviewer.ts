@@ -3,7 +3,7 @@
  * their deadline passes.
  */
 import { createHash } from 'node:crypto'
-import type { ReviewAnswer } from '../orders/actors/order/events.js'
+import type { ReviewAnswer } from '../orders/actors/order/events.ts'
 
 const minuteMs = 60_000
 

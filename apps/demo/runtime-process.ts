@@ -6,13 +6,13 @@
  */
 
 import { createRuntime } from 'perdure'
-import type { OrderEvent } from '../orders/actors/order/events.js'
-import { afterSale, order, riskProfile } from './definitions.js'
-import { journalDirectory } from './demo-directory.js'
-import { openExternalServices } from './external-services.js'
-import type { OrderCommand } from './order-record.js'
-import { type FromRuntime, inFlightMax, type ToRuntime } from './protocol.js'
-import { reviewAnswer, reviewAnswerId } from './reviewer.js'
+import type { OrderEvent } from '../orders/actors/order/events.ts'
+import { afterSale, order, riskProfile } from './definitions.ts'
+import { journalDirectory } from './demo-directory.ts'
+import { openExternalServices } from './external-services.ts'
+import type { OrderCommand } from './order-record.ts'
+import { type FromRuntime, inFlightMax, type ToRuntime } from './protocol.ts'
+import { reviewAnswer, reviewAnswerId } from './reviewer.ts'
 
 const [directory = '.', gatewayPort = '0', answerMsMax = '1000'] = process.argv.slice(2)
 const external = openExternalServices({

@@ -7,11 +7,11 @@
  */
 import { mkdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { GatewayFaults } from './gateway/faults.js'
-import type { OrderCommand } from './order-record.js'
-import type { OrderSource } from './order-source.js'
-import { startPipeline } from './pipeline.js'
-import type { Supervisor } from './supervisor.js'
+import type { GatewayFaults } from './gateway/faults.ts'
+import type { OrderCommand } from './order-record.ts'
+import type { OrderSource } from './order-source.ts'
+import { startPipeline } from './pipeline.ts'
+import type { Supervisor } from './supervisor.ts'
 
 export interface Speed {
   readonly ordersPerSecond: number

@@ -2,8 +2,8 @@
  * The result of a demo in a few sentences, for someone who runs it for the first time. It has no rate of orders, since
  * a short run with kills spends most of its time on starting processes and on compiling their code.
  */
-import { type DemoResult, isFaultless } from './demo.js'
-import { count, demoTable } from './report.js'
+import { type DemoResult, isFaultless } from './demo.ts'
+import { count, demoTable } from './report.ts'
 
 const NEXT = `Try next, in a checkout of Perdure:
   npm run shop             a shop in your browser, whose server you can kill

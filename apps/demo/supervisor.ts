@@ -7,13 +7,13 @@
  * this order.
  */
 
-import { Child } from './child.js'
-import { CommandsInFlight } from './commands-in-flight.js'
-import { deferred } from './deferred.js'
-import { logFile } from './demo-directory.js'
-import { ProcessError } from './errors.js'
-import type { OrderCommand } from './order-record.js'
-import { type FromRuntime, inFlightMax, type ToRuntime } from './protocol.js'
+import { Child } from './child.ts'
+import { CommandsInFlight } from './commands-in-flight.ts'
+import { deferred } from './deferred.ts'
+import { logFile } from './demo-directory.ts'
+import { ProcessError } from './errors.ts'
+import type { OrderCommand } from './order-record.ts'
+import { type FromRuntime, inFlightMax, type ToRuntime } from './protocol.ts'
 
 export interface GatewayPlace {
   readonly port: number
@@ -60,7 +60,7 @@ export class Supervisor {
   async #launch(): Promise<void> {
     const { inFlight } = this
     this.#child = await Child.start(
-      new URL('./runtime-process.js', import.meta.url),
+      new URL('./runtime-process.ts', import.meta.url),
       [this.#directory, String(this.#gateway.port), String(this.#gateway.answerMsMax)],
       logFile(this.#directory),
       message => this.#receive(message),

@@ -9,9 +9,9 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { type AnyDefinition, createRuntime, type Runtime } from 'perdure'
-import { order, riskProfile } from './definitions.js'
-import { instantServices } from './instant-services.js'
-import { generatePurchases, type Purchase } from './purchases.js'
+import { order, riskProfile } from './definitions.ts'
+import { instantServices } from './instant-services.ts'
+import { generatePurchases, type Purchase } from './purchases.ts'
 
 /** Times are in milliseconds. */
 export interface VerdictTime {

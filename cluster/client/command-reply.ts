@@ -11,12 +11,12 @@
  * The first copy has a reply subject of its own, since only its reply says whether the id was used before. There is one
  * `CommandReply` for each command in progress, so it implements all the listeners itself, and needs no closures.
  */
-import type { Clock } from '#actors/ports/clock.js'
-import type { Slot } from '#actors/util/listeners.js'
-import type { Feed, FeedListener } from '../requests/pending-request.js'
-import type { Requests } from '../requests/requests.js'
-import type { StoreFailure, StoreListener } from './outgoing-commands.js'
-import type { OwnershipListener, OwnershipNotices } from './owners.js'
+import type { Clock } from '#actors/ports/clock.ts'
+import type { Slot } from '#actors/util/listeners.ts'
+import type { Feed, FeedListener } from '../requests/pending-request.ts'
+import type { Requests } from '../requests/requests.ts'
+import type { StoreFailure, StoreListener } from './outgoing-commands.ts'
+import type { OwnershipListener, OwnershipNotices } from './owners.ts'
 
 export interface CommandReplyDeps {
   readonly requests: Requests

@@ -2,15 +2,15 @@
  * Events as a client receives them: published events from the stream `EVENTS`, and live events of running activities.
  */
 import type { MsgHdrs, NatsConnection } from '@nats-io/transport-node'
-import { decodeReceived, encode } from '#actors/codec/codec.js'
-import { fromTaggedJson } from '#actors/codec/tagged-json.js'
-import type { Address } from '#actors/model/address.js'
-import type { ActorEvent } from '#actors/model/command.js'
-import { onAbort } from '#actors/util/listeners.js'
-import type { Names } from '../connection/names.js'
-import { publishIfOpen } from '../connection/publish-if-open.js'
-import { subscriptionsOf } from '../connection/subscriptions.js'
-import { HEADER } from '../log/log-message.js'
+import { decodeReceived, encode } from '#actors/codec/codec.ts'
+import { fromTaggedJson } from '#actors/codec/tagged-json.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { ActorEvent } from '#actors/model/command.ts'
+import { onAbort } from '#actors/util/listeners.ts'
+import type { Names } from '../connection/names.ts'
+import { publishIfOpen } from '../connection/publish-if-open.ts'
+import { subscriptionsOf } from '../connection/subscriptions.ts'
+import { HEADER } from '../log/log-message.ts'
 
 /**
  * Decodes published events, which the servers copy from the log to `EVENTS`. After a leader change some may be copied again; they are

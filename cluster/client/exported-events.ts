@@ -8,17 +8,17 @@
  */
 
 import type { JsMsg, StreamInfo } from '@nats-io/jetstream'
-import { parentOf } from '#actors/model/address.js'
-import { type EventPage, isAfter, type LoggedEvent, parseOffset } from '#actors/ports/event-log.js'
-import { lastEventToCopy, untilEventsCopied } from '../checkpoints/sent-retention.js'
-import { asUnavailable } from '../connection/connection.js'
-import { shardOf } from '../connection/names.js'
-import { HEADER } from '../log/log-message.js'
-import { hasNotices, isNotice } from '../log/omissions.js'
-import { streamInfo } from '../streams/check-streams.js'
-import type { ClusterDeps } from '../streams/cluster-deps.js'
-import { eventIn, sourceOf } from './events.js'
-import { fetchAfter, PAGE_MESSAGES_MAX } from './stream-events.js'
+import { parentOf } from '#actors/model/address.ts'
+import { type EventPage, isAfter, type LoggedEvent, parseOffset } from '#actors/ports/event-log.ts'
+import { lastEventToCopy, untilEventsCopied } from '../checkpoints/sent-retention.ts'
+import { asUnavailable } from '../connection/connection.ts'
+import { shardOf } from '../connection/names.ts'
+import { HEADER } from '../log/log-message.ts'
+import { hasNotices, isNotice } from '../log/omissions.ts'
+import { streamInfo } from '../streams/check-streams.ts'
+import type { ClusterDeps } from '../streams/cluster-deps.ts'
+import { eventIn, sourceOf } from './events.ts'
+import { fetchAfter, PAGE_MESSAGES_MAX } from './stream-events.ts'
 
 const PAGE_BYTES_MAX = 1024 * 1024
 const CURSORS_MAX = 256

@@ -4,12 +4,12 @@
  * read before a group of commands is sent, unless it was read lately.
  */
 
-import { UnavailableError } from '#actors/errors/errors.js'
-import { coalesced } from '#actors/util/coalesced.js'
-import { subscriptionsOf } from '../connection/subscriptions.js'
-import { streamInfo } from '../streams/check-streams.js'
-import type { ClusterDeps } from '../streams/cluster-deps.js'
-import { type ClusterLayout, shardsOf } from '../streams/stream-plans.js'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import { coalesced } from '#actors/util/coalesced.ts'
+import { subscriptionsOf } from '../connection/subscriptions.ts'
+import { streamInfo } from '../streams/check-streams.ts'
+import type { ClusterDeps } from '../streams/cluster-deps.ts'
+import { type ClusterLayout, shardsOf } from '../streams/stream-plans.ts'
 
 export class ShardCount {
   readonly #deps: ClusterDeps

@@ -4,10 +4,10 @@
  */
 
 import { DeliverPolicy, type JsMsg, type StreamInfo } from '@nats-io/jetstream'
-import type { Input } from '#actors/contract/contract.js'
-import { UnavailableError } from '#actors/errors/errors.js'
-import { encodeToken, parentOf } from '#actors/model/address.js'
-import type { Clock } from '#actors/ports/clock.js'
+import type { Input } from '#actors/contract/contract.ts'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import { encodeToken, parentOf } from '#actors/model/address.ts'
+import type { Clock } from '#actors/ports/clock.ts'
 import {
   type EventPage,
   inShard,
@@ -15,25 +15,25 @@ import {
   type LoggedEvent,
   parseOffset,
   START_OFFSET,
-} from '#actors/ports/event-log.js'
-import { defined } from '#actors/util/defined.js'
-import { required } from '#actors/util/invariant.js'
-import { onAbort, Wakeup } from '#actors/util/listeners.js'
-import { asUnavailable, messagesAtOnce } from '../connection/connection.js'
-import { consumersOf } from '../connection/consumers.js'
-import { shardOf } from '../connection/names.js'
-import { subscriptionsOf } from '../connection/subscriptions.js'
-import { HEADER } from '../log/log-message.js'
-import { isNotice, unexportedError } from '../log/omissions.js'
-import type { LogDeps } from '../log/stream-reads.js'
-import { isRestored, streamGone, streamInfo } from '../streams/check-streams.js'
-import { eventIn, sourceOf } from './events.js'
+} from '#actors/ports/event-log.ts'
+import { defined } from '#actors/util/defined.ts'
+import { required } from '#actors/util/invariant.ts'
+import { onAbort, Wakeup } from '#actors/util/listeners.ts'
+import { asUnavailable, messagesAtOnce } from '../connection/connection.ts'
+import { consumersOf } from '../connection/consumers.ts'
+import { shardOf } from '../connection/names.ts'
+import { subscriptionsOf } from '../connection/subscriptions.ts'
+import { HEADER } from '../log/log-message.ts'
+import { isNotice, unexportedError } from '../log/omissions.ts'
+import type { LogDeps } from '../log/stream-reads.ts'
+import { isRestored, streamGone, streamInfo } from '../streams/check-streams.ts'
+import { eventIn, sourceOf } from './events.ts'
 import {
   formatLogPosition,
   formatStreamOffset,
   type LogPosition,
   parseStreamOffset,
-} from './stream-offset.js'
+} from './stream-offset.ts'
 
 /** What may wait for a slow reader. Beyond it the subscription is closed, and opened again when the reader has caught up. */
 const WAITING_MESSAGES_MAX = 2_000

@@ -1,6 +1,6 @@
 /** The offsets of a cluster's event log, which stream-events.ts reads from the stream `EVENTS`. */
 
-import { parseOffset } from '#actors/ports/event-log.js'
+import { parseOffset } from '#actors/ports/event-log.ts'
 
 /** The place of an event in the commit log. It gives the order, and identifies an event that was copied twice. */
 export interface LogPosition {

@@ -14,7 +14,7 @@ import {
   type OrderedConsumerOptions,
 } from '@nats-io/jetstream'
 import { type NatsConnection, nuid } from '@nats-io/transport-node'
-import { consumerLimitError, isConsumerLimit } from './consumer-limit.js'
+import { consumerLimitError, isConsumerLimit } from './consumer-limit.ts'
 
 /** The pauses after failed deletions. Together they outlast an election. After the last, the servers are relied on. */
 const DELETE_PAUSES_MS = [1_000, 2_000, 4_000, 8_000, 16_000]

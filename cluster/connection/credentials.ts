@@ -7,11 +7,11 @@ import {
   nkeyAuthenticator,
   PermissionViolationError,
 } from '@nats-io/transport-node'
-import { SetupError } from '#actors/errors/errors.js'
-import type { Clock } from '#actors/ports/clock.js'
-import { repeat } from '#actors/ports/timers.js'
-import { messageOf } from './message-of.js'
-import { isSubscriptionLimit } from './subscription-limit.js'
+import { SetupError } from '#actors/errors/errors.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import { repeat } from '#actors/ports/timers.ts'
+import { messageOf } from './message-of.ts'
+import { isSubscriptionLimit } from './subscription-limit.ts'
 
 export interface CredentialFiles {
   readonly credentialsFile?: string | undefined

@@ -1,6 +1,6 @@
 /** Tells why a connection stays down, from the errors of its dials. */
 import type { NatsConnection } from '@nats-io/transport-node'
-import { messageOf } from './message-of.js'
+import { messageOf } from './message-of.ts'
 
 /** A dial of one server has failed. */
 export class DialError extends Error {

@@ -1,9 +1,9 @@
 /** Opens a connection to NATS over TCP or WebSocket, as the addresses say. */
 import { readFile } from 'node:fs/promises'
 import { connect, type NatsConnection, type NodeConnectionOptions, wsconnect } from '@nats-io/transport-node'
-import { SetupError } from '#actors/errors/errors.js'
-import { messageOf } from './message-of.js'
-import { openWithOwnTransport } from './own-transport.js'
+import { SetupError } from '#actors/errors/errors.ts'
+import { messageOf } from './message-of.ts'
+import { openWithOwnTransport } from './own-transport.ts'
 
 const WEBSOCKET = /^wss?:\/\//
 

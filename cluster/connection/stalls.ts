@@ -1,5 +1,5 @@
 /** Collects the failures of work that is retried without a limit, and names the work that has been failing for long. */
-import type { Clock } from '#actors/ports/clock.js'
+import type { Clock } from '#actors/ports/clock.ts'
 
 interface Failures {
   readonly since: number

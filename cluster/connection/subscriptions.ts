@@ -21,9 +21,9 @@ import {
   PermissionViolationError,
   type Subscription,
 } from '@nats-io/transport-node'
-import { UnavailableError } from '#actors/errors/errors.js'
-import { DeniedError } from './permissions.js'
-import { isSubscriptionLimit } from './subscription-limit.js'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import { DeniedError } from './permissions.ts'
+import { isSubscriptionLimit } from './subscription-limit.ts'
 
 /** The pause between two rounds of repairs. The server logs each denial, so it is not shorter. */
 const RETRY_MS = 2_000

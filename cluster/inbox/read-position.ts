@@ -6,13 +6,13 @@
  */
 
 import { hash } from 'node:crypto'
-import { LogMismatchError } from '#actors/errors/errors.js'
-import type { InboxPosition } from '#actors/model/commit.js'
-import type { ClusterConnection } from '../connection/connection.js'
-import { messageOf } from '../connection/message-of.js'
-import { findMessage } from '../streams/find-message.js'
-import type { ClusterLayout } from '../streams/stream-plans.js'
-import { HEADER, type RawHeaders } from '../wire/header.js'
+import { LogMismatchError } from '#actors/errors/errors.ts'
+import type { InboxPosition } from '#actors/model/commit.ts'
+import type { ClusterConnection } from '../connection/connection.ts'
+import { messageOf } from '../connection/message-of.ts'
+import { findMessage } from '../streams/find-message.ts'
+import type { ClusterLayout } from '../streams/stream-plans.ts'
+import { HEADER, type RawHeaders } from '../wire/header.ts'
 
 interface Hashed {
   readonly subject: string

@@ -6,15 +6,15 @@
  */
 
 import { nuid } from '@nats-io/transport-node'
-import type { Limits } from '#actors/limits/limits.js'
-import type { ClusterConnection } from '../connection/connection.js'
-import { HEADER_RESERVE_BYTES } from '../connection/connection-settings.js'
-import { messageOf } from '../connection/message-of.js'
-import type { ExpectedReply } from '../requests/pending-request.js'
-import type { Requests } from '../requests/requests.js'
-import { isFull, readStoreReply, type StoreReply } from '../streams/check-streams.js'
-import { EncodedHeaders } from '../wire/header.js'
-import { HEADER, type LogMessage } from './log-message.js'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { ClusterConnection } from '../connection/connection.ts'
+import { HEADER_RESERVE_BYTES } from '../connection/connection-settings.ts'
+import { messageOf } from '../connection/message-of.ts'
+import type { ExpectedReply } from '../requests/pending-request.ts'
+import type { Requests } from '../requests/requests.ts'
+import { isFull, readStoreReply, type StoreReply } from '../streams/check-streams.ts'
+import { EncodedHeaders } from '../wire/header.ts'
+import { HEADER, type LogMessage } from './log-message.ts'
 
 /** A message, and the condition under which it may be written. */
 export interface ExpectingMessage {

@@ -9,16 +9,16 @@
  * condition no longer holds.
  */
 
-import { LogMismatchError, SetupError, UnavailableError } from '#actors/errors/errors.js'
-import { sleep } from '#actors/ports/timers.js'
-import type { Stalls } from '../connection/stalls.js'
-import type { Requests } from '../requests/requests.js'
-import type { ClusterDeps } from '../streams/cluster-deps.js'
-import { type ExpectingMessage, type PublishOutcome, publishAtomically } from './atomic-publish.js'
-import type { PreparedAppend } from './commit-messages.js'
-import type { StoredLogMessage } from './log-message.js'
-import { logState, messageAfter, messageAt } from './stream-reads.js'
-import { whyMissing } from './verify-position.js'
+import { LogMismatchError, SetupError, UnavailableError } from '#actors/errors/errors.ts'
+import { sleep } from '#actors/ports/timers.ts'
+import type { Stalls } from '../connection/stalls.ts'
+import type { Requests } from '../requests/requests.ts'
+import type { ClusterDeps } from '../streams/cluster-deps.ts'
+import { type ExpectingMessage, type PublishOutcome, publishAtomically } from './atomic-publish.ts'
+import type { PreparedAppend } from './commit-messages.ts'
+import type { StoredLogMessage } from './log-message.ts'
+import { logState, messageAfter, messageAt } from './stream-reads.ts'
+import { whyMissing } from './verify-position.ts'
 
 /** The limits on the bytes of one atomic publish, and on this member's atomic publishes in flight. */
 const PUBLISH_BYTES_MAX = 8 * 1024 * 1024

@@ -7,15 +7,15 @@
  * Invariant: an owner writes a notice atomically with the first commit in which it omits events of a type.
  */
 
-import { PerdureError } from '#actors/errors/errors.js'
-import { type Address, encodeToken, typeOf } from '#actors/model/address.js'
-import type { PublishedEvent } from '#actors/model/commit.js'
-import type { Clock } from '#actors/ports/clock.js'
-import { parseOffset, UNEXPORTED } from '#actors/ports/event-log.js'
-import { findMessage } from '../streams/find-message.js'
-import type { ClusterLayout } from '../streams/stream-plans.js'
-import { HEADER, type LogMessage } from './log-message.js'
-import type { LogDeps } from './stream-reads.js'
+import { PerdureError } from '#actors/errors/errors.ts'
+import { type Address, encodeToken, typeOf } from '#actors/model/address.ts'
+import type { PublishedEvent } from '#actors/model/commit.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import { parseOffset, UNEXPORTED } from '#actors/ports/event-log.ts'
+import { findMessage } from '../streams/find-message.ts'
+import type { ClusterLayout } from '../streams/stream-plans.ts'
+import { HEADER, type LogMessage } from './log-message.ts'
+import type { LogDeps } from './stream-reads.ts'
 
 /** Notices expire like events, so they are repeated. */
 const REPEAT_MS = 10 * 60_000

@@ -3,14 +3,14 @@
  * holds entries that the log has lost.
  */
 
-import { LogMismatchError } from '#actors/errors/errors.js'
-import type { Commit } from '#actors/model/commit.js'
-import type { LogPosition } from '#actors/ports/journal.js'
-import type { ClusterConnection } from '../connection/connection.js'
-import type { Names } from '../connection/names.js'
-import { ClusterMetadata } from '../members/buckets.js'
-import { followCommits, type ReaderDeps } from './commit-reader.js'
-import { logState } from './stream-reads.js'
+import { LogMismatchError } from '#actors/errors/errors.ts'
+import type { Commit } from '#actors/model/commit.ts'
+import type { LogPosition } from '#actors/ports/journal.ts'
+import type { ClusterConnection } from '../connection/connection.ts'
+import type { Names } from '../connection/names.ts'
+import { ClusterMetadata } from '../members/buckets.ts'
+import { followCommits, type ReaderDeps } from './commit-reader.ts'
+import { logState } from './stream-reads.ts'
 
 export interface LogSurvey {
   /**

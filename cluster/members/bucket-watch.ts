@@ -4,10 +4,10 @@
  */
 import { AckPolicy, DeliverPolicy } from '@nats-io/jetstream'
 import { createInbox, type Msg, type NatsConnection, nanos } from '@nats-io/transport-node'
-import { managerOf } from '../connection/connection.js'
-import { consumersOf } from '../connection/consumers.js'
-import { subscriptionsOf } from '../connection/subscriptions.js'
-import { numbersOf, storedAtOf } from '../streams/stream-session.js'
+import { managerOf } from '../connection/connection.ts'
+import { consumersOf } from '../connection/consumers.ts'
+import { subscriptionsOf } from '../connection/subscriptions.ts'
+import { numbersOf, storedAtOf } from '../streams/stream-session.ts'
 
 /** How long the servers keep the consumer of a watch whose process is killed or disconnected. */
 export const WATCH_IDLE_MS = 30_000

@@ -8,7 +8,7 @@
  * Only the time during which heartbeats succeed counts. After an outage of all servers, the main connection thus has
  * the whole time to come back, and a healthy owner keeps its running activities.
  */
-import type { Limits } from '#actors/limits/limits.js'
+import type { Limits } from '#actors/limits/limits.ts'
 
 /**
  * The limit allows time for this many dials, since the main connection may dial two silent addresses before it finds a

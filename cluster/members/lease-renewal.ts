@@ -11,11 +11,11 @@
  * write was sent.
  */
 import type { KV, KvEntry } from '@nats-io/kv'
-import { UnavailableError } from '#actors/errors/errors.js'
-import { isRevisionConflict, REMOVED_FOR } from './buckets.js'
-import { failureText } from './failure-text.js'
-import { instant, type LeaseCell } from './lease-cell.js'
-import { type MemberInfo, type MemberRecord, readMember, sessionOf } from './member-record.js'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import { isRevisionConflict, REMOVED_FOR } from './buckets.ts'
+import { failureText } from './failure-text.ts'
+import { instant, type LeaseCell } from './lease-cell.ts'
+import { type MemberInfo, type MemberRecord, readMember, sessionOf } from './member-record.ts'
 
 /** A session lasts from a member's first heartbeat to the removal of its key. */
 export interface MemberSession {

@@ -4,11 +4,11 @@
  * that such a release has created must keep the former default.
  */
 
-import type { ClusterConnection } from '../connection/connection.js'
-import type { Names } from '../connection/names.js'
-import { findMessage } from '../streams/find-message.js'
-import { DEFAULT_SHARDS } from '../streams/setup.js'
-import type { ClusterMetadata } from './buckets.js'
+import type { ClusterConnection } from '../connection/connection.ts'
+import type { Names } from '../connection/names.ts'
+import { findMessage } from '../streams/find-message.ts'
+import { DEFAULT_SHARDS } from '../streams/setup.ts'
+import type { ClusterMetadata } from './buckets.ts'
 
 const FORMER_DEFAULT_SHARDS = 64
 

@@ -3,7 +3,7 @@
  * its owner.
  */
 import { inspect } from 'node:util'
-import { SetupError } from '#actors/errors/errors.js'
+import { SetupError } from '#actors/errors/errors.ts'
 
 export interface Location {
   readonly host?: string | undefined

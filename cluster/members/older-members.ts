@@ -1,10 +1,10 @@
 /** Refuses a member's start beside one that cannot read any format that this release writes (written-format.ts). */
 
-import { SetupError } from '#actors/errors/errors.js'
-import { FIRST_FORMAT, OLDEST_WRITTEN_FORMAT } from '#actors/model/formats.js'
-import type { ClusterDeps } from '../streams/cluster-deps.js'
-import type { MemberInfo } from './member-record.js'
-import { findRunningMember, isDisconnected } from './unique-id.js'
+import { SetupError } from '#actors/errors/errors.ts'
+import { FIRST_FORMAT, OLDEST_WRITTEN_FORMAT } from '#actors/model/formats.ts'
+import type { ClusterDeps } from '../streams/cluster-deps.ts'
+import type { MemberInfo } from './member-record.ts'
+import { findRunningMember, isDisconnected } from './unique-id.ts'
 
 type Announced = Pick<MemberInfo, 'id' | 'format'>
 

@@ -9,10 +9,10 @@
  * Invariant: no copy goes back to an older value.
  */
 import { type KV, Kvm } from '@nats-io/kv'
-import { STORED_NAME } from '#actors/model/stored-names.js'
-import type { ClusterConnection } from '../connection/connection.js'
-import type { Names } from '../connection/names.js'
-import { ClusterMetadata, openBucket, updateKey } from './buckets.js'
+import { STORED_NAME } from '#actors/model/stored-names.ts'
+import type { ClusterConnection } from '../connection/connection.ts'
+import type { Names } from '../connection/names.ts'
+import { ClusterMetadata, openBucket, updateKey } from './buckets.ts'
 
 /** The keys of the two settings in the members bucket. No member can have them as its id. */
 export const PAUSE_KEY = STORED_NAME.clusterPause

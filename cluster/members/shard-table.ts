@@ -7,12 +7,12 @@
  *
  * Invariant: the **epoch** of a shard, a number that each claim raises, only grows.
  */
-import { UnavailableError } from '#actors/errors/errors.js'
-import { type BucketDeps, type BucketEntry, BucketView } from './bucket-view.js'
-import { isRevisionConflict } from './buckets.js'
-import { failureText } from './failure-text.js'
-import type { Location } from './location.js'
-import { readObject } from './member-record.js'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import { type BucketDeps, type BucketEntry, BucketView } from './bucket-view.ts'
+import { isRevisionConflict } from './buckets.ts'
+import { failureText } from './failure-text.ts'
+import type { Location } from './location.ts'
+import { readObject } from './member-record.ts'
 
 export interface ShardRecord {
   /** Absent: the shard was released. */

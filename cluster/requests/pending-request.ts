@@ -2,7 +2,7 @@
  * Requests that await one or more replies, and the encoding of several replies in one message. requests.ts sends requests
  * and matches replies to them.
  */
-import { UnavailableError } from '#actors/errors/errors.js'
+import { UnavailableError } from '#actors/errors/errors.ts'
 
 /** Gets the replies to one request, in order, until it ends the feed. */
 export interface FeedListener {

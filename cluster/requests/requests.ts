@@ -7,14 +7,14 @@
  */
 
 import { headers, type Msg, type NatsConnection } from '@nats-io/transport-node'
-import { OverloadedError, TooLargeError, UnavailableError } from '#actors/errors/errors.js'
-import type { Limits } from '#actors/limits/limits.js'
-import type { Clock } from '#actors/ports/clock.js'
-import { shortLived } from '#actors/util/short-lived.js'
-import { messageOf } from '../connection/message-of.js'
-import { type Denial, DeniedError } from '../connection/permissions.js'
-import { publishIfOpen } from '../connection/publish-if-open.js'
-import { type LastingSubscription, subscriptionsOf } from '../connection/subscriptions.js'
+import { OverloadedError, TooLargeError, UnavailableError } from '#actors/errors/errors.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import { shortLived } from '#actors/util/short-lived.ts'
+import { messageOf } from '../connection/message-of.ts'
+import { type Denial, DeniedError } from '../connection/permissions.ts'
+import { publishIfOpen } from '../connection/publish-if-open.ts'
+import { type LastingSubscription, subscriptionsOf } from '../connection/subscriptions.ts'
 import {
   ExpectedReply,
   type Feed,
@@ -24,7 +24,7 @@ import {
   packReplies,
   replyBytes,
   unpackReplies,
-} from './pending-request.js'
+} from './pending-request.ts'
 
 /** Status of a request that no subscriber received. */
 const NO_RESPONDERS = 503

@@ -14,15 +14,15 @@ import {
   type NatsConnection,
   type SubscriptionOptions,
 } from '@nats-io/transport-node'
-import { OverloadedError, type PerdureError } from '#actors/errors/errors.js'
-import type { Limits } from '#actors/limits/limits.js'
-import type { Clock } from '#actors/ports/clock.js'
-import { within } from '#actors/ports/timers.js'
-import type { ClusterConnection } from '../connection/connection.js'
-import type { Names } from '../connection/names.js'
-import { subscriptionsOf } from '../connection/subscriptions.js'
-import { HEADER } from '../wire/header.js'
-import { isAboutAttempt, PUBLIC_VERBS, type PublicMessage, type PublicVerb } from './read-request.js'
+import { OverloadedError, type PerdureError } from '#actors/errors/errors.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import { within } from '#actors/ports/timers.ts'
+import type { ClusterConnection } from '../connection/connection.ts'
+import type { Names } from '../connection/names.ts'
+import { subscriptionsOf } from '../connection/subscriptions.ts'
+import { HEADER } from '../wire/header.ts'
+import { isAboutAttempt, PUBLIC_VERBS, type PublicMessage, type PublicVerb } from './read-request.ts'
 
 export interface PublicReply {
   readonly body: Uint8Array

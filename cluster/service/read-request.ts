@@ -5,13 +5,13 @@
  * Commands are read as those of the stream are (wire/read-command.ts).
  */
 
-import { InvalidEventError, PerdureError } from '#actors/errors/errors.js'
-import type { Limits } from '#actors/limits/limits.js'
-import { TIMEOUT_MS_MAX } from '#actors/limits/limits.js'
-import type { Address } from '#actors/model/address.js'
-import { readAttemptToken } from '#actors/model/attempt-token.js'
-import type { Command } from '#actors/model/command.js'
-import { toMs } from '#actors/options/duration.js'
+import { InvalidEventError, PerdureError } from '#actors/errors/errors.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import { TIMEOUT_MS_MAX } from '#actors/limits/limits.ts'
+import type { Address } from '#actors/model/address.ts'
+import { readAttemptToken } from '#actors/model/attempt-token.ts'
+import type { Command } from '#actors/model/command.ts'
+import { toMs } from '#actors/options/duration.ts'
 import {
   HEADER,
   type HeaderFields,
@@ -20,8 +20,8 @@ import {
   type RawHeaders,
   readBody,
   textOf,
-} from '../wire/header.js'
-import { readCommand, targetOf } from '../wire/read-command.js'
+} from '../wire/header.ts'
+import { readCommand, targetOf } from '../wire/read-command.ts'
 
 export const PUBLIC_VERBS = ['ask', 'get', 'history', 'done', 'beat', 'poll'] as const
 

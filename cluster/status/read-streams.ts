@@ -2,13 +2,13 @@
  * Reads the status of servers, streams, checkpoints and log floors, for the command line.
  */
 import type { StreamInfo } from '@nats-io/jetstream'
-import { CheckpointStore, type StoredCheckpoint } from '../checkpoints/checkpoint-store.js'
-import { type LogFloor, LogFloors } from '../checkpoints/log-floor.js'
-import type { ClusterConnection } from '../connection/connection.js'
-import { type Names, streamNames } from '../connection/names.js'
-import { type LogDeps, lastMessage } from '../log/stream-reads.js'
-import { unlessGone } from '../streams/check-streams.js'
-import type { ClusterDeps } from '../streams/cluster-deps.js'
+import { CheckpointStore, type StoredCheckpoint } from '../checkpoints/checkpoint-store.ts'
+import { type LogFloor, LogFloors } from '../checkpoints/log-floor.ts'
+import type { ClusterConnection } from '../connection/connection.ts'
+import { type Names, streamNames } from '../connection/names.ts'
+import { type LogDeps, lastMessage } from '../log/stream-reads.ts'
+import { unlessGone } from '../streams/check-streams.ts'
+import type { ClusterDeps } from '../streams/cluster-deps.ts'
 
 export interface StreamRow {
   readonly stream: string

@@ -10,12 +10,12 @@ import {
   type StreamInfo,
 } from '@nats-io/jetstream'
 import { RequestError, TimeoutError } from '@nats-io/transport-node'
-import { UnavailableError } from '#actors/errors/errors.js'
-import { type ClusterConnection, whileConnected } from '../connection/connection.js'
-import { messageOf } from '../connection/message-of.js'
-import { streamNames } from '../connection/names.js'
-import { isClosed, retiredMessage } from './retirement.js'
-import type { ClusterLayout } from './stream-plans.js'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import { type ClusterConnection, whileConnected } from '../connection/connection.ts'
+import { messageOf } from '../connection/message-of.ts'
+import { streamNames } from '../connection/names.ts'
+import { isClosed, retiredMessage } from './retirement.ts'
+import type { ClusterLayout } from './stream-plans.ts'
 
 /** Size of a small commit; an account with less space than that counts as full. */
 const FREE_BYTES_MIN = 64 * 1024

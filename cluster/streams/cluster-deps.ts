@@ -1,8 +1,8 @@
 /** The dependencies that most parts of a cluster's members and clients have in common. */
-import type { Limits } from '#actors/limits/limits.js'
-import type { Clock } from '#actors/ports/clock.js'
-import type { ClusterConnection } from '../connection/connection.js'
-import type { ClusterLayout } from './stream-plans.js'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import type { ClusterConnection } from '../connection/connection.ts'
+import type { ClusterLayout } from './stream-plans.ts'
 
 export interface ClusterDeps {
   readonly connection: ClusterConnection

@@ -1,7 +1,7 @@
 /** Removes one message from the servers' files. */
 
 import type { StreamAPI } from '@nats-io/jetstream'
-import { findMessage } from './find-message.js'
+import { findMessage } from './find-message.ts'
 
 /** Has the servers overwrite the message. Another erasure or a sweep may have done so first, which is no error. */
 export async function eraseMessage(streams: StreamAPI, stream: string, seq: number): Promise<void> {

@@ -5,7 +5,7 @@
  */
 
 import type { StoredMsg, StreamAPI } from '@nats-io/jetstream'
-import { UnavailableError } from '#actors/errors/errors.js'
+import { UnavailableError } from '#actors/errors/errors.ts'
 
 /** With `next_by_subj`, the query asks for the first message at or after `seq` that matches that subject. */
 export type MessageQuery =

@@ -5,8 +5,8 @@
  * Invariant: the stream of commands is closed first and opened last, so it alone says whether the cluster is retired.
  */
 import type { StreamInfo } from '@nats-io/jetstream'
-import type { ClusterConnection } from '../connection/connection.js'
-import type { Names } from '../connection/names.js'
+import type { ClusterConnection } from '../connection/connection.ts'
+import type { Names } from '../connection/names.ts'
 
 /** A token of the subjects on which a closed stream listens. */
 const RETIRED = 'retired'

@@ -1,8 +1,8 @@
 /** Recognizes a cluster that keeps one copy of its log, although NATS has the servers for three. */
 
-import type { ClusterConnection } from '../connection/connection.js'
-import { streamNames } from '../connection/names.js'
-import type { ClusterLayout } from './stream-plans.js'
+import type { ClusterConnection } from '../connection/connection.ts'
+import { streamNames } from '../connection/names.ts'
+import type { ClusterLayout } from './stream-plans.ts'
 
 /** Returns the command that repairs such a cluster, or undefined if the cluster is not one. */
 export function repairOfSingleCopy(

@@ -3,15 +3,15 @@
  * Perdure's storage encoding, which preserves dates, maps and bytes. Other clients may send JSON.
  */
 
-import { encode } from '#actors/codec/codec.js'
-import { endRequestIn } from '#actors/contract/command-verbs.js'
-import { InvalidEventError, InvalidKeyError } from '#actors/errors/errors.js'
-import { type Address, encodeToken, rootOf } from '#actors/model/address.js'
-import { callerHeader } from '#actors/model/caller.js'
-import { type Command, isIfActive } from '#actors/model/command.js'
-import { splitTrace } from '#actors/model/trace-context.js'
-import { type Names, shardOf } from '../connection/names.js'
-import { fieldsIn, HEADER, type HeaderFields, headerText, MSGPACK_TYPE } from './header.js'
+import { encode } from '#actors/codec/codec.ts'
+import { endRequestIn } from '#actors/contract/command-verbs.ts'
+import { InvalidEventError, InvalidKeyError } from '#actors/errors/errors.ts'
+import { type Address, encodeToken, rootOf } from '#actors/model/address.ts'
+import { callerHeader } from '#actors/model/caller.ts'
+import { type Command, isIfActive } from '#actors/model/command.ts'
+import { splitTrace } from '#actors/model/trace-context.ts'
+import { type Names, shardOf } from '../connection/names.ts'
+import { fieldsIn, HEADER, type HeaderFields, headerText, MSGPACK_TYPE } from './header.ts'
 
 type Header = readonly [name: string, value: string]
 

@@ -7,9 +7,9 @@
  */
 
 import { MsgHdrsImpl } from '@nats-io/transport-node'
-import { parseJsonWithBlobs } from '#actors/codec/blob.js'
-import { decodeReceived, takePayload, toErrorValue } from '#actors/codec/codec.js'
-import { nearMiss } from '#actors/util/similar-names.js'
+import { parseJsonWithBlobs } from '#actors/codec/blob.ts'
+import { decodeReceived, takePayload, toErrorValue } from '#actors/codec/codec.ts'
+import { nearMiss } from '#actors/util/similar-names.ts'
 
 export const HEADER = {
   contentType: 'content-type',

@@ -14,15 +14,15 @@ import {
   InvalidKeyError,
   PerdureError,
   ValueTooLargeError,
-} from '#actors/errors/errors.js'
-import { DELAY_MS_MAX, type Limits } from '#actors/limits/limits.js'
-import { ADDRESS_TOKEN_BYTES_MAX, type Address, decodeToken, encodeToken } from '#actors/model/address.js'
-import { callerIn } from '#actors/model/caller.js'
-import type { ActorEvent, Command, Operation } from '#actors/model/command.js'
-import { COMMAND_ID_CHARS_MAX, IF_ACTIVE } from '#actors/model/command.js'
-import { joinTrace } from '#actors/model/trace-context.js'
-import { toMs } from '#actors/options/duration.js'
-import { type HeaderFields, intendedHeader, JSON_TYPE, MSGPACK_TYPE, readBody, textOf } from './header.js'
+} from '#actors/errors/errors.ts'
+import { DELAY_MS_MAX, type Limits } from '#actors/limits/limits.ts'
+import { ADDRESS_TOKEN_BYTES_MAX, type Address, decodeToken, encodeToken } from '#actors/model/address.ts'
+import { callerIn } from '#actors/model/caller.ts'
+import type { ActorEvent, Command, Operation } from '#actors/model/command.ts'
+import { COMMAND_ID_CHARS_MAX, IF_ACTIVE } from '#actors/model/command.ts'
+import { joinTrace } from '#actors/model/trace-context.ts'
+import { toMs } from '#actors/options/duration.ts'
+import { type HeaderFields, intendedHeader, JSON_TYPE, MSGPACK_TYPE, readBody, textOf } from './header.ts'
 
 /** A message as the stream stores it. */
 export interface StoredMessage {

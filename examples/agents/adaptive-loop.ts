@@ -1,7 +1,7 @@
 /** An agent tries at most five times. Each result is checked, and the check chooses the strategy for the next round. */
 import { createRuntime, defineWorkflow } from 'perdure'
 import { defineAgent } from 'perdure/agents'
-import { setup } from './setup.js'
+import { setup } from './setup.ts'
 
 await using example = await setup()
 const { model, path } = example

@@ -3,7 +3,7 @@ import { createRuntime, defineMachine, type Runtime } from 'perdure'
 import { chatMessages, defineAgent, eventTools } from 'perdure/agents'
 import { assign, setup as machineSetup } from 'xstate'
 import { z } from 'zod'
-import { setup } from './setup.js'
+import { setup } from './setup.ts'
 
 await using example = await setup()
 const { model, path } = example

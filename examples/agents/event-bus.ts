@@ -4,7 +4,7 @@
  */
 import { createRuntime, defineStore, defineWorkflow } from 'perdure'
 import { defineAgent } from 'perdure/agents'
-import { setup } from './setup.js'
+import { setup } from './setup.ts'
 
 await using example = await setup()
 const { model, path } = example

@@ -1,7 +1,7 @@
 /** A session's history as an event store: append to it, replay it exactly, roll it back to an earlier entry and continue from there. */
 import { createRuntime, defineWorkflow } from 'perdure'
 import { defineAgent } from 'perdure/agents'
-import { setup } from './setup.js'
+import { setup } from './setup.ts'
 
 await using example = await setup()
 const { model, path } = example

@@ -4,7 +4,7 @@ import { Output } from 'ai'
 import { createRuntime, defineWorkflow } from 'perdure'
 import { defineAgent } from 'perdure/agents'
 import { z } from 'zod'
-import { setup } from './setup.js'
+import { setup } from './setup.ts'
 
 await using example = await setup()
 const { model, path } = example

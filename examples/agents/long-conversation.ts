@@ -1,8 +1,8 @@
 /** A conversation with more text than an actor's state may hold. The model gets the newest part, and all of it can be read back. */
 import { createRuntime } from 'perdure'
 import { chatMessages, defineAgent } from 'perdure/agents'
-import { says } from './model-server.js'
-import { setup } from './setup.js'
+import { says } from './model-server.ts'
+import { setup } from './setup.ts'
 
 const DAYS = 100
 

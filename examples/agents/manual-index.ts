@@ -1,6 +1,6 @@
 /** A full-text index (SQLite FTS5, ranked by BM25) over the sections of a folder's pages. */
 import Database from 'better-sqlite3'
-import { listPages, MANUAL_PATH, readPage, sectionsOf } from './manual-pages.js'
+import { listPages, MANUAL_PATH, readPage, sectionsOf } from './manual-pages.ts'
 
 const QUERY_WORDS_MAX = 32
 

@@ -1,6 +1,6 @@
 /** A minimal MCP server on standard input and output. Its tools list and read the pages of Perdure's manual. */
 import { createInterface } from 'node:readline'
-import { listPages, readPage } from './manual-pages.js'
+import { listPages, readPage } from './manual-pages.ts'
 
 const pages = listPages()
 

@@ -4,9 +4,9 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-/** The default is Perdure's manual, as seen from `dist/examples/agents`. */
+/** The default is Perdure's manual. */
 export const MANUAL_PATH: string =
-  process.env.MANUAL_PATH || fileURLToPath(new URL('../../../docs', import.meta.url))
+  process.env.MANUAL_PATH || fileURLToPath(new URL('../../docs', import.meta.url))
 
 /** Leaves out hidden files and installed packages. */
 export function listPages(folder: string = MANUAL_PATH): string[] {

@@ -6,14 +6,14 @@ import { type ToolSet, tool } from 'ai'
 import { createRuntime } from 'perdure'
 import { defineAgent } from 'perdure/agents'
 import { z } from 'zod'
-import { MANUAL_PATH } from './manual-pages.js'
-import { setup } from './setup.js'
+import { MANUAL_PATH } from './manual-pages.ts'
+import { setup } from './setup.ts'
 
 await using example = await setup()
 const { model, path } = example
 
 // Any MCP server can take its place. For a remote one, the transport is `{ type: 'http', url }`.
-const server = fileURLToPath(new URL('manual-mcp-server.js', import.meta.url))
+const server = fileURLToPath(new URL('manual-mcp-server.ts', import.meta.url))
 const mcp = await createMCPClient({
   transport: new StdioTransport({ command: process.execPath, args: [server], env: { MANUAL_PATH } }),
 })

@@ -1,6 +1,6 @@
 /**
  * Retrieval as a tool: the model searches an index as often as it needs. Each result is recorded, so a crash repeats no search.
- * Usage: `node retrieval.js [FOLDER QUESTION]`
+ * Usage: `node retrieval.ts [FOLDER QUESTION]`
  */
 import { createHash } from 'node:crypto'
 import { existsSync } from 'node:fs'
@@ -8,9 +8,9 @@ import { isStepCount, tool } from 'ai'
 import { createRuntime } from 'perdure'
 import { defineAgent } from 'perdure/agents'
 import { z } from 'zod'
-import { indexManual } from './manual-index.js'
-import { MANUAL_PATH } from './manual-pages.js'
-import { setup } from './setup.js'
+import { indexManual } from './manual-index.ts'
+import { MANUAL_PATH } from './manual-pages.ts'
+import { setup } from './setup.ts'
 
 await using example = await setup()
 const { model, path, positionals } = example

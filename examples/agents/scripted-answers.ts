@@ -1,5 +1,5 @@
 /** What the scripted model answers in the examples. It recognizes an agent by its instructions: "You are the <role>." */
-import { type Answer, type ChatRequest, callsTools, says, status } from './model-server.js'
+import { type Answer, type ChatRequest, callsTools, says, status } from './model-server.ts'
 
 type Role = (prompt: string, toolResult: string | undefined, request: ChatRequest) => Answer
 

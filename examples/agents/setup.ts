@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import type { LanguageModel } from 'ai'
-import { modelAt, type Script, slow, startModelServer } from './model-server.js'
-import { scriptedAnswer } from './scripted-answers.js'
+import { modelAt, type Script, slow, startModelServer } from './model-server.ts'
+import { scriptedAnswer } from './scripted-answers.ts'
 
 /** Leaves time to kill an example by hand. */
 const ANSWER_MS = 700

@@ -1,7 +1,7 @@
 /** Three agents work at once, and a coordinator merges their reports. It is told when one of them has failed. */
 import { createRuntime, defineWorkflow } from 'perdure'
 import { defineAgent } from 'perdure/agents'
-import { setup } from './setup.js'
+import { setup } from './setup.ts'
 
 await using example = await setup()
 const { model, path } = example

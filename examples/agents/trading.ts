@@ -3,8 +3,8 @@ import { Output } from 'ai'
 import { type ActivityArguments, activity, createRuntime, defineWorkflow } from 'perdure'
 import { defineAgent } from 'perdure/agents'
 import { z } from 'zod'
-import { EXCHANGES, type Order, PaperBroker } from './paper-broker.js'
-import { setup } from './setup.js'
+import { EXCHANGES, type Order, PaperBroker } from './paper-broker.ts'
+import { setup } from './setup.ts'
 
 await using example = await setup()
 const { model, path } = example

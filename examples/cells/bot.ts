@@ -1,5 +1,5 @@
 /** A bot that places small orders with one stolen card, each from a new account. */
-import type { OrderCommand } from '#apps/demo/order-record.js'
+import type { OrderCommand } from '../../apps/demo/order-record.ts'
 
 /** @param card stands for the keyed hash that the service's intake makes of a card's fingerprint */
 export function botPurchases(count: number, card: string, at: number = Date.now()): OrderCommand[] {

@@ -4,10 +4,10 @@
  */
 import { type Client, defineMachine } from 'perdure'
 import { emit, setup } from 'xstate'
-import { riskProfile } from '#apps/orders/actors/definitions.js'
-import type { FraudReport } from '#apps/orders/actors/fraud/risk-profile.js'
-import { reopenIfExpired, signalProfile } from './profile-cell.js'
-import type { WithProfileCell } from './profile-clients.js'
+import { riskProfile } from '../../apps/orders/actors/definitions.ts'
+import type { FraudReport } from '../../apps/orders/actors/fraud/risk-profile.ts'
+import { reopenIfExpired, signalProfile } from './profile-cell.ts'
+import type { WithProfileCell } from './profile-clients.ts'
 
 function defineRelay(type: string) {
   const machine = setup({ types: { events: {} as FraudReport, emitted: {} as FraudReport } }).createMachine({

@@ -1,15 +1,15 @@
 /** A cell of orders is an ordinary cluster whose source reads the cell's stream, and whose orders ask other cells. */
 import { connect, createRuntime, defineMachine, type Runtime } from 'perdure'
 import { streamSource } from 'perdure/nats'
-import type { AfterSaleMessage } from '#apps/orders/actors/after-sale/context.js'
-import { afterSale, currentOrder } from '#apps/orders/actors/definitions.js'
-import { lookUpsIn } from '#apps/orders/actors/look-ups.js'
-import type { OrderServices } from '#apps/orders/actors/order/activities.js'
-import type { OrderEvent } from '#apps/orders/actors/order/events.js'
-import { forwardFraudReports, relays } from './fraud-reports.js'
-import { type CellAddress, type MemberOptions, profileActors, shardsPerCell } from './profile-cell.js'
-import { connectToProfileCells } from './profile-clients.js'
-import { questions } from './questions.js'
+import type { AfterSaleMessage } from '../../apps/orders/actors/after-sale/context.ts'
+import { afterSale, currentOrder } from '../../apps/orders/actors/definitions.ts'
+import { lookUpsIn } from '../../apps/orders/actors/look-ups.ts'
+import type { OrderServices } from '../../apps/orders/actors/order/activities.ts'
+import type { OrderEvent } from '../../apps/orders/actors/order/events.ts'
+import { forwardFraudReports, relays } from './fraud-reports.ts'
+import { type CellAddress, type MemberOptions, profileActors, shardsPerCell } from './profile-cell.ts'
+import { connectToProfileCells } from './profile-clients.ts'
+import { questions } from './questions.ts'
 
 export interface OrderMemberOptions extends MemberOptions {
   readonly stream: string

@@ -1,7 +1,7 @@
 /** A cell of profiles is an ordinary cluster that runs only the profiles of customers and signals. */
 import { createRuntime, defineMachine, type Runtime, type RuntimeOptions } from 'perdure'
-import { riskProfile } from '#apps/orders/actors/definitions.js'
-import { signalProfileOptions } from '#apps/orders/actors/fraud/signal-profile.js'
+import { riskProfile } from '../../apps/orders/actors/definitions.ts'
+import { signalProfileOptions } from '../../apps/orders/actors/fraud/signal-profile.ts'
 
 /** Each cell may have NATS servers of its own. */
 export interface CellAddress {

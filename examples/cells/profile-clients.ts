@@ -2,7 +2,7 @@
  * How a member of a cell of orders reaches the cells of profiles, so that an outage of one does not stop all orders.
  */
 import type { Client } from 'perdure'
-import { cellOf } from './routing.js'
+import { cellOf } from './routing.ts'
 
 /** Makes a request with the client of the cell that has the profile with this key. The caller retries a failure. */
 export type WithProfileCell = <Result>(

@@ -3,13 +3,13 @@
  * order's id, so the key is unique among all cells. As the id of the question, it makes a repeated attempt count once.
  */
 import { type ActivityArguments, activity, each } from 'perdure'
-import { alwaysRetry } from '#apps/orders/actors/common/retries.js'
-import { riskProfile } from '#apps/orders/actors/definitions.js'
-import type { RiskFeatures, SignalFeatures } from '#apps/orders/actors/fraud/risk-features.js'
-import { answerOrder, type RiskProfileEvent } from '#apps/orders/actors/fraud/risk-profile.js'
-import type { SignalUse } from '#apps/orders/actors/fraud/signal-features.js'
-import { reopenIfExpired, signalProfile } from './profile-cell.js'
-import type { WithProfileCell } from './profile-clients.js'
+import { alwaysRetry } from '../../apps/orders/actors/common/retries.ts'
+import { riskProfile } from '../../apps/orders/actors/definitions.ts'
+import type { RiskFeatures, SignalFeatures } from '../../apps/orders/actors/fraud/risk-features.ts'
+import { answerOrder, type RiskProfileEvent } from '../../apps/orders/actors/fraud/risk-profile.ts'
+import type { SignalUse } from '../../apps/orders/actors/fraud/signal-features.ts'
+import { reopenIfExpired, signalProfile } from './profile-cell.ts'
+import type { WithProfileCell } from './profile-clients.ts'
 
 declare module 'perdure' {
   interface Services {

@@ -2,7 +2,7 @@
  * Waits for a person's decision, with a reminder after a day and a deadline of three days.
  */
 import { activity, defineWorkflow } from 'perdure'
-import { DAY, runIfMain } from './run.js'
+import { DAY, runIfMain } from './run.ts'
 
 const notify = activity(async ({ input }: { input: { who: string; text: string } }) => {
   console.log(`${input.who}: ${input.text}`)

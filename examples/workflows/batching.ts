@@ -3,7 +3,7 @@
  * while the mail is sent.
  */
 import { activity, defineWorkflow } from 'perdure'
-import { DAY, runIfMain } from './run.js'
+import { DAY, runIfMain } from './run.ts'
 
 const mail = activity(async ({ input }: { input: string[] }) => console.log(`mail: ${input.join(', ')}`))
 

@@ -2,7 +2,7 @@
  * Passes the result of each step to the next one, and shows the progress to clients.
  */
 import { activity, defineWorkflow } from 'perdure'
-import { runIfMain } from './run.js'
+import { runIfMain } from './run.ts'
 
 const extract = activity(async ({ input }: { input: string }) => input.split(','))
 const transform = activity(async ({ input }: { input: readonly string[] }) =>

@@ -2,7 +2,7 @@
  * Starts child workflows: each parcel has its own states and history.
  */
 import { activity, defineWorkflow } from 'perdure'
-import { HOUR, runIfMain } from './run.js'
+import { HOUR, runIfMain } from './run.ts'
 
 const pack = activity(async ({ input }: { input: string }) => `box of ${input}`)
 const handOver = activity(async ({ input }: { input: string }) => ({ tracking: `track ${input}` }))

@@ -2,7 +2,7 @@
  * Chooses the next step by an earlier result.
  */
 import { type ActivityArguments, activity, defineWorkflow } from 'perdure'
-import { HOUR, runIfMain } from './run.js'
+import { HOUR, runIfMain } from './run.ts'
 
 const assess = activity(async ({ input }: { input: { damage: string } }) => ({
   amount: input.damage.length * 100,

@@ -3,7 +3,7 @@
  * is the first of the next run, and one that comes after the end starts the actor again.
  */
 import { activity, defineWorkflow } from 'perdure'
-import { DAY, runIfMain } from './run.js'
+import { DAY, runIfMain } from './run.ts'
 
 const save = activity(async ({ input }: { input: string }) => console.log(`saved: ${input}`))
 

@@ -2,7 +2,7 @@
  * Runs a step for each item of a list, ten at once. Failures are collected and do not stop the others.
  */
 import { activity, defineWorkflow, NonRetryableError } from 'perdure'
-import { runIfMain } from './run.js'
+import { runIfMain } from './run.ts'
 
 const send = activity(async ({ input }: { input: string }) => {
   if (!input.includes('@')) throw new NonRetryableError(`no address: ${input}`)

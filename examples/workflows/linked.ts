@@ -3,7 +3,7 @@
  * with the order.
  */
 import { activity, defineWorkflow, saga, starts, undo } from 'perdure'
-import { HOUR, runIfMain } from './run.js'
+import { HOUR, runIfMain } from './run.ts'
 
 const bookLorry = activity(async ({ input }: { input: string }) => `lorry to ${input}`)
 const sendBack = activity(

@@ -2,7 +2,7 @@
  * Runs several steps at once and picks the best result.
  */
 import { activity, defineWorkflow } from 'perdure'
-import { runIfMain } from './run.js'
+import { runIfMain } from './run.ts'
 
 const quote = activity(async ({ input }: { input: { carrier: string; grams: number } }) => ({
   carrier: input.carrier,

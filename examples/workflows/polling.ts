@@ -2,7 +2,7 @@
  * Polls until there is an answer, with growing intervals, and gives up after an hour.
  */
 import { activity, defineWorkflow } from 'perdure'
-import { HOUR, runIfMain } from './run.js'
+import { HOUR, runIfMain } from './run.ts'
 
 // A request that only reads is safe to repeat and to stop, so it needs no operator.
 const check = activity(async ({ input }: { input: string }) => ({ isReady: input === 'ready' }), {

@@ -1,6 +1,6 @@
 /** Compensates its steps when one fails or the trip is canceled. A compensation that fails for good is listed in Problems. */
 import { defineWorkflow, NonRetryableError, saga, step, undo } from 'perdure'
-import { runIfMain } from './run.js'
+import { runIfMain } from './run.ts'
 
 type Part = 'flight' | 'hotel' | 'car'
 

@@ -2,7 +2,7 @@
  * Runs steps one after the other, with days between them.
  */
 import { activity, defineWorkflow } from 'perdure'
-import { DAY, runIfMain } from './run.js'
+import { DAY, runIfMain } from './run.ts'
 
 const createAccount = activity(
   async ({ input, idempotencyKey }: { input: string; idempotencyKey: string }) => ({

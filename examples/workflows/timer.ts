@@ -2,7 +2,7 @@
  * Waits until a date that can be changed while it waits.
  */
 import { defineWorkflow } from 'perdure'
-import { DAY, runIfMain } from './run.js'
+import { DAY, runIfMain } from './run.ts'
 
 export const reminder = defineWorkflow({
   type: 'reminder',

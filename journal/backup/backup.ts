@@ -23,16 +23,16 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
-import { SetupError } from '#actors/errors/errors.js'
-import type { BackedUp } from '#actors/ports/journal.js'
-import { translated } from '../files/database.js'
-import { journalFiles, makeDirectory, syncDirectory } from '../files/directory.js'
-import { assertNotLocked } from '../files/lock.js'
-import { PRIVATE_FILE, PRIVATE_FOLDER } from '../files/private-files.js'
-import { downloadReplica } from '../replication/litestream.js'
-import { readByThread } from '../threads/reading-threads.js'
-import { inWorker } from '../threads/start-thread.js'
-import { type BackupJob, isBareJournal, readManifest } from './jobs.js'
+import { SetupError } from '#actors/errors/errors.ts'
+import type { BackedUp } from '#actors/ports/journal.ts'
+import { translated } from '../files/database.ts'
+import { journalFiles, makeDirectory, syncDirectory } from '../files/directory.ts'
+import { assertNotLocked } from '../files/lock.ts'
+import { PRIVATE_FILE, PRIVATE_FOLDER } from '../files/private-files.ts'
+import { downloadReplica } from '../replication/litestream.ts'
+import { readByThread } from '../threads/reading-threads.ts'
+import { inWorker } from '../threads/start-thread.ts'
+import { type BackupJob, isBareJournal, readManifest } from './jobs.ts'
 
 /** Pages that a backup copies at a time, and bytes after which it syncs. */
 const BACKUP_STEP_PAGES = 256

@@ -1,18 +1,18 @@
 /** Checks a journal's integrity: the hash chain of its commits, SQLite's own structures, and the records of actors. */
 
-import { SetupError } from '#actors/errors/errors.js'
-import { limits } from '#actors/limits/limits.js'
-import type { Address } from '#actors/model/address.js'
-import { type Connection, connect, translating } from '../files/database.js'
-import { journalFiles } from '../files/directory.js'
-import { type SpaceNeeded, spaceNeeded } from '../files/file-space.js'
-import type { HighWaterMark } from '../files/high-water.js'
-import { contentsOf } from '../segment/segment.js'
-import { endOf, unmaterializedSegments } from '../sqlite/memtable/load.js'
-import { ActorTable, materializedState } from '../sqlite/tables/actor-table.js'
-import { migrate } from '../sqlite/tables/migrate.js'
-import { SegmentTable } from '../sqlite/tables/segment-table.js'
-import { memTableOf, rowBytesOf } from '../sqlite/writer/backlog.js'
+import { SetupError } from '#actors/errors/errors.ts'
+import { limits } from '#actors/limits/limits.ts'
+import type { Address } from '#actors/model/address.ts'
+import { type Connection, connect, translating } from '../files/database.ts'
+import { journalFiles } from '../files/directory.ts'
+import { type SpaceNeeded, spaceNeeded } from '../files/file-space.ts'
+import type { HighWaterMark } from '../files/high-water.ts'
+import { contentsOf } from '../segment/segment.ts'
+import { endOf, unmaterializedSegments } from '../sqlite/memtable/load.ts'
+import { ActorTable, materializedState } from '../sqlite/tables/actor-table.ts'
+import { migrate } from '../sqlite/tables/migrate.ts'
+import { SegmentTable } from '../sqlite/tables/segment-table.ts'
+import { memTableOf, rowBytesOf } from '../sqlite/writer/backlog.ts'
 
 export interface JournalIntegrity extends SpaceNeeded {
   /** Position of the last entry that was checked. */

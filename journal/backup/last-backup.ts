@@ -1,7 +1,7 @@
 /** The time of a directory's last backup. It is kept in a file, since the process that makes a backup may not hold the journal. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { writePrivateFile } from '../files/private-files.js'
+import { writePrivateFile } from '../files/private-files.ts'
 
 const FILE = 'last-backup'
 

@@ -1,6 +1,6 @@
 /** Tells a restore up to which time a backup reaches. */
 
-import type { Journal } from '#actors/ports/journal.js'
+import type { Journal } from '#actors/ports/journal.ts'
 
 /** Returns the time of a journal's last commit, or 0 if it has none. */
 export function lastCommitTime(journal: Journal): number {

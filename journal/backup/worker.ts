@@ -2,11 +2,11 @@
 
 import { getPriority, platform, setPriority } from 'node:os'
 import { parentPort, workerData } from 'node:worker_threads'
-import { type CompactJob, makeCopy } from '../compaction/compact-copy.js'
-import { runSql, type SqlJob } from '../sqlite/query/sql-job.js'
-import { jobResultOf } from '../threads/result.js'
-import type { ThreadData } from '../threads/start-thread.js'
-import { type BackupJob, runBackupJob } from './jobs.js'
+import { type CompactJob, makeCopy } from '../compaction/compact-copy.ts'
+import { runSql, type SqlJob } from '../sqlite/query/sql-job.ts'
+import { jobResultOf } from '../threads/result.ts'
+import type { ThreadData } from '../threads/start-thread.ts'
+import { type BackupJob, runBackupJob } from './jobs.ts'
 
 /** Commands get the CPU first, but a copy still advances on a busy machine. */
 const NICER_BY = 5

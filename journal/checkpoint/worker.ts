@@ -1,10 +1,10 @@
 /** Worker thread that packs and unpacks checkpoints. Each result carries the number of its job. */
 import { parentPort } from 'node:worker_threads'
-import { journalFiles } from '../files/directory.js'
-import { jobResultOf } from '../threads/result.js'
-import type { CheckpointJob, CheckpointResult } from './checkpoint-files.js'
-import { makeCheckpoint } from './make-checkpoint.js'
-import { openCheckpoint } from './open-checkpoint.js'
+import { journalFiles } from '../files/directory.ts'
+import { jobResultOf } from '../threads/result.ts'
+import type { CheckpointJob, CheckpointResult } from './checkpoint-files.ts'
+import { makeCheckpoint } from './make-checkpoint.ts'
+import { openCheckpoint } from './open-checkpoint.ts'
 
 parentPort?.on('message', async ({ number, ...job }: CheckpointJob) => {
   const result =

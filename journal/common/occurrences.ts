@@ -1,10 +1,10 @@
 /** Finds the problems of an actor or dead letter. Needs no definition, so journals derive them from what they store. */
 
-import { commandAsEvent } from '#actors/contract/command-as-event.js'
-import type { ErrorValue, TracedErrorValue } from '#actors/errors/errors.js'
-import { type Address, parentOf } from '#actors/model/address.js'
-import type { JournalEntry } from '#actors/model/commit.js'
-import type { TaskFailure } from '#actors/model/logic.js'
+import { commandAsEvent } from '#actors/contract/command-as-event.ts'
+import type { ErrorValue, TracedErrorValue } from '#actors/errors/errors.ts'
+import { type Address, parentOf } from '#actors/model/address.ts'
+import type { JournalEntry } from '#actors/model/commit.ts'
+import type { TaskFailure } from '#actors/model/logic.ts'
 import {
   BACKGROUND_TASK,
   type Cause,
@@ -18,11 +18,11 @@ import {
   SAGA_COMPENSATION,
   SCHEDULE_TICKS,
   UNBEGUN_WORK,
-} from '#actors/model/problem.js'
-import type { ActorRecord, Invocation, Task } from '#actors/model/record.js'
-import { unbegunWorkError } from '#actors/model/work-mark.js'
-import type { StoredLetter } from '#actors/ports/journal.js'
-import { itemsOf } from '#actors/util/shared-list.js'
+} from '#actors/model/problem.ts'
+import type { ActorRecord, Invocation, Task } from '#actors/model/record.ts'
+import { unbegunWorkError } from '#actors/model/work-mark.ts'
+import type { StoredLetter } from '#actors/ports/journal.ts'
+import { itemsOf } from '#actors/util/shared-list.ts'
 
 /**
  * Where the failures of an actor are looked up, in this order. Entries are newest first. An **occurrence** is one actor

@@ -2,11 +2,11 @@
  * What the reads of all journal implementations share: matching and ordering for lists, paging of histories, and the
  * ids of dead letters.
  */
-import { encodeToken, parentOf } from '#actors/model/address.js'
-import { matchesWhere } from '#actors/model/attributes.js'
-import type { RecordIndex } from '#actors/model/commit.js'
-import type { ActorRecord } from '#actors/model/record.js'
-import type { ActorCount, ListedActor, ListFilter, TimeSliced } from '#actors/ports/journal.js'
+import { encodeToken, parentOf } from '#actors/model/address.ts'
+import { matchesWhere } from '#actors/model/attributes.ts'
+import type { RecordIndex } from '#actors/model/commit.ts'
+import type { ActorRecord } from '#actors/model/record.ts'
+import type { ActorCount, ListedActor, ListFilter, TimeSliced } from '#actors/ports/journal.ts'
 
 export function matches(query: ListFilter, actor: ListedActor): boolean {
   if (query.type !== undefined && !actor.address.startsWith(`${encodeToken(query.type)}/`)) return false

@@ -6,18 +6,18 @@
  */
 
 import { chmodSync, closeSync, existsSync, fsyncSync, openSync, renameSync, statSync } from 'node:fs'
-import { SetupError } from '#actors/errors/errors.js'
-import { type Connection, checkpointWal, connect, openDatabase } from '../files/database.js'
-import { IS_WINDOWS, journalFiles, syncDirectory, syncFile } from '../files/directory.js'
-import type { Segment } from '../segment/segment.js'
-import { endOf, segmentsWithRecords } from '../sqlite/memtable/load.js'
-import { clearErasureMark, readMetadata, writeMetadata } from '../sqlite/tables/facts.js'
-import { SegmentTable } from '../sqlite/tables/segment-table.js'
-import { copyNewBlobs } from '../sqlite/writer/blob-rows.js'
-import type { JournalLimits } from '../sqlite/writer/journal-writer.js'
-import { BACKLOG_BYTES_MAX } from '../sqlite/writer/pacing.js'
-import { Writer } from '../sqlite/writer/writer.js'
-import { flushInSteps, type SyncedBytes } from './paced-io.js'
+import { SetupError } from '#actors/errors/errors.ts'
+import { type Connection, checkpointWal, connect, openDatabase } from '../files/database.ts'
+import { IS_WINDOWS, journalFiles, syncDirectory, syncFile } from '../files/directory.ts'
+import type { Segment } from '../segment/segment.ts'
+import { endOf, segmentsWithRecords } from '../sqlite/memtable/load.ts'
+import { clearErasureMark, readMetadata, writeMetadata } from '../sqlite/tables/facts.ts'
+import { SegmentTable } from '../sqlite/tables/segment-table.ts'
+import { copyNewBlobs } from '../sqlite/writer/blob-rows.ts'
+import type { JournalLimits } from '../sqlite/writer/journal-writer.ts'
+import { BACKLOG_BYTES_MAX } from '../sqlite/writer/pacing.ts'
+import { Writer } from '../sqlite/writer/writer.ts'
+import { flushInSteps, type SyncedBytes } from './paced-io.ts'
 
 /** WAL checkpoints in a row. Each covers what was committed during the one before, so all but the first are short. */
 const WAL_CHECKPOINTS = 3

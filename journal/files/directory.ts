@@ -1,8 +1,8 @@
 /** The file names in a journal's directory, and helpers to create and sync it. */
 import { closeSync, existsSync, fsyncSync, mkdirSync, openSync, readdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { fileBytes, translated } from './database.js'
-import { PRIVATE_FOLDER } from './private-files.js'
+import { fileBytes, translated } from './database.ts'
+import { PRIVATE_FOLDER } from './private-files.ts'
 
 export interface JournalFiles {
   readonly directory: string

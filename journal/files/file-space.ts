@@ -1,7 +1,7 @@
 /** The size of a journal's file, and the free disk space that it needs. */
 
-import type { Limits } from '#actors/limits/limits.js'
-import { type Connection, fileBytes } from './database.js'
+import type { Limits } from '#actors/limits/limits.ts'
+import { type Connection, fileBytes } from './database.ts'
 
 const SPACE_FACTOR = 1.2
 

@@ -9,8 +9,8 @@
  */
 import { closeSync, existsSync, fsyncSync, openSync, readFileSync, writeSync } from 'node:fs'
 import { crc32 } from 'node:zlib'
-import { syncDirectory } from './directory.js'
-import { PRIVATE_FILE } from './private-files.js'
+import { syncDirectory } from './directory.ts'
+import { PRIVATE_FILE } from './private-files.ts'
 
 export interface HighWaterMark {
   /** The segment's number, 0 before the first. */

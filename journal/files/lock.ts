@@ -15,10 +15,10 @@ import { basename, join } from 'node:path'
 import { clearInterval, setInterval } from 'node:timers'
 import { setTimeout as delay } from 'node:timers/promises'
 import type Database from 'better-sqlite3'
-import { SetupError } from '#actors/errors/errors.js'
-import { openDatabase, translated } from './database.js'
-import { type JournalFiles, journalFiles, makeDirectory } from './directory.js'
-import { createPrivateFile, writePrivateFile } from './private-files.js'
+import { SetupError } from '#actors/errors/errors.ts'
+import { openDatabase, translated } from './database.ts'
+import { type JournalFiles, journalFiles, makeDirectory } from './directory.ts'
+import { createPrivateFile, writePrivateFile } from './private-files.ts'
 
 const STOP_IT =
   "stop that process, or use another data directory. To share the directory, or for hot reloads, give createRuntime ifHeld: 'share' or 'take'"

@@ -10,8 +10,8 @@
 import { linkSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { threadId } from 'node:worker_threads'
-import { fileBytes, inodeOf } from './database.js'
-import { IS_WINDOWS, LINK_PREFIX, syncDirectory } from './directory.js'
+import { fileBytes, inodeOf } from './database.ts'
+import { IS_WINDOWS, LINK_PREFIX, syncDirectory } from './directory.ts'
 
 const SUFFIXES = ['-shm', '-wal'] as const
 

@@ -15,9 +15,9 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type Database from 'better-sqlite3'
-import { here } from '#actors/util/here.js'
-import { inodeOf } from './database.js'
-import { IS_WINDOWS } from './directory.js'
+import { here } from '#actors/util/here.ts'
+import { inodeOf } from './database.ts'
+import { IS_WINDOWS } from './directory.ts'
 
 interface IdleConnection {
   exec(sql: string): unknown

@@ -13,15 +13,15 @@
  * index and builds it again, and an access in between would kill this process with SIGBUS.
  */
 import { setTimeout as delay } from 'node:timers/promises'
-import { SetupError } from '#actors/errors/errors.js'
-import type { Journal } from '#actors/ports/journal.js'
-import { type Connection, connect } from '../files/database.js'
-import type { JournalLimits, JournalWriter } from '../sqlite/writer/journal-writer.js'
-import { WriterGate } from '../sqlite/writer/writer-gate.js'
-import { readingThreads, withoutQueries } from '../threads/reading-threads.js'
-import { Litestream, type LitestreamOptions, replicaId } from './litestream.js'
-import { ReplicaGuard, refuseStart } from './replica-guard.js'
-import { SnapshotSchedule } from './snapshot-schedule.js'
+import { SetupError } from '#actors/errors/errors.ts'
+import type { Journal } from '#actors/ports/journal.ts'
+import { type Connection, connect } from '../files/database.ts'
+import type { JournalLimits, JournalWriter } from '../sqlite/writer/journal-writer.ts'
+import { WriterGate } from '../sqlite/writer/writer-gate.ts'
+import { readingThreads, withoutQueries } from '../threads/reading-threads.ts'
+import { Litestream, type LitestreamOptions, replicaId } from './litestream.ts'
+import { ReplicaGuard, refuseStart } from './replica-guard.ts'
+import { SnapshotSchedule } from './snapshot-schedule.ts'
 
 /** Longest time for which commits wait for a WAL checkpoint. */
 const GATE_MS_MAX = 1_000

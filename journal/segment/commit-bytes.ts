@@ -7,17 +7,17 @@
  */
 
 import { hash } from 'node:crypto'
-import { decode, encode, writeKnown } from '#actors/codec/codec.js'
-import { joined, SplitBytes } from '#actors/codec/split-bytes.js'
-import { LogMismatchError } from '#actors/errors/errors.js'
-import { limits } from '#actors/limits/limits.js'
-import type { Address } from '#actors/model/address.js'
-import type { Commit, InboxPosition, LoggedCommit, StateAt, StatesBefore } from '#actors/model/commit.js'
-import { type ActorRecord, areLong, hasManyIds } from '#actors/model/record.js'
-import { compressed, decompressed } from './compression.js'
-import { recordHead } from './heads.js'
-import { applyPatch, patchedSeq, stateBytes, unpackPatched } from './patched-record.js'
-import { isPatched, unpackRecord } from './rows.js'
+import { decode, encode, writeKnown } from '#actors/codec/codec.ts'
+import { joined, SplitBytes } from '#actors/codec/split-bytes.ts'
+import { LogMismatchError } from '#actors/errors/errors.ts'
+import { limits } from '#actors/limits/limits.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { Commit, InboxPosition, LoggedCommit, StateAt, StatesBefore } from '#actors/model/commit.ts'
+import { type ActorRecord, areLong, hasManyIds } from '#actors/model/record.ts'
+import { compressed, decompressed } from './compression.ts'
+import { recordHead } from './heads.ts'
+import { applyPatch, patchedSeq, stateBytes, unpackPatched } from './patched-record.ts'
+import { isPatched, unpackRecord } from './rows.ts'
 import {
   entryAt,
   entryCount,
@@ -33,7 +33,7 @@ import {
   tailOf,
   unpackPending,
   writeFrameHead,
-} from './segment.js'
+} from './segment.ts'
 
 /** Actors of a shard whose states are written to the log as patches. */
 const PATCHED_ACTORS_MAX = 10_000

@@ -10,8 +10,8 @@
  * and a small tail. A patch between split states begins with an empty run, which marks it as such, and a run for the
  * head of the base. Neither its writer nor its reader then reads or copies that head.
  */
-import type { PlainWriter } from '#actors/codec/plain-writer.js'
-import { type GrowingBytes, joined, NO_HEAD, SplitBytes, type StateBytes } from '#actors/codec/split-bytes.js'
+import type { PlainWriter } from '#actors/codec/plain-writer.ts'
+import { type GrowingBytes, joined, NO_HEAD, SplitBytes, type StateBytes } from '#actors/codec/split-bytes.ts'
 
 /** Header: the target's length and the number of runs. */
 const HEAD_BYTES = 8

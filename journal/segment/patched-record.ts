@@ -11,11 +11,11 @@
  * Invariant: applying the changes to the lists that they were made from gives the newer lists exactly.
  */
 
-import { decode, plainWriter, writeKnown } from '#actors/codec/codec.js'
-import type { PlainWriter } from '#actors/codec/plain-writer.js'
-import { SplitBytes, type StateBytes } from '#actors/codec/split-bytes.js'
-import { limits } from '#actors/limits/limits.js'
-import type { RecordChange, StateAt } from '#actors/model/commit.js'
+import { decode, plainWriter, writeKnown } from '#actors/codec/codec.ts'
+import type { PlainWriter } from '#actors/codec/plain-writer.ts'
+import { SplitBytes, type StateBytes } from '#actors/codec/split-bytes.ts'
+import { limits } from '#actors/limits/limits.ts'
+import type { RecordChange, StateAt } from '#actors/model/commit.ts'
 import {
   type ActorRecord,
   type Child,
@@ -28,8 +28,8 @@ import {
   type Task,
   taskAt,
   withTask,
-} from '#actors/model/record.js'
-import { required } from '#actors/util/invariant.js'
+} from '#actors/model/record.ts'
+import { required } from '#actors/util/invariant.ts'
 import {
   type ById,
   type Identified,
@@ -37,8 +37,8 @@ import {
   itemIn,
   withItem,
   withoutItem,
-} from '#actors/util/shared-list.js'
-import { patchedState, patchOf, writeLiteralPatch } from './patch.js'
+} from '#actors/util/shared-list.ts'
+import { patchedState, patchOf, writeLiteralPatch } from './patch.ts'
 import {
   droppedSince,
   PATCHED,
@@ -50,7 +50,7 @@ import {
   WITH_NEW_IDS,
   writeAroundState,
   writeRecord,
-} from './rows.js'
+} from './rows.ts'
 
 const SEQ_BYTES = 8
 const SECTION_HEAD_BYTES = 4

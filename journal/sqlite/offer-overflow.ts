@@ -4,8 +4,8 @@
  * the index is rebuilt from the records.
  */
 
-import type { InvocationToken } from '#actors/model/command.js'
-import { type Connection, openDatabase } from '../files/database.js'
+import type { InvocationToken } from '#actors/model/command.ts'
+import { type Connection, openDatabase } from '../files/database.ts'
 
 /** An attempt's place in the line of its key. Lower values go first, then earlier invocations and tasks. */
 export interface Place {

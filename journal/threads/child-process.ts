@@ -1,9 +1,9 @@
 /** Runs a thread's job in a child process. A thread cannot be stopped while it is in SQLite, and `process.exit` waits for it. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { basename, dirname } from 'node:path'
-import { IS_WINDOWS } from '../files/directory.js'
-import type { JobResult } from './result.js'
-import { type ThreadData, threadSource } from './start-thread.js'
+import { IS_WINDOWS } from '../files/directory.ts'
+import type { JobResult } from './result.ts'
+import { type ThreadData, threadSource } from './start-thread.ts'
 
 /**
  * The child's program, which runs the job in a worker thread. It ends with its parent, however that ends. It ignores

@@ -1,7 +1,7 @@
 /** Results and errors in a form that can be posted between threads. Structured cloning loses an error's class and fields. */
-import { SetupError, type SetupErrorCode } from '#actors/errors/errors.js'
-import { translated } from '../files/database.js'
-import { haltIfTerminating } from './termination.js'
+import { SetupError, type SetupErrorCode } from '#actors/errors/errors.ts'
+import { translated } from '../files/database.ts'
+import { haltIfTerminating } from './termination.ts'
 
 export interface Failure {
   /** Set for a `SetupError`. */

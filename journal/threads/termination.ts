@@ -4,7 +4,7 @@
  *
  * Also keeps a thread that is being terminated from acting on SQLite's results.
  */
-import type { Connection, Statement } from '../files/database.js'
+import type { Connection, Statement } from '../files/database.ts'
 
 /** The bits of the lock. The thread sets `HELD` during uninterrupted work, and the parent adds `ENDING`. */
 const [FREE, HELD, ENDING] = [0, 1, 2]

@@ -9,11 +9,11 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { getToolName, isDataUIPart, isToolUIPart, type UIMessage, type UIMessageChunk } from 'ai'
-import type { Block, LiveTextEvent, LiveToolEvent, SentBlock } from './live-text.js'
-import { asJson, type Part, piecesOf, recordOf, type StoredToolPart, type ToolPart } from './messages.js'
-import { mayBeMisnamed, type Privacy, publicBlock } from './private-view.js'
-import { isHiddenWhileLive, isSource } from './provider-content.js'
-import type { OpenCall } from './state.js'
+import type { Block, LiveTextEvent, LiveToolEvent, SentBlock } from './live-text.ts'
+import { asJson, type Part, piecesOf, recordOf, type StoredToolPart, type ToolPart } from './messages.ts'
+import { mayBeMisnamed, type Privacy, publicBlock } from './private-view.ts'
+import { isHiddenWhileLive, isSource } from './provider-content.ts'
+import type { OpenCall } from './state.ts'
 
 /**
  * The stages of a tool call, which say how much of it was sent: nothing, the start of its input, the whole input, the

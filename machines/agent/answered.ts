@@ -1,12 +1,12 @@
 /** Makes the event `answered`, which an agent with `emitAnswers` emits at the end of each answer. */
 
-import { FORMAT_OF, tryRecordFormat } from '#actors/model/formats.js'
-import type { Effect, StepContext } from '#actors/model/logic.js'
-import { callerOf } from './call-ids.js'
-import { lastTextOf } from './messages.js'
-import type { Rules } from './open-calls.js'
-import { type AgentData, type EndedAnswer, noUsage } from './state.js'
-import type { Answered } from './types.js'
+import { FORMAT_OF, tryRecordFormat } from '#actors/model/formats.ts'
+import type { Effect, StepContext } from '#actors/model/logic.ts'
+import { callerOf } from './call-ids.ts'
+import { lastTextOf } from './messages.ts'
+import type { Rules } from './open-calls.ts'
+import { type AgentData, type EndedAnswer, noUsage } from './state.ts'
+import type { Answered } from './types.ts'
 
 const CHANGE = 'emitAnswers'
 

@@ -2,12 +2,12 @@
  * Checks a call that has waited for its approval against the tool's present schema. The schema gets what the model has sent, since
  * parsing a parsed input would convert it twice. The tool gets the approved values, also where a schema generates new ones each time.
  */
-import { isPlainObject } from '#actors/codec/error-fields.js'
-import type { StoredToolPart } from './messages.js'
-import type { Settings } from './settings.js'
-import type { OpenCall } from './state.js'
-import { errorText } from './step-parts.js'
-import { inputAsJson, parsedInput } from './tool-input.js'
+import { isPlainObject } from '#actors/codec/error-fields.ts'
+import type { StoredToolPart } from './messages.ts'
+import type { Settings } from './settings.ts'
+import type { OpenCall } from './state.ts'
+import { errorText } from './step-parts.ts'
+import { inputAsJson, parsedInput } from './tool-input.ts'
 
 /**
  * Returns the stored input with the defaults that the schema has gained.

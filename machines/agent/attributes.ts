@@ -1,7 +1,7 @@
 /** What the setting `attributes` sees of an agent's state. */
-import type { Behavior } from '#actors/model/definition.js'
-import type { AgentData } from './state.js'
-import type { AgentOutline } from './types.js'
+import type { Behavior } from '#actors/model/definition.ts'
+import type { AgentData } from './state.ts'
+import type { AgentOutline } from './types.ts'
 
 /**
  * Lets the function see an outline in place of the snapshot. The outline has no text that a user or the model has

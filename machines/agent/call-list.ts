@@ -3,7 +3,7 @@
  * can stand in for messages or a summary that the provider refuses. It keeps the model from paying a refund again.
  */
 import { getToolName, isToolUIPart, type ModelMessage, type UIMessage } from 'ai'
-import { bigintsAsText } from './files.js'
+import { bigintsAsText } from './files.ts'
 import {
   type CallList,
   isAppendedReply,
@@ -12,7 +12,7 @@ import {
   type StoredToolPart,
   type ToolPart,
   textOf,
-} from './messages.js'
+} from './messages.ts'
 
 const LIST_CHARS_MAX = 12_000
 const INPUT_CHARS_MAX = 200

@@ -1,13 +1,13 @@
 /** The activity `edit`: checks the input that an approver has given to a call, as that of the model was checked. */
 import type { ModelMessage } from 'ai'
-import type { ActivityCall } from '#actors/model/logic.js'
-import { contentProblem, isRecord } from './inputs.js'
-import { piecesOf, toolPart } from './messages.js'
-import type { Settings } from './settings.js'
-import type { CheckedEdit, ToolInput } from './state.js'
-import { errorText } from './step-parts.js'
-import { checkedContext, lastStepOf } from './tool-call.js'
-import { inputAsJson, parsedInput, storedInput } from './tool-input.js'
+import type { ActivityCall } from '#actors/model/logic.ts'
+import { contentProblem, isRecord } from './inputs.ts'
+import { piecesOf, toolPart } from './messages.ts'
+import type { Settings } from './settings.ts'
+import type { CheckedEdit, ToolInput } from './state.ts'
+import { errorText } from './step-parts.ts'
+import { checkedContext, lastStepOf } from './tool-call.ts'
+import { inputAsJson, parsedInput, storedInput } from './tool-input.ts'
 
 export async function checkEdit(given: Settings, call: ActivityCall): Promise<CheckedEdit> {
   const { history, settings, parts, messages } = await lastStepOf(given, call)

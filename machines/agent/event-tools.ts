@@ -1,7 +1,7 @@
 /** Tools that send events to another actor, offered only while that actor can take them. */
 
 import { type FlexibleSchema, jsonSchema, type Tool, type ToolSet } from 'ai'
-import { OptionNames } from '#actors/options/option-names.js'
+import { OptionNames } from '#actors/options/option-names.ts'
 
 export interface EventTool<Fields = object> {
   /** Tells the model what the event does. */

@@ -5,8 +5,8 @@
  * again. Under a new key, the gateway would pay a second time. Each failed call passes its key to exactly one later
  * call, so two equal vouchers that have both failed stay two.
  */
-import { digest } from '#actors/codec/digest.js'
-import { type AgentData, answerOf, stepIdOf, type ToolInput } from './state.js'
+import { digest } from '#actors/codec/digest.ts'
+import { type AgentData, answerOf, stepIdOf, type ToolInput } from './state.ts'
 
 /** Keeps the state small if a tool fails again and again with new inputs. The oldest calls are forgotten first. */
 const FAILED_CALLS_MAX = 256

@@ -10,11 +10,11 @@ import {
   streamText,
   type ToolSet,
 } from 'ai'
-import type { LiveText } from './live-text.js'
-import { isDeferred } from './model-messages.js'
-import { withCallsAsText } from './refusals.js'
-import { type Settings, sdkSettings } from './settings.js'
-import type { SdkStep } from './step-parts.js'
+import type { LiveText } from './live-text.ts'
+import { isDeferred } from './model-messages.ts'
+import { withCallsAsText } from './refusals.ts'
+import { type Settings, sdkSettings } from './settings.ts'
+import type { SdkStep } from './step-parts.ts'
 
 export interface Generated {
   readonly step: SdkStep

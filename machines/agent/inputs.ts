@@ -7,11 +7,11 @@
  */
 import { inspect, isDeepStrictEqual } from 'node:util'
 import { modelMessageSchema, type UIMessage } from 'ai'
-import type { ActorEvent } from '#actors/model/command.js'
-import { isFile, largestFileBytes, packFiles, storedBytes, withoutFiles } from './files.js'
-import { asJson, type Part } from './messages.js'
-import type { Settings } from './settings.js'
-import type { AgentInput, MessageMode, WaitingCall } from './types.js'
+import type { ActorEvent } from '#actors/model/command.ts'
+import { isFile, largestFileBytes, packFiles, storedBytes, withoutFiles } from './files.ts'
+import { asJson, type Part } from './messages.ts'
+import type { Settings } from './settings.ts'
+import type { AgentInput, MessageMode, WaitingCall } from './types.ts'
 
 /** The type of the part that holds a prompt of model messages. */
 export const PROMPT_PART = 'data-prompt'

@@ -4,7 +4,7 @@
  * the conversation. Annotations are stored, and hold no positions, since a machine may drop its oldest messages.
  */
 import type { ModelMessage } from 'ai'
-import { findUnanswered, withoutItemIds, withoutRefusedContent } from './refusals.js'
+import { findUnanswered, withoutItemIds, withoutRefusedContent } from './refusals.ts'
 
 export type Annotation = {
   /** The provider's id for each tool call of this response. */

@@ -4,7 +4,7 @@
  * A message with the mode `append` gets no answer. Messages with the mode `steer` that wait at the same time have the
  * same `answerId`, and that answer begins after the last of them. Every other message has an answer of its own.
  */
-import type { Queued } from './state.js'
+import type { Queued } from './state.ts'
 
 /**
  * Returns the queue with a new message. A steering message goes ahead of those that wait for an answer of their own.

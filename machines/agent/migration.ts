@@ -1,14 +1,14 @@
 /** The upgrade of an agent. Its state does not depend on its settings, so the state is kept as it is. */
 
-import { InvalidEventError } from '#actors/errors/errors.js'
-import type { Migration, OldActor, Resumed } from '#actors/model/definition.js'
-import { decideEdition, FORMAT_OF, tryRecordFormat } from '#actors/model/formats.js'
-import type { StepContext } from '#actors/model/logic.js'
-import { timeText } from '#actors/model/upgrade-note.js'
-import { assertNotRunning } from '../statechart/migration/resume-machine.js'
-import { isWorkflowState, readWorkflowState } from '../workflow/stored-workflow.js'
-import type { AgentData } from './state.js'
-import { timerKeys } from './transition.js'
+import { InvalidEventError } from '#actors/errors/errors.ts'
+import type { Migration, OldActor, Resumed } from '#actors/model/definition.ts'
+import { decideEdition, FORMAT_OF, tryRecordFormat } from '#actors/model/formats.ts'
+import type { StepContext } from '#actors/model/logic.ts'
+import { timeText } from '#actors/model/upgrade-note.ts'
+import { assertNotRunning } from '../statechart/migration/resume-machine.ts'
+import { isWorkflowState, readWorkflowState } from '../workflow/stored-workflow.ts'
+import type { AgentData } from './state.ts'
+import { timerKeys } from './transition.ts'
 
 interface AgentMigration extends Migration {
   /** The setting of this version, which an upgrade to a later version compares with its own. */

@@ -1,13 +1,13 @@
 /** How often and how long a model call is attempted, in an agent and in `modelActivity`. */
 import { getStepTimeoutMs } from 'ai'
-import type { Address } from '#actors/model/address.js'
-import type { ActivityCall, ActivitySource } from '#actors/model/logic.js'
-import type { ActivityOptions } from '../invoke/activity-policy.js'
-import { isWorkflowState, readWorkflowState } from '../workflow/stored-workflow.js'
-import { callerOf } from './call-ids.js'
-import { isOutage, REJECTED } from './model-error.js'
-import type { Settings } from './settings.js'
-import { ATTEMPT_MS } from './tool-call.js'
+import type { Address } from '#actors/model/address.ts'
+import type { ActivityCall, ActivitySource } from '#actors/model/logic.ts'
+import type { ActivityOptions } from '../invoke/activity-policy.ts'
+import { isWorkflowState, readWorkflowState } from '../workflow/stored-workflow.ts'
+import { callerOf } from './call-ids.ts'
+import { isOutage, REJECTED } from './model-error.ts'
+import type { Settings } from './settings.ts'
+import { ATTEMPT_MS } from './tool-call.ts'
 
 /** A call fails after this many answers that do not fit the setting `output`. */
 export const INVALID_OUTPUTS_MAX = 3

@@ -13,16 +13,16 @@
  * changed, and `check` validates an approved input again before an actor gets it.
  */
 
-import { toErrorValue } from '#actors/codec/codec.js'
-import type { ErrorValue } from '#actors/errors/errors.js'
-import type { Address } from '#actors/model/address.js'
-import { FORMAT_OF, tryRecordFormat } from '#actors/model/formats.js'
-import type { Effect, StepContext } from '#actors/model/logic.js'
-import { defined } from '#actors/util/defined.js'
-import { required } from '#actors/util/invariant.js'
-import { noteFailedCall, takeKeyOfFailedCall } from './failed-calls.js'
-import { largestFileBytes } from './files.js'
-import { contentProblem, editsInput } from './inputs.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import type { ErrorValue } from '#actors/errors/errors.ts'
+import type { Address } from '#actors/model/address.ts'
+import { FORMAT_OF, tryRecordFormat } from '#actors/model/formats.ts'
+import type { Effect, StepContext } from '#actors/model/logic.ts'
+import { defined } from '#actors/util/defined.ts'
+import { required } from '#actors/util/invariant.ts'
+import { noteFailedCall, takeKeyOfFailedCall } from './failed-calls.ts'
+import { largestFileBytes } from './files.ts'
+import { contentProblem, editsInput } from './inputs.ts'
 import {
   asJson,
   type DataPart,
@@ -32,10 +32,10 @@ import {
   type ToolUpdate,
   toolPart,
   withUpdate,
-} from './messages.js'
-import type { Settings } from './settings.js'
-import { type AgentData, answerOf, type CheckedEdit, type OpenCall, type ToolResult } from './state.js'
-import type { AgentOutput, ToolResponse, WaitingCall } from './types.js'
+} from './messages.ts'
+import type { Settings } from './settings.ts'
+import { type AgentData, answerOf, type CheckedEdit, type OpenCall, type ToolResult } from './state.ts'
+import type { AgentOutput, ToolResponse, WaitingCall } from './types.ts'
 
 /** The prefix of the name of a tool's source. The tool's name follows it. */
 export const TOOL_SOURCE = 'tool:'

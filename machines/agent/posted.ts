@@ -1,6 +1,6 @@
 /** Reads and checks the body that `useChat` posts to `chatResponse`. */
 import type { UIMessage } from 'ai'
-import { forgeryProblem } from '#actors/util/forged-requests.js'
+import { forgeryProblem } from '#actors/util/forged-requests.ts'
 
 const REQUEST_BYTES_MAX = 128 * 1024 * 1024
 

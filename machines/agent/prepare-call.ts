@@ -5,17 +5,17 @@
  * `prepareCall` cannot raise a `maxRetries` that the agent's settings have.
  */
 import { asSchema, InvalidArgumentError, type ModelMessage } from 'ai'
-import { encode } from '#actors/codec/codec.js'
-import { digest } from '#actors/codec/digest.js'
-import type { ActivityCall } from '#actors/model/logic.js'
-import { isWorkflowState, readWorkflowState } from '../workflow/stored-workflow.js'
-import { callerOf } from './call-ids.js'
-import type { History } from './history.js'
-import { toolPart } from './messages.js'
-import { callSettings, refusalOf, type Settings } from './settings.js'
-import { type AgentData, actorOf } from './state.js'
-import { DEFAULT_STOP } from './stop-conditions.js'
-import type { AgentScope } from './types.js'
+import { encode } from '#actors/codec/codec.ts'
+import { digest } from '#actors/codec/digest.ts'
+import type { ActivityCall } from '#actors/model/logic.ts'
+import { isWorkflowState, readWorkflowState } from '../workflow/stored-workflow.ts'
+import { callerOf } from './call-ids.ts'
+import type { History } from './history.ts'
+import { toolPart } from './messages.ts'
+import { callSettings, refusalOf, type Settings } from './settings.ts'
+import { type AgentData, actorOf } from './state.ts'
+import { DEFAULT_STOP } from './stop-conditions.ts'
+import type { AgentScope } from './types.ts'
 
 /**
  * The maximum number of cached answers. An answer that waits for a person, or that has ended without a model's result,

@@ -2,9 +2,9 @@
  * Finds the parts that a provider adds to a response, and that tell a browser of private calls: the results of a
  * private search, which the SDK repeats as sources, and the provider's summary of the conversation.
  */
-import type { Block } from './live-text.js'
-import { isProviderSummary, type Part, recordOf } from './messages.js'
-import { isPrivateName, type Privacy, UNNAMED_SEARCH } from './private-view.js'
+import type { Block } from './live-text.ts'
+import { isProviderSummary, type Part, recordOf } from './messages.ts'
+import { isPrivateName, type Privacy, UNNAMED_SEARCH } from './private-view.ts'
 
 type Source = Extract<Part, { type: `source-${string}` }>
 

@@ -7,10 +7,10 @@
  * 2. The next message tries the full window. If the provider refuses that in the same words, the reduced form follows.
  * 3. Once the provider accepts the full window, the reduced form is dropped.
  */
-import { digest } from '#actors/codec/digest.js'
-import { defined } from '#actors/util/defined.js'
-import type { Reduced, Window } from './messages.js'
-import { isPromptTooLong, ModelCallError } from './model-error.js'
+import { digest } from '#actors/codec/digest.ts'
+import { defined } from '#actors/util/defined.ts'
+import type { Reduced, Window } from './messages.ts'
+import { isPromptTooLong, ModelCallError } from './model-error.ts'
 
 type Exception = NonNullable<Window['exceptions']>[number]
 

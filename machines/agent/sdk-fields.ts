@@ -4,7 +4,7 @@
  * settings of an agent.
  */
 import type { PrepareStepResult, Tool, ToolSet } from 'ai'
-import type { Logger } from '#actors/model/logger.js'
+import type { Logger } from '#actors/model/logger.ts'
 
 /**
  * An `sdk` field takes effect within the SDK's model call, and the agent applies an `own` field itself. A field that

@@ -3,11 +3,11 @@
  * opaque functions, so the two are told apart by asking again without what the model did.
  */
 import { isStepCount, isToolUIPart, type StopCondition, type ToolSet } from 'ai'
-import type { ActivityCall } from '#actors/model/logic.js'
-import { type Part, recordOf, toolPart, withUpdate } from './messages.js'
-import { notify, type Settings } from './settings.js'
-import type { ModelResult, RecordedStep } from './state.js'
-import { restoreStep, type SdkStep } from './step-parts.js'
+import type { ActivityCall } from '#actors/model/logic.ts'
+import { type Part, recordOf, toolPart, withUpdate } from './messages.ts'
+import { notify, type Settings } from './settings.ts'
+import type { ModelResult, RecordedStep } from './state.ts'
+import { restoreStep, type SdkStep } from './step-parts.ts'
 
 const DEFAULT_STEPS_MAX = 20
 export const DEFAULT_STOP: StopCondition<ToolSet> = isStepCount(DEFAULT_STEPS_MAX)

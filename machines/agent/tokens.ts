@@ -1,7 +1,7 @@
 /** Estimates how many tokens messages cost. Files count by what providers charge for them, not by the length of their base64. */
 import { inflateSync } from 'node:zlib'
 import type { ModelMessage } from 'ai'
-import { INLINE_BYTES_MAX } from './files.js'
+import { INLINE_BYTES_MAX } from './files.ts'
 
 export interface Cost {
   /** Of everything but files. */

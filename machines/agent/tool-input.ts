@@ -4,9 +4,9 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { asSchema, type ToolSet, type TypedToolCall, toUIMessageChunk } from 'ai'
-import { normalize } from '#actors/codec/codec.js'
-import type { StoredInput } from './messages.js'
-import type { Settings } from './settings.js'
+import { normalize } from '#actors/codec/codec.ts'
+import type { StoredInput } from './messages.ts'
+import type { Settings } from './settings.ts'
 
 type Parsers = Pick<Settings, 'tools' | 'experimental_refineToolInput'>
 

@@ -3,8 +3,8 @@
  */
 
 import type { AnyActorLogic, AnyStateMachine, SnapshotFrom, StateSchemaFrom } from 'xstate'
-import type { ChangedEvent } from '#actors/model/commit.js'
-import type { Definition } from '#actors/model/definition.js'
+import type { ChangedEvent } from '#actors/model/commit.ts'
+import type { Definition } from '#actors/model/definition.ts'
 
 /** Named functions of a state. `nowMs` is the current time; a selector must not read a clock. `argument` comes from `select`. */
 export type Selectors<Logic extends AnyActorLogic> = Record<

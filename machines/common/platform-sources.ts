@@ -7,7 +7,7 @@
  */
 import crypto from 'node:crypto'
 import { syncBuiltinESMExports } from 'node:module'
-import { type RandomBits, randomBelow, randomUuid } from './random.js'
+import { type RandomBits, randomBelow, randomUuid } from './random.ts'
 
 /** The running step. `at` and `bits` return undefined outside of one. */
 export interface StepSources {

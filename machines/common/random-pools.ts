@@ -8,8 +8,8 @@
  */
 import { randomFillSync } from 'node:crypto'
 import { types } from 'node:util'
-import { BoundedMap } from '#actors/util/bounded-map.js'
-import { callSites, fileText, lineStartsIn, offsetInFile } from './call-sites.js'
+import { BoundedMap } from '#actors/util/bounded-map.ts'
+import { callSites, fileText, lineStartsIn, offsetInFile } from './call-sites.ts'
 
 /** Larger than keys and ids; the smallest pool of nanoid. */
 const POOL_BYTES_MIN = 128

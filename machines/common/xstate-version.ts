@@ -3,8 +3,8 @@
  * bundle loads this module before it reads any export of XState (scripts/bundle.mjs).
  */
 import { createRequire } from 'node:module'
-import { SetupError } from '#actors/errors/errors.js'
-import { here } from '#actors/util/here.js'
+import { SetupError } from '#actors/errors/errors.ts'
+import { here } from '#actors/util/here.ts'
 
 /** The oldest supported version. The peer dependency in package.json is the range `^` followed by this version. */
 const OLDEST = '5.28.0'

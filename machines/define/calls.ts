@@ -4,15 +4,15 @@
  */
 
 import type { AnyActorLogic, EventFromLogic, EventObject, InputFrom, PromiseActorLogic } from 'xstate'
-import { SetupError } from '#actors/errors/errors.js'
-import { TIMEOUT_MS_MAX } from '#actors/limits/limits.js'
-import { behavior } from '#actors/model/definition.js'
-import type { Duration } from '#actors/options/duration.js'
-import { OptionNames } from '#actors/options/option-names.js'
-import type { AnyDefinition } from '../common/definition-types.js'
-import { number } from '../invoke/activity-policy.js'
-import { runtimeLogic } from '../invoke/source-tag.js'
-import type { Call, CallLogic } from '../workflow/types.js'
+import { SetupError } from '#actors/errors/errors.ts'
+import { TIMEOUT_MS_MAX } from '#actors/limits/limits.ts'
+import { behavior } from '#actors/model/definition.ts'
+import type { Duration } from '#actors/options/duration.ts'
+import { OptionNames } from '#actors/options/option-names.ts'
+import type { AnyDefinition } from '../common/definition-types.ts'
+import { number } from '../invoke/activity-policy.ts'
+import { runtimeLogic } from '../invoke/source-tag.ts'
+import type { Call, CallLogic } from '../workflow/types.ts'
 
 export interface CallsOptions {
   /** How long to wait for the reply before it fails with `Timeout`. Default: without a limit. */

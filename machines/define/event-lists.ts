@@ -1,10 +1,10 @@
 /** Checks the options `defer` and `internalEvents`. A misspelled event type would leave the real events unaffected. */
 
-import type { EventLists } from '#actors/model/logic.js'
-import { nearMiss } from '#actors/util/similar-names.js'
-import { isReservedType } from '../common/schemas.js'
-import { matchesEvent } from '../statechart/interpreter/state-tree.js'
-import { Problems } from './problems.js'
+import type { EventLists } from '#actors/model/logic.ts'
+import { nearMiss } from '#actors/util/similar-names.ts'
+import { isReservedType } from '../common/schemas.ts'
+import { matchesEvent } from '../statechart/interpreter/state-tree.ts'
+import { Problems } from './problems.ts'
 
 export const EVENT_LISTS = ['defer', 'internalEvents'] as const
 

@@ -4,10 +4,10 @@
  * (runtime/core/engine/step/actor-instance.ts), since detecting them costs a walk over each state.
  */
 
-import { freezeDeep } from '#actors/codec/codec.js'
-import type { Address } from '#actors/model/address.js'
-import type { ActorLogic, Step, Stimulus } from '#actors/model/logic.js'
-import { machineOf, wrapLogic } from '../statechart/machine-of.js'
+import { freezeDeep } from '#actors/codec/codec.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { ActorLogic, Step, Stimulus } from '#actors/model/logic.ts'
+import { machineOf, wrapLogic } from '../statechart/machine-of.ts'
 
 /** Messages of V8 for changes to frozen values, and of `freezeDeep` for others. */
 const IN_PLACE =

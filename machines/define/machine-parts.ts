@@ -6,8 +6,8 @@ import {
   nameOf,
   type ResolvedTransition,
   transitionsOn,
-} from '../statechart/interpreter/state-tree.js'
-import { type AnyStateMachine, type AnyStateNode, statesById } from '../statechart/interpreter/types.js'
+} from '../statechart/interpreter/state-tree.ts'
+import { type AnyStateMachine, type AnyStateNode, statesById } from '../statechart/interpreter/types.ts'
 
 /** An action made by XState: a function with its configuration as properties. */
 export interface BuiltinAction {

@@ -4,13 +4,13 @@
  * default that is filled in unasked could change the price of a waiting order.
  */
 
-import { copyKnown } from '#actors/codec/codec.js'
-import { isPlainObject } from '#actors/codec/error-fields.js'
-import type { Address } from '#actors/model/address.js'
-import type { ActorLogic, Parser } from '#actors/model/logic.js'
-import { defaultedFields, gainedIn, type Shapes, shapesOf } from '../workflow/added-defaults.js'
-import { initialContext, standIn } from './context-fields.js'
-import { type KeptStart, withDefaults } from './edited-context.js'
+import { copyKnown } from '#actors/codec/codec.ts'
+import { isPlainObject } from '#actors/codec/error-fields.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { ActorLogic, Parser } from '#actors/model/logic.ts'
+import { defaultedFields, gainedIn, type Shapes, shapesOf } from '../workflow/added-defaults.ts'
+import { initialContext, standIn } from './context-fields.ts'
+import { type KeptStart, withDefaults } from './edited-context.ts'
 
 interface WaitingActor {
   readonly address: Address

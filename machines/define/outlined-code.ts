@@ -5,12 +5,12 @@
  * unquotes them. An array is an object with its indexes as keys.
  */
 
-import type { Behavior, Outline } from '#actors/model/definition.js'
-import type { ActorLogic, Source } from '#actors/model/logic.js'
-import { itemsOf, machineFromOutline, nameOf, textOf } from '../statechart/diagram/chart-view.js'
-import { type AnyStateMachine, statesById } from '../statechart/interpreter/types.js'
-import { rememberMachine } from '../statechart/machine-of.js'
-import { partOf } from './outline.js'
+import type { Behavior, Outline } from '#actors/model/definition.ts'
+import type { ActorLogic, Source } from '#actors/model/logic.ts'
+import { itemsOf, machineFromOutline, nameOf, textOf } from '../statechart/diagram/chart-view.ts'
+import { type AnyStateMachine, statesById } from '../statechart/interpreter/types.ts'
+import { rememberMachine } from '../statechart/machine-of.ts'
+import { partOf } from './outline.ts'
 
 export interface OutlinedCode {
   readonly kind: Behavior['kind']

@@ -1,7 +1,7 @@
 /**
  * Collects the problems of a definition, so that all are reported at once.
  */
-import { SetupError, withServicesAdvice } from '#actors/errors/errors.js'
+import { SetupError, withServicesAdvice } from '#actors/errors/errors.ts'
 
 export class Problems {
   readonly #subject: string

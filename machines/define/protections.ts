@@ -9,11 +9,11 @@
  */
 
 import type { EventObject } from 'xstate'
-import type { Behavior } from '#actors/model/definition.js'
-import { listsEvent } from '../statechart/interpreter/state-tree.js'
-import { knowsEvent, machineOf } from '../statechart/machine-of.js'
-import { sampleCancelEvent } from './check-options.js'
-import { Problems } from './problems.js'
+import type { Behavior } from '#actors/model/definition.ts'
+import { listsEvent } from '../statechart/interpreter/state-tree.ts'
+import { knowsEvent, machineOf } from '../statechart/machine-of.ts'
+import { sampleCancelEvent } from './check-options.ts'
+import { Problems } from './problems.ts'
 
 /** Returns the older version with the protections that it inherits. No replay reads them. */
 export function withInheritedProtections(older: Behavior, newest: Behavior): Behavior {

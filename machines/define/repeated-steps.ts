@@ -3,14 +3,14 @@
  * memory with the outcomes of the old one, matched by the names of their steps. Nothing is executed.
  */
 
-import type { ActorEvent } from '#actors/model/command.js'
-import type { OldActor, RepeatedSteps } from '#actors/model/definition.js'
-import type { ActorLogic, StepContext, Stimulus } from '#actors/model/logic.js'
-import { isCallName, nameOf } from '../workflow/pending-waits.js'
-import type { Outcome } from '../workflow/recorded-steps.js'
-import { readWorkflowState } from '../workflow/stored-workflow.js'
-import type { WorkflowData, WorkflowState } from '../workflow/workflow-data.js'
-import type { WorkflowActorLogic } from '../workflow/workflow-logic.js'
+import type { ActorEvent } from '#actors/model/command.ts'
+import type { OldActor, RepeatedSteps } from '#actors/model/definition.ts'
+import type { ActorLogic, StepContext, Stimulus } from '#actors/model/logic.ts'
+import { isCallName, nameOf } from '../workflow/pending-waits.ts'
+import type { Outcome } from '../workflow/recorded-steps.ts'
+import { readWorkflowState } from '../workflow/stored-workflow.ts'
+import type { WorkflowData, WorkflowState } from '../workflow/workflow-data.ts'
+import type { WorkflowActorLogic } from '../workflow/workflow-logic.ts'
 
 /** How far a run is followed beyond its present wait. */
 const STEPS_AHEAD_MAX = 20

@@ -1,10 +1,10 @@
 /**
  * The names of the states of a machine, as clients use them to wait for a state.
  */
-import type { ActorLogic } from '#actors/model/logic.js'
-import { regionsOf } from '../statechart/interpreter/state-tree.js'
-import type { AnyStateMachine, AnyStateNode } from '../statechart/interpreter/types.js'
-import { drawnAs, machineOf } from '../statechart/machine-of.js'
+import type { ActorLogic } from '#actors/model/logic.ts'
+import { regionsOf } from '../statechart/interpreter/state-tree.ts'
+import type { AnyStateMachine, AnyStateNode } from '../statechart/interpreter/types.ts'
+import { drawnAs, machineOf } from '../statechart/machine-of.ts'
 
 export interface StateNames {
   /** Paths such as `a` and `a.b`, as in a state's value, in the order of the machine. */

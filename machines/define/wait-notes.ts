@@ -3,16 +3,16 @@
  * (actors/model/upgrade-note.ts). An upgrade by replay keeps every timer, and one by `migrate` keeps none.
  */
 
-import { copyKnown } from '#actors/codec/codec.js'
-import type { OldActor } from '#actors/model/definition.js'
-import type { StepContext, Stimulus } from '#actors/model/logic.js'
-import type { Timer } from '#actors/model/record.js'
-import { timeText, type UpgradeNote } from '#actors/model/upgrade-note.js'
-import type { Wait } from '../workflow/branch.js'
-import { isCallName, nameOf } from '../workflow/pending-waits.js'
-import { replayedBody } from '../workflow/replay.js'
-import { readWorkflowState } from '../workflow/stored-workflow.js'
-import type { WorkflowActorLogic } from '../workflow/workflow-logic.js'
+import { copyKnown } from '#actors/codec/codec.ts'
+import type { OldActor } from '#actors/model/definition.ts'
+import type { StepContext, Stimulus } from '#actors/model/logic.ts'
+import type { Timer } from '#actors/model/record.ts'
+import { timeText, type UpgradeNote } from '#actors/model/upgrade-note.ts'
+import type { Wait } from '../workflow/branch.ts'
+import { isCallName, nameOf } from '../workflow/pending-waits.ts'
+import { replayedBody } from '../workflow/replay.ts'
+import { readWorkflowState } from '../workflow/stored-workflow.ts'
+import type { WorkflowActorLogic } from '../workflow/workflow-logic.ts'
 
 /** How far a new run is followed to find its first timers. */
 const STEPS_AHEAD_MAX = 20

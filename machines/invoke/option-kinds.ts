@@ -3,8 +3,8 @@
  * option until it has a row here. docs/extending.md has the steps to add an option.
  */
 
-import type { PolicyField } from '#actors/model/logic.js'
-import type { ActivityOptions, RetryOptions } from './activity-policy.js'
+import type { PolicyField } from '#actors/model/logic.ts'
+import type { ActivityOptions, RetryOptions } from './activity-policy.ts'
 
 /** The options of an activity, with those of `retry` in place of `retry` itself. */
 type OptionName = Exclude<keyof ActivityOptions, 'retry'> | keyof RetryOptions

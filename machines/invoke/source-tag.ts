@@ -6,7 +6,7 @@
  * the logic of a child.
  */
 import { type AnyActorLogic, fromPromise } from 'xstate'
-import type { Source } from '#actors/model/logic.js'
+import type { Source } from '#actors/model/logic.ts'
 
 const tag: unique symbol = Symbol.for('perdure.source')
 const structureTag: unique symbol = Symbol.for('perdure.structure')

@@ -1,7 +1,7 @@
 /** Finds the state that an invocation or a timer belongs to. */
-import type { ActorLogic } from '#actors/model/logic.js'
-import type { AnyStateMachine } from './interpreter/types.js'
-import { machineOf } from './machine-of.js'
+import type { ActorLogic } from '#actors/model/logic.ts'
+import type { AnyStateMachine } from './interpreter/types.ts'
+import { machineOf } from './machine-of.ts'
 
 /** The paths of the states in `value`, by the ids of their invocations and delayed transitions. */
 export function invokingStates(logic: ActorLogic, value: unknown): ReadonlyMap<string, string> {

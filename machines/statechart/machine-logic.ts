@@ -2,11 +2,11 @@
  * Selects the executor of a machine: compiled, or the reference executor if the machine has a construct that the compiler
  * does not support. The choice is made once for each machine, on first use, and can be inspected.
  */
-import type { Executor } from '#actors/model/definition.js'
-import type { ActorLogic } from '#actors/model/logic.js'
-import { isUnsupportedAction } from './compiled/actions.js'
-import { CompiledLogic } from './compiled/compiled-logic.js'
-import { isUnsupportedGuard } from './compiled/guards.js'
+import type { Executor } from '#actors/model/definition.ts'
+import type { ActorLogic } from '#actors/model/logic.ts'
+import { isUnsupportedAction } from './compiled/actions.ts'
+import { CompiledLogic } from './compiled/compiled-logic.ts'
+import { isUnsupportedGuard } from './compiled/guards.ts'
 import {
   alwaysOf,
   historyDefault,
@@ -15,10 +15,10 @@ import {
   regionsOf,
   transitionsOn,
   withDescendants,
-} from './interpreter/state-tree.js'
-import type { AnyStateMachine, AnyStateNode } from './interpreter/types.js'
-import { ReferenceLogic } from './interpreter/xstate-logic.js'
-import { rememberMachine } from './machine-of.js'
+} from './interpreter/state-tree.ts'
+import type { AnyStateMachine, AnyStateNode } from './interpreter/types.ts'
+import { ReferenceLogic } from './interpreter/xstate-logic.ts'
+import { rememberMachine } from './machine-of.ts'
 
 interface Chosen {
   readonly logic: ActorLogic

@@ -8,10 +8,10 @@
  * open, and the rest of the code can still reply to them.
  */
 
-import { encodedLength } from '#actors/codec/codec.js'
-import type { ErrorValue } from '#actors/errors/errors.js'
-import { required } from '#actors/util/invariant.js'
-import { LongList } from './long-list.js'
+import { encodedLength } from '#actors/codec/codec.ts'
+import type { ErrorValue } from '#actors/errors/errors.ts'
+import { required } from '#actors/util/invariant.ts'
+import { LongList } from './long-list.ts'
 
 export interface StoredCall {
   /** The id of its command. */

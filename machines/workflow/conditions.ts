@@ -3,12 +3,12 @@
  * accepted. So it must leave no trace: it gets a frozen copy of the event, no random numbers, and none of the tools that have effects.
  */
 import { types } from 'node:util'
-import { copyKnown, freezeDeep, toErrorValue } from '#actors/codec/codec.js'
-import type { ActorEvent } from '#actors/model/command.js'
-import { resumeBody, runDeterministically } from '../common/deterministic-window.js'
-import type { Wait } from './branch.js'
-import type { Recorder } from './recorder.js'
-import { WorkflowMistake } from './steps.js'
+import { copyKnown, freezeDeep, toErrorValue } from '#actors/codec/codec.ts'
+import type { ActorEvent } from '#actors/model/command.ts'
+import { resumeBody, runDeterministically } from '../common/deterministic-window.ts'
+import type { Wait } from './branch.ts'
+import type { Recorder } from './recorder.ts'
+import { WorkflowMistake } from './steps.ts'
 
 /** An event that stays in the mailbox is copied once. */
 const copies = new WeakMap<ActorEvent, ActorEvent>()

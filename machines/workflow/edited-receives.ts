@@ -2,9 +2,9 @@
  * Handles a pending `receive` whose timeout was added or removed by an edit of the code. A replay sets no timer,
  * cancels none, and delivers no event. So the timers of a waiting run can differ from what its edited code asks for.
  */
-import { decideEdition, FORMAT_OF, tryRecordFormat } from '#actors/model/formats.js'
-import type { MissingTimeout, StepContext } from '#actors/model/logic.js'
-import type { Body } from './body.js'
+import { decideEdition, FORMAT_OF, tryRecordFormat } from '#actors/model/formats.ts'
+import type { MissingTimeout, StepContext } from '#actors/model/logic.ts'
+import type { Body } from './body.ts'
 
 /**
  * Returns true, and logs a warning, if a timer fires for a `receive` that no longer has a timeout. That timer must not

@@ -4,10 +4,10 @@
  *
  * Invariant: the bytes are those of `encode`, provided that an item of such a list is never changed in place.
  */
-import { plainWriter } from '#actors/codec/codec.js'
-import type { PlainWriter } from '#actors/codec/plain-writer.js'
-import { limits } from '#actors/limits/limits.js'
-import type { LongData } from './workflow-data.js'
+import { plainWriter } from '#actors/codec/codec.ts'
+import type { PlainWriter } from '#actors/codec/plain-writer.ts'
+import { limits } from '#actors/limits/limits.ts'
+import type { LongData } from './workflow-data.ts'
 
 class EncodedList {
   readonly #count: number

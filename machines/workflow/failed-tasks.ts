@@ -12,12 +12,12 @@
  * The decision is made when all branches wait. It is recorded as an outcome, because a replay does not know what the
  * mailbox held at that time.
  */
-import { toErrorValue } from '#actors/codec/codec.js'
-import type { ActorEvent } from '#actors/model/command.js'
-import type { TaskFailure } from '#actors/model/logic.js'
-import { defined } from '#actors/util/defined.js'
-import { type BackgroundTask, type Branch, RUNNING } from './branch.js'
-import type { Waits } from './waits.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import type { ActorEvent } from '#actors/model/command.ts'
+import type { TaskFailure } from '#actors/model/logic.ts'
+import { defined } from '#actors/util/defined.ts'
+import { type BackgroundTask, type Branch, RUNNING } from './branch.ts'
+import type { Waits } from './waits.ts'
 
 interface FailedTask {
   readonly task: BackgroundTask

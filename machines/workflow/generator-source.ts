@@ -8,11 +8,11 @@
 import type { Runtime, Session } from 'node:inspector'
 import { createRequire } from 'node:module'
 import { runInThisContext } from 'node:vm'
-import { BoundedMap } from '#actors/util/bounded-map.js'
-import { here } from '#actors/util/here.js'
-import { fileText, lineStartsIn, offsetInFile } from '../common/call-sites.js'
-import { WorkflowMistake } from './steps.js'
-import { contains, generatorAround, type TryStatement, tryStatementsIn } from './try-statements.js'
+import { BoundedMap } from '#actors/util/bounded-map.ts'
+import { here } from '#actors/util/here.ts'
+import { fileText, lineStartsIn, offsetInFile } from '../common/call-sites.ts'
+import { WorkflowMistake } from './steps.ts'
+import { contains, generatorAround, type TryStatement, tryStatementsIn } from './try-statements.ts'
 
 export interface GeneratorSource {
   /** Inner statements come before those around them. */

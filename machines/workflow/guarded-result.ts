@@ -2,11 +2,11 @@
  * An activity can succeed with a result that cannot be stored. The code of its workflow or machine then gets a guard in
  * place of the result: an object that throws when it is used. Code that ignores the result goes on as usual.
  */
-import { freezeDeep } from '#actors/codec/codec.js'
-import type { Source } from '#actors/model/logic.js'
-import { mapUnstored, type UnstoredResult } from '#actors/model/unstored-result.js'
-import { isInWindow } from '../common/deterministic-window.js'
-import { WorkflowMistake } from './steps.js'
+import { freezeDeep } from '#actors/codec/codec.ts'
+import type { Source } from '#actors/model/logic.ts'
+import { mapUnstored, type UnstoredResult } from '#actors/model/unstored-result.ts'
+import { isInWindow } from '../common/deterministic-window.ts'
+import { WorkflowMistake } from './steps.ts'
 
 export class ResultGuards {
   #mistake: WorkflowMistake | undefined

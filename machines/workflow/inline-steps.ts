@@ -3,15 +3,15 @@
  * written where it is called, and `sleep`.
  */
 import { inspect, types } from 'node:util'
-import type { ActivityPolicy } from '#actors/model/logic.js'
-import type { Duration } from '#actors/options/duration.js'
-import { OptionNames } from '#actors/options/option-names.js'
-import { isReservedType } from '../common/schemas.js'
-import type { ActivityArguments } from '../invoke/activity.js'
-import { type ActivityOptions, type Lookup, userPolicy } from '../invoke/activity-policy.js'
-import { nameOf } from './pending-waits.js'
-import { runningMaker, WorkflowMistake } from './steps.js'
-import type { Step } from './types.js'
+import type { ActivityPolicy } from '#actors/model/logic.ts'
+import type { Duration } from '#actors/options/duration.ts'
+import { OptionNames } from '#actors/options/option-names.ts'
+import { isReservedType } from '../common/schemas.ts'
+import type { ActivityArguments } from '../invoke/activity.ts'
+import { type ActivityOptions, type Lookup, userPolicy } from '../invoke/activity-policy.ts'
+import { nameOf } from './pending-waits.ts'
+import { runningMaker, WorkflowMistake } from './steps.ts'
+import type { Step } from './types.ts'
 
 /**
  * The options of `step`. They are `input` and the options of `activity`, except those for queues, concurrency and rate.

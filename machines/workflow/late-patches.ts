@@ -4,12 +4,12 @@
  *
  * Invariant: a run that fits without late patches gets none.
  */
-import { FORMAT_OF, tryRecordFormat } from '#actors/model/formats.js'
-import type { StepContext } from '#actors/model/logic.js'
-import type { Body } from './body.js'
-import type { Recorded } from './recorded-steps.js'
-import type { Recorder } from './recorder.js'
-import { WorkflowMistake } from './steps.js'
+import { FORMAT_OF, tryRecordFormat } from '#actors/model/formats.ts'
+import type { StepContext } from '#actors/model/logic.ts'
+import type { Body } from './body.ts'
+import type { Recorded } from './recorded-steps.ts'
+import type { Recorder } from './recorder.ts'
+import { WorkflowMistake } from './steps.ts'
 
 /** Precedes the name of a late patch in the row and the entry that record it. */
 const LATE = '\0late '

@@ -2,13 +2,13 @@
  * The buffered events, which a workflow's code has not received, oldest first. An event that a `receive` within `all` or `race`
  * has matched is only claimed: if its result never reaches the code, the event is free again, in its place.
  */
-import { encodedLength } from '#actors/codec/codec.js'
-import type { ActorEvent } from '#actors/model/command.js'
-import { required } from '#actors/util/invariant.js'
-import { VersionedMap } from '#actors/util/versioned-map.js'
-import { Calls, type StoredCall } from './calls.js'
-import { LongList } from './long-list.js'
-import { idBytes } from './pending-waits.js'
+import { encodedLength } from '#actors/codec/codec.ts'
+import type { ActorEvent } from '#actors/model/command.ts'
+import { required } from '#actors/util/invariant.ts'
+import { VersionedMap } from '#actors/util/versioned-map.ts'
+import { Calls, type StoredCall } from './calls.ts'
+import { LongList } from './long-list.ts'
+import { idBytes } from './pending-waits.ts'
 
 /** An event that is claimed by the `receive` with that id. */
 export interface Claim {

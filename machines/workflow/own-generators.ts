@@ -11,8 +11,8 @@
  * began. A generator that yields anything but a step is one of data, and is left alone from then on.
  */
 
-import { here } from '#actors/util/here.js'
-import { sharedByCopies } from '#actors/util/other-copies.js'
+import { here } from '#actors/util/here.ts'
+import { sharedByCopies } from '#actors/util/other-copies.ts'
 
 export interface GeneratorWatcher {
   /** Rises when a step begins. */

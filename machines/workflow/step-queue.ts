@@ -5,7 +5,7 @@
  * Deterministic: it depends only on the body's steps and on the capacity of each entry, which is recorded if it had an effect.
  */
 import TinyQueue from 'tinyqueue'
-import type { Capacity } from '#actors/model/formats.js'
+import type { Capacity } from '#actors/model/formats.ts'
 
 /** An index in `Capacity`. */
 export type CallKind = typeof INVOCATION | typeof CHILD

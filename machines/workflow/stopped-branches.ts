@@ -1,6 +1,6 @@
 /** The questions about the tree of branches that decide how long a stop waits, and for what. */
-import { BackgroundTask, type Branch, RUNNING, STOPPING, Wait } from './branch.js'
-import { Join } from './join.js'
+import { BackgroundTask, type Branch, RUNNING, STOPPING, Wait } from './branch.ts'
+import { Join } from './join.ts'
 
 /**
  * Returns a branch that is being stopped, and those above it whose stop or failure is the cause. The list ends below

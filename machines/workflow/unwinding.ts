@@ -12,11 +12,11 @@
  * enter an enclosing `catch` block of the same function, but that block is cut off at its first step.
  */
 
-import { callSites } from '../common/call-sites.js'
-import { type GeneratorSource, sourceOfGenerator } from './generator-source.js'
-import { COMPILED_GENERATOR, isMadeStep, WorkflowMistake } from './steps.js'
-import { contains, type TryStatement } from './try-statements.js'
-import type { Step, StepRequest } from './types.js'
+import { callSites } from '../common/call-sites.ts'
+import { type GeneratorSource, sourceOfGenerator } from './generator-source.ts'
+import { COMPILED_GENERATOR, isMadeStep, WorkflowMistake } from './steps.ts'
+import { contains, type TryStatement } from './try-statements.ts'
+import type { Step, StepRequest } from './types.ts'
 
 export type Completion =
   /** `isLate` marks the result of a call that has succeeded after its stop (late-results.ts). */

@@ -3,21 +3,21 @@
  * the HTTP handler.
  */
 
-import { type Behavior, behavior, type Definition } from '#actors/model/definition.js'
-import { Bindings, type ShardFeatures } from '#runtime/core/engine/index.js'
-import { lazyBehavior, noRuntime } from '#runtime/core/handle/lazy-behavior.js'
-import type { ActorService } from '#runtime/core/handle/service.js'
-import type { OfflineFeatures } from '#runtime/core/shard/offline-operations.js'
-import { BATCH_TYPE, batchActor } from './batches/batch-workflow.js'
-import { admitBatch, batchAccess, batchBehavior, formatRules, type OwnClient } from './batches/client.js'
-import { childEventWarning } from './consumer-groups/child-events.js'
-import { eraseEvents } from './consumer-groups/erased-events.js'
-import { GROUP_TYPE, groupActor } from './consumer-groups/group-actor.js'
-import { firstUnread } from './consumer-groups/unread-events.js'
-import { pauseRules } from './pause-rules.js'
-import { ShardQueues } from './queues/shard-queues.js'
-import { admitPlans, scheduleAccess, scheduleBehavior } from './schedules/client.js'
-import { SCHEDULE_TYPE, scheduleActor } from './schedules/schedule-actor.js'
+import { type Behavior, behavior, type Definition } from '#actors/model/definition.ts'
+import { Bindings, type ShardFeatures } from '#runtime/core/engine/index.ts'
+import { lazyBehavior, noRuntime } from '#runtime/core/handle/lazy-behavior.ts'
+import type { ActorService } from '#runtime/core/handle/service.ts'
+import type { OfflineFeatures } from '#runtime/core/shard/offline-operations.ts'
+import { BATCH_TYPE, batchActor } from './batches/batch-workflow.ts'
+import { admitBatch, batchAccess, batchBehavior, formatRules, type OwnClient } from './batches/client.ts'
+import { childEventWarning } from './consumer-groups/child-events.ts'
+import { eraseEvents } from './consumer-groups/erased-events.ts'
+import { GROUP_TYPE, groupActor } from './consumer-groups/group-actor.ts'
+import { firstUnread } from './consumer-groups/unread-events.ts'
+import { pauseRules } from './pause-rules.ts'
+import { ShardQueues } from './queues/shard-queues.ts'
+import { admitPlans, scheduleAccess, scheduleBehavior } from './schedules/client.ts'
+import { SCHEDULE_TYPE, scheduleActor } from './schedules/schedule-actor.ts'
 
 export const shardFeatures: ShardFeatures = {
   builtInTypes: [SCHEDULE_TYPE, BATCH_TYPE, GROUP_TYPE],

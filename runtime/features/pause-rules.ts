@@ -5,13 +5,13 @@
  * pause runs.
  */
 
-import { typeOf } from '#actors/model/address.js'
-import { type PauseRules, snapshotOf } from '#runtime/core/engine/index.js'
-import { BATCH_TYPE } from './batches/batch-workflow.js'
-import { GROUP_TYPE } from './consumer-groups/group-actor.js'
-import type { GroupState } from './consumer-groups/group-state.js'
-import { statesOfGroups } from './consumer-groups/unread-events.js'
-import { SCHEDULE_TYPE } from './schedules/schedule-actor.js'
+import { typeOf } from '#actors/model/address.ts'
+import { type PauseRules, snapshotOf } from '#runtime/core/engine/index.ts'
+import { BATCH_TYPE } from './batches/batch-workflow.ts'
+import { GROUP_TYPE } from './consumer-groups/group-actor.ts'
+import type { GroupState } from './consumer-groups/group-state.ts'
+import { statesOfGroups } from './consumer-groups/unread-events.ts'
+import { SCHEDULE_TYPE } from './schedules/schedule-actor.ts'
 
 /**
  * The activities of a schedule that may run during a pause. They only read the calendar and start nothing. Programs

@@ -1,19 +1,19 @@
 /** Where features register the requests that they serve: their verbs, and the commands to their built-in actors. */
 
-import type { Api } from '#actors/contract/contract.js'
-import type { Address } from '#actors/model/address.js'
-import type { BuiltInType } from '#runtime/core/handle/built-in-type.js'
-import type { Recipient } from '#runtime/core/handle/service.js'
-import type { Retries } from '#runtime/core/shard/retry/retries.js'
-import type { Shard, ShardService } from '#runtime/core/shard/shard-service.js'
-import { appliedIf } from './batches/apply-if.js'
-import { BATCH_TYPE } from './batches/batch-workflow.js'
-import { batchRequests } from './batches/requests.js'
-import { GROUP_TYPE } from './consumer-groups/group-actor.js'
-import { groupRequests } from './consumer-groups/requests.js'
-import { queueVerbs } from './queues/worker-verbs.js'
-import { scheduleRequests } from './schedules/requests.js'
-import { SCHEDULE_TYPE } from './schedules/schedule-actor.js'
+import type { Api } from '#actors/contract/contract.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { BuiltInType } from '#runtime/core/handle/built-in-type.ts'
+import type { Recipient } from '#runtime/core/handle/service.ts'
+import type { Retries } from '#runtime/core/shard/retry/retries.ts'
+import type { Shard, ShardService } from '#runtime/core/shard/shard-service.ts'
+import { appliedIf } from './batches/apply-if.ts'
+import { BATCH_TYPE } from './batches/batch-workflow.ts'
+import { batchRequests } from './batches/requests.ts'
+import { GROUP_TYPE } from './consumer-groups/group-actor.ts'
+import { groupRequests } from './consumer-groups/requests.ts'
+import { queueVerbs } from './queues/worker-verbs.ts'
+import { scheduleRequests } from './schedules/requests.ts'
+import { SCHEDULE_TYPE } from './schedules/schedule-actor.ts'
 
 export const BUILT_IN_TYPES: ReadonlyMap<string, BuiltInType> = new Map([
   [BATCH_TYPE, batchRequests],

@@ -1,13 +1,13 @@
 /** What the inspector is given: its options (what to show, to whom, and what to hide) and its source of actors. */
 
-import { SetupError } from '#actors/errors/errors.js'
-import type { Limits } from '#actors/limits/limits.js'
-import type { Address } from '#actors/model/address.js'
-import type { ActorEvent } from '#actors/model/command.js'
-import type { ActorStatus } from '#actors/model/logic.js'
-import type { Journal } from '#actors/ports/journal.js'
-import type { ActorInstance, FollowedStep } from '#runtime/core/engine/index.js'
-import type { Shard } from '#runtime/core/shard/shard-service.js'
+import { SetupError } from '#actors/errors/errors.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { ActorEvent } from '#actors/model/command.ts'
+import type { ActorStatus } from '#actors/model/logic.ts'
+import type { Journal } from '#actors/ports/journal.ts'
+import type { ActorInstance, FollowedStep } from '#runtime/core/engine/index.ts'
+import type { Shard } from '#runtime/core/shard/shard-service.ts'
 
 /** Earlier entries of an actor that a new viewer may get. */
 const HISTORY_ENTRIES_MAX = 100

@@ -1,8 +1,8 @@
 /** How the process ends at SIGTERM or after a failure of its runtime, if the program has not taken care of that. */
 
-import type { Limits } from '#actors/limits/limits.js'
-import { sharedByCopies } from '#actors/util/other-copies.js'
-import { setRealImmediate, setRealTimeout } from '#runtime/core/util/real-timers.js'
+import type { Limits } from '#actors/limits/limits.ts'
+import { sharedByCopies } from '#actors/util/other-copies.ts'
+import { setRealImmediate, setRealTimeout } from '#runtime/core/util/real-timers.ts'
 
 /** The exit code that a shell reports for a process that SIGTERM has ended. */
 const TERMINATED = 143

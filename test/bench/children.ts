@@ -3,12 +3,12 @@
  * starts, ends and stops them with one event each.
  */
 import { join } from 'node:path'
-import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
-import { createRuntime, defineMachine } from '#runtime/index.js'
-import { parent as fixture, limitsFor } from '#test/support/parent-machine.js'
-import type { Bench, Figure } from './bench.js'
-import { inFlight } from './in-flight.js'
-import { round } from './statistics.js'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
+import { createRuntime, defineMachine } from '#runtime/index.ts'
+import { parent as fixture, limitsFor } from '#test/support/parent-machine.ts'
+import type { Bench, Figure } from './bench.ts'
+import { inFlight } from './in-flight.ts'
+import { round } from './statistics.ts'
 
 const SIZES = [1_000, 10_000, 50_000]
 /** Steps for single children slow down as the children grow in number, so larger sizes skip them. */

@@ -3,9 +3,9 @@
  * closed load keeps a fixed number of orders in flight. An open load starts orders at a fixed rate, whether or not
  * earlier ones have ended, and measures latency from the scheduled start.
  */
-import type { Runtime } from '#runtime/index.js'
-import { type BenchOrder, order, orderOf } from './order-machine.js'
-import type { Latencies } from './statistics.js'
+import type { Runtime } from '#runtime/index.ts'
+import { type BenchOrder, order, orderOf } from './order-machine.ts'
+import type { Latencies } from './statistics.ts'
 
 /** The most orders in flight in an open load. Beyond it the bench would measure its own memory use. */
 const IN_FLIGHT_MAX = 5_000

@@ -1,7 +1,7 @@
 /** The commands bench: the CPU time of each command of the command line, with the runtime's share, on ordinary data and on ten times as much. */
-import { measureCommands } from '#test/support/sized/commands.js'
-import type { Bench } from './bench.js'
-import { round } from './statistics.js'
+import { measureCommands } from '#test/support/sized/commands.ts'
+import type { Bench } from './bench.ts'
+import { round } from './statistics.ts'
 
 export const commandsBench: Bench = {
   name: 'commands',

@@ -1,11 +1,11 @@
 /** A part of the search bench: how long the requests of the console's views take while actors change and some are retrying. */
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { activity, defineWorkflow, type Runtime } from '#runtime/index.js'
-import type { Line } from './bench.js'
-import { inFlight } from './in-flight.js'
-import { scattered } from './scattered.js'
-import { round } from './statistics.js'
+import { activity, defineWorkflow, type Runtime } from '#runtime/index.ts'
+import type { Line } from './bench.ts'
+import { inFlight } from './in-flight.ts'
+import { scattered } from './scattered.ts'
+import { round } from './statistics.ts'
 
 const CHANGES_A_SECOND = 5_000
 const RETRYING = 5_000

@@ -5,14 +5,14 @@
 
 import { createHash } from 'node:crypto'
 import { join } from 'node:path'
-import { modelAt, says, startModelServer } from '#examples/agents/model-server.js'
-import { chatMessages, defineAgent } from '#machines/agent/index.js'
-import { textOf } from '#machines/agent/messages.js'
-import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
-import { createRuntime } from '#runtime/index.js'
-import type { Bench } from './bench.js'
-import { round } from './statistics.js'
-import { countLog, cpuUs } from './workflow.js'
+import { modelAt, says, startModelServer } from '#examples/agents/model-server.ts'
+import { chatMessages, defineAgent } from '#machines/agent/index.ts'
+import { textOf } from '#machines/agent/messages.ts'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
+import { createRuntime } from '#runtime/index.ts'
+import type { Bench } from './bench.ts'
+import { round } from './statistics.ts'
+import { countLog, cpuUs } from './workflow.ts'
 
 const TURNS = 2_000
 const TURNS_A_LINE = 250

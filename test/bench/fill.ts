@@ -6,14 +6,14 @@
  * Each copy has its own attributes, so that their indexes are as scattered as that of the ids.
  */
 import { rmSync } from 'node:fs'
-import type { Commit, JournalEntry, RecordChange } from '#actors/model/commit.js'
-import { behavior, type Definition } from '#actors/model/definition.js'
-import { openJournal } from '#journal/index.js'
-import { thisProcess } from '#runtime/compose.js'
-import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
-import { createRuntime } from '#runtime/index.js'
-import { tap } from './floor.js'
-import { attributesOf, order, orderOf } from './order-machine.js'
+import type { Commit, JournalEntry, RecordChange } from '#actors/model/commit.ts'
+import { behavior, type Definition } from '#actors/model/definition.ts'
+import { openJournal } from '#journal/index.ts'
+import { thisProcess } from '#runtime/compose.ts'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
+import { createRuntime } from '#runtime/index.ts'
+import { tap } from './floor.ts'
+import { attributesOf, order, orderOf } from './order-machine.ts'
 
 export const ORDERS_A_COMMIT = 128
 const STEPS_TOLD = 10

@@ -5,11 +5,11 @@
  */
 import { closeSync, fdatasyncSync, mkdirSync, openSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Commit } from '#actors/model/commit.js'
-import type { Journal } from '#actors/ports/journal.js'
-import { openJournal } from '#journal/index.js'
-import { packSegment } from '#journal/segment/segment.js'
-import { thisProcess } from '#runtime/compose.js'
+import type { Commit } from '#actors/model/commit.ts'
+import type { Journal } from '#actors/ports/journal.ts'
+import { openJournal } from '#journal/index.ts'
+import { packSegment } from '#journal/segment/segment.ts'
+import { thisProcess } from '#runtime/compose.ts'
 
 /** The most entries to keep, since their commits are held in memory. */
 const ENTRIES_KEPT_MAX = 60_000

@@ -1,14 +1,14 @@
 /**
- * Measures a new process that opens an existing journal: `node fresh.js idle DIR ACTORS` or `history DIR ENTRIES`.
+ * Measures a new process that opens an existing journal: `node fresh.ts idle DIR ACTORS` or `history DIR ENTRIES`.
  * Prints one line of JSON. Times start before the runtime is created and exclude module loading.
  */
-import { randomBits } from '#machines/common/random.js'
-import { createRuntime } from '#runtime/index.js'
-import type { Line } from './bench.js'
-import { idle } from './idle-machine.js'
-import { idleWorkflow } from './idle-workflow.js'
-import { orderOf } from './order-machine.js'
-import { Latencies, round } from './statistics.js'
+import { randomBits } from '#machines/common/random.ts'
+import { createRuntime } from '#runtime/index.ts'
+import type { Line } from './bench.ts'
+import { idle } from './idle-machine.ts'
+import { idleWorkflow } from './idle-workflow.ts'
+import { orderOf } from './order-machine.ts'
+import { Latencies, round } from './statistics.ts'
 
 const ASKS = 1_000
 const PAGE_READS = 100

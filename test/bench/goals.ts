@@ -1,7 +1,7 @@
 /** The example's goal service over HTTP, against a model that takes 30 to 200 ms, fails 5 % of its calls and rate-limits 2 %. */
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { AGENT_TYPES } from '#examples/agents/goal-service/agents.js'
+import { AGENT_TYPES } from '#examples/agents/goal-service/agents.ts'
 import {
   type Answer,
   broken,
@@ -9,13 +9,13 @@ import {
   slow,
   startModelServer,
   status,
-} from '#examples/agents/model-server.js'
-import { scriptedAnswer } from '#examples/agents/scripted-answers.js'
-import { Random } from '#test/simulation/random.js'
-import { GoalService } from '#test/support/goal-service.js'
-import { until } from '#test/support/until.js'
-import type { Bench, Line } from './bench.js'
-import { Latencies } from './statistics.js'
+} from '#examples/agents/model-server.ts'
+import { scriptedAnswer } from '#examples/agents/scripted-answers.ts'
+import { Random } from '#test/simulation/random.ts'
+import { GoalService } from '#test/support/goal-service.ts'
+import { until } from '#test/support/until.ts'
+import type { Bench, Line } from './bench.ts'
+import { Latencies } from './statistics.ts'
 
 const SEED = 1
 const RETRY_AFTER_MS = 1_000

@@ -1,11 +1,11 @@
 /** A consumer group with an empty handler, embedded and on a cluster of one member: the rate on a backlog, and the delay of a single event. */
 import { join } from 'node:path'
-import { Wakeup } from '#actors/util/listeners.js'
-import { createRuntime, defineMachine, type RuntimeOptions } from '#runtime/index.js'
-import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { newsroom as fixture } from '#test/support/newsroom.js'
-import type { Bench, Line } from './bench.js'
-import { Latencies, round } from './statistics.js'
+import { Wakeup } from '#actors/util/listeners.ts'
+import { createRuntime, defineMachine, type RuntimeOptions } from '#runtime/index.ts'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { newsroom as fixture } from '#test/support/newsroom.ts'
+import type { Bench, Line } from './bench.ts'
+import { Latencies, round } from './statistics.ts'
 
 const EVENTS = 20_000
 const SENT_AT_ONCE = 500

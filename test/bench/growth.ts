@@ -15,16 +15,16 @@
 
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Durability } from '#journal/index.js'
-import { randomBits } from '#machines/common/random.js'
-import type { Bench, BenchOptions, Figure, Line } from './bench.js'
-import { Clients } from './clients.js'
-import { fill, waitingBefore } from './fill.js'
-import { floorOf } from './floor.js'
-import { type BenchOrder, commandsPerOrder, order, orderOf } from './order-machine.js'
-import { Shards } from './shards.js'
-import { Latencies, round } from './statistics.js'
-import { type Steady, steady } from './steady.js'
+import type { Durability } from '#journal/index.ts'
+import { randomBits } from '#machines/common/random.ts'
+import type { Bench, BenchOptions, Figure, Line } from './bench.ts'
+import { Clients } from './clients.ts'
+import { fill, waitingBefore } from './fill.ts'
+import { floorOf } from './floor.ts'
+import { type BenchOrder, commandsPerOrder, order, orderOf } from './order-machine.ts'
+import { Shards } from './shards.ts'
+import { Latencies, round } from './statistics.ts'
+import { type Steady, steady } from './steady.ts'
 
 const IN_FLIGHT = 256
 const REFERENCE_ORDERS = 1_000

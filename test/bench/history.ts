@@ -3,14 +3,14 @@
  * ms), then reads pages of its history.
  */
 import { join } from 'node:path'
-import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
-import { createRuntime } from '#runtime/index.js'
-import type { Bench } from './bench.js'
-import { idle } from './idle-machine.js'
-import { inFlight } from './in-flight.js'
-import { orderOf } from './order-machine.js'
-import { measureFresh } from './spawn-fresh.js'
-import { round } from './statistics.js'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
+import { createRuntime } from '#runtime/index.ts'
+import type { Bench } from './bench.ts'
+import { idle } from './idle-machine.ts'
+import { inFlight } from './in-flight.ts'
+import { orderOf } from './order-machine.ts'
+import { measureFresh } from './spawn-fresh.ts'
+import { round } from './statistics.ts'
 
 const AT_ONCE = 1_000
 const ANSWER_MS_MAX = 100

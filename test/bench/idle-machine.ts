@@ -3,8 +3,8 @@
  * increments a counter.
  */
 import { assign, setup } from 'xstate'
-import { defineMachine } from '#runtime/index.js'
-import { attributesOf, type BenchOrder } from './order-machine.js'
+import { defineMachine } from '#runtime/index.ts'
+import { attributesOf, type BenchOrder } from './order-machine.ts'
 
 const waitMs = 90 * 24 * 3600_000
 

@@ -1,6 +1,6 @@
 /** The order of idle-machine.ts as a workflow. */
-import { defineWorkflow } from '#runtime/index.js'
-import type { BenchOrder } from './order-machine.js'
+import { defineWorkflow } from '#runtime/index.ts'
+import type { BenchOrder } from './order-machine.ts'
 
 const WAIT_MS = 90 * 24 * 3600_000
 

@@ -4,15 +4,15 @@
  * latency of a durable event and of a read for a random order. Targets: 300 MB, 10 ms.
  */
 import { join } from 'node:path'
-import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
-import { createRuntime } from '#runtime/index.js'
-import type { Bench, BenchOptions, Figure, Line } from './bench.js'
-import { idle } from './idle-machine.js'
-import { idleWorkflow } from './idle-workflow.js'
-import { inFlight } from './in-flight.js'
-import { orderOf } from './order-machine.js'
-import { measureFresh } from './spawn-fresh.js'
-import { round } from './statistics.js'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
+import { createRuntime } from '#runtime/index.ts'
+import type { Bench, BenchOptions, Figure, Line } from './bench.ts'
+import { idle } from './idle-machine.ts'
+import { idleWorkflow } from './idle-workflow.ts'
+import { inFlight } from './in-flight.ts'
+import { orderOf } from './order-machine.ts'
+import { measureFresh } from './spawn-fresh.ts'
+import { round } from './statistics.ts'
 
 const ACTORS = 1_000_000
 const AT_ONCE = 1_000

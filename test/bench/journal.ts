@@ -3,12 +3,12 @@
  * materialization as it falls due. One line for each size; rates are medians of rounds.
  */
 import { join } from 'node:path'
-import { encode } from '#actors/codec/codec.js'
-import type { Commit, JournalEntry, RecordChange } from '#actors/model/commit.js'
-import { openJournal } from '#journal/index.js'
-import { thisProcess } from '#runtime/compose.js'
-import type { Bench, Line } from './bench.js'
-import { Latencies, median, round } from './statistics.js'
+import { encode } from '#actors/codec/codec.ts'
+import type { Commit, JournalEntry, RecordChange } from '#actors/model/commit.ts'
+import { openJournal } from '#journal/index.ts'
+import { thisProcess } from '#runtime/compose.ts'
+import type { Bench, Line } from './bench.ts'
+import { Latencies, median, round } from './statistics.ts'
 
 const ACTORS = 50_000
 const ROUNDS = 7

@@ -4,11 +4,11 @@ import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { fileURLToPath } from 'node:url'
-import { createRuntime } from '#runtime/index.js'
-import type { Bench, Line } from './bench.js'
-import { fill } from './fill.js'
-import { order, orderOf } from './order-machine.js'
-import { round } from './statistics.js'
+import { createRuntime } from '#runtime/index.ts'
+import type { Bench, Line } from './bench.ts'
+import { fill } from './fill.ts'
+import { order, orderOf } from './order-machine.ts'
+import { round } from './statistics.ts'
 
 const ORDERS = 200_000
 const THIS_FILE = fileURLToPath(import.meta.url)

@@ -1,10 +1,10 @@
 /** The migrate bench: a batch upgrades many active actors while they get events, first with a `migrate` that fails. */
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { createRuntime, defineMachine, type Runtime } from '#runtime/index.js'
-import { orderV1 as fixture, machineV2 } from '#test/support/versioned-orders.js'
-import type { Bench, Line } from './bench.js'
-import { Latencies, round } from './statistics.js'
+import { createRuntime, defineMachine, type Runtime } from '#runtime/index.ts'
+import { orderV1 as fixture, machineV2 } from '#test/support/versioned-orders.ts'
+import type { Bench, Line } from './bench.ts'
+import { Latencies, round } from './statistics.ts'
 
 const ACTORS = 50_000
 const STARTS_AT_ONCE = 1_000

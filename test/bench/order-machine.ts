@@ -6,7 +6,7 @@
 
 import { activity, defineMachine } from 'perdure'
 import { assign, setup } from 'xstate'
-import { scattered } from './scattered.js'
+import { scattered } from './scattered.ts'
 
 export interface BenchOrder {
   readonly orderId: string

@@ -13,15 +13,15 @@
 
 import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
-import { createRuntime } from '#runtime/index.js'
-import type { Bench, BenchOptions, Line } from './bench.js'
-import { Clients } from './clients.js'
-import { fill } from './fill.js'
-import { type Floor, floorOf } from './floor.js'
-import { commandsPerOrder, order, orderOf } from './order-machine.js'
-import { Latencies, median, round } from './statistics.js'
-import { type Steady, steady } from './steady.js'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
+import { createRuntime } from '#runtime/index.ts'
+import type { Bench, BenchOptions, Line } from './bench.ts'
+import { Clients } from './clients.ts'
+import { fill } from './fill.ts'
+import { type Floor, floorOf } from './floor.ts'
+import { commandsPerOrder, order, orderOf } from './order-machine.ts'
+import { Latencies, median, round } from './statistics.ts'
+import { type Steady, steady } from './steady.ts'
 
 /** The default number of orders in flight. */
 const ORDERS = 256

@@ -7,10 +7,10 @@ import { existsSync, readFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { setTimeout as delay } from 'node:timers/promises'
-import { limits } from '#actors/limits/limits.js'
-import { LIVE_SETTINGS, type OrderService } from '#test/support/order-service.js'
-import type { Figure } from './bench.js'
-import { Latencies, round } from './statistics.js'
+import { limits } from '#actors/limits/limits.ts'
+import { LIVE_SETTINGS, type OrderService } from '#test/support/order-service.ts'
+import type { Figure } from './bench.ts'
+import { Latencies, round } from './statistics.ts'
 
 const ORDERS_PER_SECOND = 2
 const PROVIDER_MS = 200

@@ -4,7 +4,7 @@
  */
 import { appendFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
-import { activity, createWorker, type WorkerOptions } from '#runtime/index.js'
+import { activity, createWorker, type WorkerOptions } from '#runtime/index.ts'
 
 const WORK_MS = 50
 

@@ -7,21 +7,21 @@ import { once } from 'node:events'
 import { mkdtempSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { commandAsEvent } from '#actors/contract/command-as-event.js'
-import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
-import { activity, createRuntime, defineWorkflow, type Runtime } from '#runtime/index.js'
-import { listeningOf } from '#runtime/tools/cli/input/tokens.js'
-import { serveLocally } from '#runtime/tools/cli/output/local-server.js'
-import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { ChildProgram } from '#test/support/child-program.js'
-import { historyOf } from '#test/support/engine-fixture.js'
-import { startPythonWorker } from '#test/support/python-worker.js'
-import { mostInASecond } from '#test/support/queued-job.js'
-import { until } from '#test/support/until.js'
-import type { Bench, BenchOptions, Line } from './bench.js'
-import { inFlight } from './in-flight.js'
-import { scattered } from './scattered.js'
-import { round } from './statistics.js'
+import { commandAsEvent } from '#actors/contract/command-as-event.ts'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
+import { activity, createRuntime, defineWorkflow, type Runtime } from '#runtime/index.ts'
+import { listeningOf } from '#runtime/tools/cli/input/tokens.ts'
+import { serveLocally } from '#runtime/tools/cli/output/local-server.ts'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { ChildProgram } from '#test/support/child-program.ts'
+import { historyOf } from '#test/support/engine-fixture.ts'
+import { startPythonWorker } from '#test/support/python-worker.ts'
+import { mostInASecond } from '#test/support/queued-job.ts'
+import { until } from '#test/support/until.ts'
+import type { Bench, BenchOptions, Line } from './bench.ts'
+import { inFlight } from './in-flight.ts'
+import { scattered } from './scattered.ts'
+import { round } from './statistics.ts'
 
 const PER_SECOND = 500
 const KILL_EVERY_MS = 3_000
@@ -136,7 +136,7 @@ async function filledQueue(
 }
 
 function startWorker(options: object): Promise<ChildProgram> {
-  return ChildProgram.start(new URL('./queue-worker.js', import.meta.url), [JSON.stringify(options)])
+  return ChildProgram.start(new URL('./queue-worker.ts', import.meta.url), [JSON.stringify(options)])
 }
 
 async function emptied(runtime: Runtime, count: number): Promise<void> {

@@ -8,9 +8,9 @@
  * activities in between, so more work is done before the last charge begins.
  */
 import { join } from 'node:path'
-import { buildAsShipped } from './as-shipped.js'
-import type { Bench, Figure } from './bench.js'
-import { lineOfKilled } from './spawn-killed.js'
+import { buildAsShipped } from './as-shipped.ts'
+import type { Bench, Figure } from './bench.ts'
+import { lineOfKilled } from './spawn-killed.ts'
 
 const ORDERS = 100_000
 const FIRST_ANSWER_MS_MAX = 1_000
@@ -21,7 +21,7 @@ export const recoveryBench: Bench = {
   question: 'how soon orders in flight are in flight again after their process was killed',
   async *run({ orders = ORDERS, directory, progress }) {
     const path = join(directory, 'recovery')
-    const program = await buildAsShipped(new URL('recovery-program.js', import.meta.url))
+    const program = await buildAsShipped(new URL('recovery-program.ts', import.meta.url))
     progress(`recovery: ${orders} orders with a charge in flight`)
     const built = await lineOfKilled(program, ['build', path, String(orders)])
     for (const gateway of ['silent', 'prompt']) {

@@ -1,6 +1,6 @@
 /** Formats measurements: as JSON lines, or as one table for each bench with a column for each measurement. */
 import Table from 'cli-table3'
-import type { Figure, Line } from './bench.js'
+import type { Figure, Line } from './bench.ts'
 
 export function jsonLine(line: Line): string {
   return JSON.stringify(line)

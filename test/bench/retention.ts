@@ -4,12 +4,12 @@
  */
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { directoryBytes } from '#journal/files/directory.js'
-import { createRuntime, defineMachine } from '#runtime/index.js'
-import type { Bench } from './bench.js'
-import { type Actors, Clients } from './clients.js'
-import { orderMachine } from './order-machine.js'
-import { Latencies, round } from './statistics.js'
+import { directoryBytes } from '#journal/files/directory.ts'
+import { createRuntime, defineMachine } from '#runtime/index.ts'
+import type { Bench } from './bench.ts'
+import { type Actors, Clients } from './clients.ts'
+import { orderMachine } from './order-machine.ts'
+import { Latencies, round } from './statistics.ts'
 
 const PER_SECOND = 1_000
 const WINDOWS = 60

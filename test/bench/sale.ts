@@ -2,19 +2,19 @@
  * A sale: measures the order service's capacity with webhooks, and then offers it a multiple of that. Callers open a
  * new connection when all theirs are busy, and give up after 30 s. A probe asks /healthz, each time on a new one.
  *
- *   node dist/test/bench/sale.js [--members 2] [--times 10 | --rate N] [--seconds 20] [--checkout DIR]
+ *   node test/bench/sale.ts [--members 2] [--times 10 | --rate N] [--seconds 20] [--checkout DIR]
  */
 import { Agent, request } from 'node:http'
 import { join, resolve } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { startNatsServer } from '#runtime/tools/testing/index.js'
-import { freePort } from '#runtime/tools/testing/nats-server/start-server.js'
-import { Providers } from '#test/scenarios/order-service/providers.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { OrderService } from '#test/support/order-service.js'
-import { until } from '#test/support/until.js'
-import { NODE_FLAGS } from './service-client.js'
+import { startNatsServer } from '#runtime/tools/testing/index.ts'
+import { freePort } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { Providers } from '#test/scenarios/order-service/providers.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { OrderService } from '#test/support/order-service.ts'
+import { until } from '#test/support/until.ts'
+import { NODE_FLAGS } from './service-client.ts'
 
 const { values: flags } = parseArgs({
   options: {

@@ -2,12 +2,12 @@
 import { readFileSync } from 'node:fs'
 import { type Agent, request } from 'node:http'
 import { join } from 'node:path'
-import type { Purchase } from '#apps/demo/purchases.js'
-import { root } from '#test/support/manual.js'
-import { LIVE_SETTINGS, type OrderService } from '#test/support/order-service.js'
-import { until } from '#test/support/until.js'
+import type { Purchase } from '#apps/demo/purchases.ts'
+import { LIVE_SETTINGS, type OrderService } from '#test/support/order-service.ts'
+import { root } from '#test/support/root.ts'
+import { until } from '#test/support/until.ts'
 
-export const MAIN = new URL('../../apps/orders/service/main.js', import.meta.url)
+export const MAIN = new URL('../../apps/orders/service/main.ts', import.meta.url)
 /** The flags with which the service's `npm start` runs Node.js, other than those that load its source. */
 export const NODE_FLAGS: readonly string[] = readFileSync(join(root, 'apps/orders/package.json'), 'utf8')
   .match(/"start": "node (.*?) --import/)![1]!

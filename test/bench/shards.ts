@@ -5,16 +5,16 @@
 
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
-import { limits } from '#actors/limits/limits.js'
-import { type Durability, openJournal } from '#journal/index.js'
-import { thisProcess } from '#runtime/compose.js'
-import type { Shard } from '#runtime/core/shard/shard-service.js'
-import { mintCommandId } from '#runtime/core/util/command-id.js'
-import { quietLogger } from '#runtime/core/util/default-logger.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
-import { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
-import type { Actors } from './clients.js'
-import { order } from './order-machine.js'
+import { limits } from '#actors/limits/limits.ts'
+import { type Durability, openJournal } from '#journal/index.ts'
+import { thisProcess } from '#runtime/compose.ts'
+import type { Shard } from '#runtime/core/shard/shard-service.ts'
+import { mintCommandId } from '#runtime/core/util/command-id.ts'
+import { quietLogger } from '#runtime/core/util/default-logger.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
+import type { Actors } from './clients.ts'
+import { order } from './order-machine.ts'
 
 export class Shards implements Actors {
   readonly #runtimes: readonly EmbeddedRuntime[]

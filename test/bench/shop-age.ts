@@ -6,19 +6,19 @@ import { Agent } from 'node:http'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { generatePurchases } from '#apps/demo/purchases.js'
-import { startNatsServer } from '#runtime/tools/testing/index.js'
-import { OrderService } from '#test/support/order-service.js'
-import { buildAsShipped } from './as-shipped.js'
-import type { Bench, Line } from './bench.js'
-import { cpuSeconds } from './cluster/cluster.js'
-import { cpuMsWhenIdle, idleOf, MAIN, post, SIGNAL_KEY, SIGNALS } from './service-client.js'
-import { round } from './statistics.js'
+import { generatePurchases } from '#apps/demo/purchases.ts'
+import { startNatsServer } from '#runtime/tools/testing/index.ts'
+import { OrderService } from '#test/support/order-service.ts'
+import { buildAsShipped } from './as-shipped.ts'
+import type { Bench, Line } from './bench.ts'
+import { cpuSeconds } from './cluster/cluster.ts'
+import { cpuMsWhenIdle, idleOf, MAIN, post, SIGNAL_KEY, SIGNALS } from './service-client.ts'
+import { round } from './statistics.ts'
 
 const ORDERS = 20_000
 const ORDERS_IN_FLIGHT = 128
 const ORDERS_OF_ERASED_CUSTOMER = 40
-const CLI = fileURLToPath(new URL('../../bundle/main.js', import.meta.url))
+const CLI = fileURLToPath(new URL('../../dist/bundle/main.js', import.meta.url))
 const DEFINITIONS = fileURLToPath(new URL('definitions.js', MAIN))
 const ORDERS_READER = new URL('../training/from-service.js', MAIN)
 /** A module that makes a process append its CPU time to a file as it exits. Child processes inherit the module. */

@@ -7,12 +7,12 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { streamSource } from '#runtime/addons/source/index.js'
-import { createRuntime, defineStore, type Runtime } from '#runtime/index.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { rawStream } from '#test/support/source-fixture.js'
-import type { Bench, BenchOptions } from './bench.js'
-import { round } from './statistics.js'
+import { streamSource } from '#runtime/addons/source/index.ts'
+import { createRuntime, defineStore, type Runtime } from '#runtime/index.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { rawStream } from '#test/support/source-fixture.ts'
+import type { Bench, BenchOptions } from './bench.ts'
+import { round } from './statistics.ts'
 
 const IN_FLIGHT = 1_024
 const WINDOWS = 10

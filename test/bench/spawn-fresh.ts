@@ -2,9 +2,9 @@
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import type { Line } from './bench.js'
+import type { Line } from './bench.ts'
 
-const program = fileURLToPath(new URL('./fresh.js', import.meta.url))
+const program = fileURLToPath(new URL('./fresh.ts', import.meta.url))
 
 export async function measureFresh(
   what: 'idle' | 'idle-workflow' | 'history',

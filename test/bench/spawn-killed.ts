@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
-import type { Line } from './bench.js'
+import type { Line } from './bench.ts'
 
 /** @throws if the program exits by itself */
 export async function lineOfKilled(path: string, args: readonly string[]): Promise<Line> {

@@ -2,11 +2,11 @@
  * Measures a steady load on one or more shards: a warm-up, then windows of equal length. Rates are medians of the
  * windows; latencies cover all windows together.
  */
-import type { Commit } from '#actors/model/commit.js'
-import type { Shard } from '#runtime/core/shard/shard-service.js'
-import type { Clients } from './clients.js'
-import { type Tap, tap } from './floor.js'
-import { type Latencies, median } from './statistics.js'
+import type { Commit } from '#actors/model/commit.ts'
+import type { Shard } from '#runtime/core/shard/shard-service.ts'
+import type { Clients } from './clients.ts'
+import { type Tap, tap } from './floor.ts'
+import { type Latencies, median } from './statistics.ts'
 
 const WINDOWS = 6
 const WARM_UP_MS = 3_000

@@ -4,17 +4,17 @@
  */
 
 import { join } from 'node:path'
-import { joined } from '#actors/codec/split-bytes.js'
-import type { StateAt } from '#actors/model/commit.js'
-import { behavior } from '#actors/model/definition.js'
-import type { ActorRecord } from '#actors/model/record.js'
-import type { Journal } from '#actors/ports/journal.js'
-import { commitForm } from '#journal/segment/commit-bytes.js'
-import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
-import { activity, createRuntime, defineWorkflow } from '#runtime/index.js'
-import type { Bench } from './bench.js'
-import { scattered } from './scattered.js'
-import { round } from './statistics.js'
+import { joined } from '#actors/codec/split-bytes.ts'
+import type { StateAt } from '#actors/model/commit.ts'
+import { behavior } from '#actors/model/definition.ts'
+import type { ActorRecord } from '#actors/model/record.ts'
+import type { Journal } from '#actors/ports/journal.ts'
+import { commitForm } from '#journal/segment/commit-bytes.ts'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
+import { activity, createRuntime, defineWorkflow } from '#runtime/index.ts'
+import type { Bench } from './bench.ts'
+import { scattered } from './scattered.ts'
+import { round } from './statistics.ts'
 
 const WORKFLOWS = 32
 /** The number of workflows whose commits are also packed to measure log bytes. They serve as the warm-up too. */

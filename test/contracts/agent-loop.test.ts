@@ -28,13 +28,13 @@ import {
 } from 'ai'
 import * as fc from 'fast-check'
 import { z } from 'zod'
-import { type Answer, callsTools, modelAt, says, startModelServer } from '#examples/agents/model-server.js'
-import { type AgentContext, chatMessages, chatResponse, defineAgent } from '#machines/agent/index.js'
-import { agentFixture, SHOW_ALL } from '#test/support/agent-fixture.js'
-import { ChatPage } from '#test/support/chat-page.js'
-import { isFull, isSoak } from '#test/support/effort.js'
-import { FORMATS, type Format, type Item } from '#test/support/provider-formats.js'
-import { until } from '#test/support/until.js'
+import { type Answer, callsTools, modelAt, says, startModelServer } from '#examples/agents/model-server.ts'
+import { type AgentContext, chatMessages, chatResponse, defineAgent } from '#machines/agent/index.ts'
+import { agentFixture, SHOW_ALL } from '#test/support/agent-fixture.ts'
+import { ChatPage } from '#test/support/chat-page.ts'
+import { isFull, isSoak } from '#test/support/effort.ts'
+import { FORMATS, type Format, type Item } from '#test/support/provider-formats.ts'
+import { until } from '#test/support/until.ts'
 
 globalThis.AI_SDK_LOG_WARNINGS = false
 

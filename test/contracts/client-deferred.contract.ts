@@ -1,10 +1,10 @@
 /** Client contract: rule 5 of `defer`, by which the `until` of an `ask` counts only from when its event is applied. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Client } from '#runtime/index.js'
-import { bookingWith } from '#test/support/early-booking.js'
-import { until } from '#test/support/until.js'
-import type { FixtureMaker } from './client-fixtures.js'
+import type { Client } from '#runtime/index.ts'
+import { bookingWith } from '#test/support/early-booking.ts'
+import { until } from '#test/support/until.ts'
+import type { FixtureMaker } from './client-fixtures.ts'
 
 const refund = (cents: number) => ({ type: 'REFUND', cents })
 

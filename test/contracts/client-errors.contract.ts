@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, createMachine, emit, setup } from 'xstate'
-import { activity, asks, calls, defineClass, defineMachine, defineWorkflow, starts } from '#runtime/index.js'
-import { until } from '#test/support/until.js'
-import type { FixtureMaker } from './client-fixtures.js'
+import { activity, asks, calls, defineClass, defineMachine, defineWorkflow, starts } from '#runtime/index.ts'
+import { until } from '#test/support/until.ts'
+import type { FixtureMaker } from './client-fixtures.ts'
 
 class AddressUnknown extends Error {
   readonly status = 422

@@ -3,12 +3,12 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { Limits } from '#actors/limits/limits.js'
-import * as compose from '#runtime/compose.js'
-import { connect } from '#runtime/connect.js'
-import type { AnyDefinition, Client, Runtime } from '#runtime/index.js'
-import { createRuntime } from '#test/support/runtime-here.js'
-import { testLimits } from '#test/support/timeouts.js'
+import type { Limits } from '#actors/limits/limits.ts'
+import * as compose from '#runtime/compose.ts'
+import { connect } from '#runtime/connect.ts'
+import type { AnyDefinition, Client, Runtime } from '#runtime/index.ts'
+import { createRuntime } from '#test/support/runtime-here.ts'
+import { testLimits } from '#test/support/timeouts.ts'
 
 export interface ClientFixture extends AsyncDisposable {
   readonly client: Client

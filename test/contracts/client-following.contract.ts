@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { setup } from 'xstate'
-import { TimeoutError } from '#actors/errors/errors.js'
-import { type DurableSnapshot, defineMachine } from '#runtime/index.js'
-import type { counterMachine } from '#test/support/engine-counter.js'
-import { historyOf } from '#test/support/engine-fixture.js'
-import { workerOf } from '#test/support/engine-worker.js'
-import { until } from '#test/support/until.js'
-import { add, counter } from './client.contract.js'
-import type { FixtureMaker } from './client-fixtures.js'
+import { TimeoutError } from '#actors/errors/errors.ts'
+import { type DurableSnapshot, defineMachine } from '#runtime/index.ts'
+import type { counterMachine } from '#test/support/engine-counter.ts'
+import { historyOf } from '#test/support/engine-fixture.ts'
+import { workerOf } from '#test/support/engine-worker.ts'
+import { until } from '#test/support/until.ts'
+import { add, counter } from './client.contract.ts'
+import type { FixtureMaker } from './client-fixtures.ts'
 
 const journey = defineMachine({
   machine: setup({ types: { events: {} as { type: 'GO' }, tags: {} as 'late' } }).createMachine({

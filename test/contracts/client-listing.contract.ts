@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { setup } from 'xstate'
-import { type Client, defineMachine, type Query } from '#runtime/index.js'
-import { counterMachine } from '#test/support/engine-counter.js'
-import { add, counter } from './client.contract.js'
-import type { FixtureMaker } from './client-fixtures.js'
+import { type Client, defineMachine, type Query } from '#runtime/index.ts'
+import { counterMachine } from '#test/support/engine-counter.ts'
+import { add, counter } from './client.contract.ts'
+import type { FixtureMaker } from './client-fixtures.ts'
 
 const deep = defineMachine({
   machine: setup({ types: { events: {} as { type: 'IN' } }, actors: { kid: counterMachine } }).createMachine({

@@ -1,4 +1,4 @@
-import { clientContracts } from './client-contracts.js'
-import { localFixture } from './client-fixtures.js'
+import { clientContracts } from './client-contracts.ts'
+import { localFixture } from './client-fixtures.ts'
 
 clientContracts('in this process', localFixture)

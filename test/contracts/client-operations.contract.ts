@@ -9,14 +9,14 @@ import {
   defineWorkflow,
   NonRetryableError,
   type Receipt,
-} from '#runtime/index.js'
-import { fragileBooking } from '#test/support/fragile-booking.js'
-import { pausedPayout, payout } from '#test/support/paused-payouts.js'
-import { callsOf, payments } from '#test/support/payments.js'
-import { TIMEOUT_MS } from '#test/support/timeouts.js'
-import { ended, until } from '#test/support/until.js'
-import { add, counter } from './client.contract.js'
-import type { FixtureMaker } from './client-fixtures.js'
+} from '#runtime/index.ts'
+import { fragileBooking } from '#test/support/fragile-booking.ts'
+import { pausedPayout, payout } from '#test/support/paused-payouts.ts'
+import { callsOf, payments } from '#test/support/payments.ts'
+import { TIMEOUT_MS } from '#test/support/timeouts.ts'
+import { ended, until } from '#test/support/until.ts'
+import { add, counter } from './client.contract.ts'
+import type { FixtureMaker } from './client-fixtures.ts'
 
 async function lettersOf(client: Client): Promise<DeadLetter[]> {
   const letters = []

@@ -1,4 +1,4 @@
-import { clientContracts } from './client-contracts.js'
-import { remoteFixture } from './client-fixtures.js'
+import { clientContracts } from './client-contracts.ts'
+import { remoteFixture } from './client-fixtures.ts'
 
 clientContracts('through the control socket', remoteFixture)

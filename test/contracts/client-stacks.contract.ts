@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createMachine } from 'xstate'
-import { defineMachine, PerdureError } from '#runtime/index.js'
-import type { FixtureMaker } from './client-fixtures.js'
+import { defineMachine, PerdureError } from '#runtime/index.ts'
+import type { FixtureMaker } from './client-fixtures.ts'
 
 const meal = defineMachine({
   version: '1',

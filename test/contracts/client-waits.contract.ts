@@ -1,9 +1,9 @@
 /** Client contract: the verbs that wait after their command, as a client serves them over HTTP, and operations that return a state. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { type Client, defineWorkflow, type PerdureError } from '#runtime/index.js'
-import { add, counter } from './client.contract.js'
-import type { FixtureMaker } from './client-fixtures.js'
+import { type Client, defineWorkflow, type PerdureError } from '#runtime/index.ts'
+import { add, counter } from './client.contract.ts'
+import type { FixtureMaker } from './client-fixtures.ts'
 
 /** Keeps calls until it gets `ANSWER`, and then replies to each with its number, or rejects it if that is negative. */
 const desk = defineWorkflow({

@@ -1,11 +1,11 @@
 /** What an embedded runtime and a cluster say about debts. */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import type { AuditView } from '#actors/contract/audit.js'
-import { DROPPED } from '#actors/model/debt.js'
-import type { Client, Debt, Receipt, Runtime } from '#runtime/index.js'
-import { inShort, type keptLines, owingWithdrawal, requestsTo, withdrawal } from '#test/support/debtors.js'
-import { until } from '#test/support/until.js'
+import type { AuditView } from '#actors/contract/audit.ts'
+import { DROPPED } from '#actors/model/debt.ts'
+import type { Client, Debt, Receipt, Runtime } from '#runtime/index.ts'
+import { inShort, type keptLines, owingWithdrawal, requestsTo, withdrawal } from '#test/support/debtors.ts'
+import { until } from '#test/support/until.ts'
 
 /** The options of the runtime. */
 export const DEBTORS = { actors: [withdrawal], authorize: () => 'bob', redact: ['iban'] }

@@ -6,10 +6,10 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { type AnyActorLogic, createMachine, fromPromise } from 'xstate'
 import { z } from 'zod'
-import { limits } from '#actors/limits/limits.js'
-import { behavior } from '#actors/model/definition.js'
-import type { ActivitySource } from '#actors/model/logic.js'
-import { QueueWorker } from '#runtime/addons/worker/queue-worker.js'
+import { limits } from '#actors/limits/limits.ts'
+import { behavior } from '#actors/model/definition.ts'
+import type { ActivitySource } from '#actors/model/logic.ts'
+import { QueueWorker } from '#runtime/addons/worker/queue-worker.ts'
 import {
   type ActivityOptions,
   type AnyDefinition,
@@ -22,10 +22,10 @@ import {
   each,
   NonRetryableError,
   step,
-} from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertReplays, deadLetters, gate, listeningLogger } from '#test/support/engine-fixture.js'
-import { until } from '#test/support/until.js'
+} from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { assertReplays, deadLetters, gate, listeningLogger } from '#test/support/engine-fixture.ts'
+import { until } from '#test/support/until.ts'
 
 const quiet = { warn() {}, error() {} }
 

@@ -4,14 +4,14 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import type { ProblemsReply } from '#actors/contract/problems.js'
-import { type Client, createRuntime, type PerdureError } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertReplays, historyOf } from '#test/support/engine-fixture.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { faultTestLimits, NEVER_MS, testLimits } from '#test/support/timeouts.js'
-import { ended, until } from '#test/support/until.js'
-import { type Shape, Subject } from './endings/subject.js'
+import type { ProblemsReply } from '#actors/contract/problems.ts'
+import { type Client, createRuntime, type PerdureError } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { assertReplays, historyOf } from '#test/support/engine-fixture.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { faultTestLimits, NEVER_MS, testLimits } from '#test/support/timeouts.ts'
+import { ended, until } from '#test/support/until.ts'
+import { type Shape, Subject } from './endings/subject.ts'
 
 type Handle = ReturnType<typeof handleOf>
 

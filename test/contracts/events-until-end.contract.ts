@@ -4,11 +4,11 @@
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { z } from 'zod'
-import { createClient } from '#runtime/addons/web/client.js'
-import { connect, defineWorkflow } from '#runtime/index.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { startRuntime } from '#test/support/members.js'
-import { TIMEOUT_MS, testLimits } from '#test/support/timeouts.js'
+import { createClient } from '#runtime/addons/web/client.ts'
+import { connect, defineWorkflow } from '#runtime/index.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { startRuntime } from '#test/support/members.ts'
+import { TIMEOUT_MS, testLimits } from '#test/support/timeouts.ts'
 
 /** Publishes one event at its start, and two in its last step. */
 export const importing = defineWorkflow({

@@ -10,14 +10,14 @@ import { join } from 'node:path'
 import { after, afterEach, before, beforeEach, suite, test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import { EventSourceParserStream } from 'eventsource-parser/stream'
-import type { DeadLetterView } from '#actors/contract/views.js'
-import type { EventPage } from '#actors/ports/event-log.js'
-import { type Client, type ConsumerGroup, connect, type Runtime } from '#runtime/index.js'
-import { ChildProgram } from '#test/support/child-program.js'
-import { startRuntime } from '#test/support/members.js'
-import { type News, newsroom, publish } from '#test/support/newsroom.js'
-import { memberLimits, TIMEOUT_MS } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import type { DeadLetterView } from '#actors/contract/views.ts'
+import type { EventPage } from '#actors/ports/event-log.ts'
+import { type Client, type ConsumerGroup, connect, type Runtime } from '#runtime/index.ts'
+import { ChildProgram } from '#test/support/child-program.ts'
+import { startRuntime } from '#test/support/members.ts'
+import { type News, newsroom, publish } from '#test/support/newsroom.ts'
+import { memberLimits, TIMEOUT_MS } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 const common = {
   actors: [newsroom],
@@ -84,7 +84,7 @@ class Fixture {
 
   /** Kills a consumer in another process while it handles an event. Returns the event's idempotency key. */
   async killConsumer(): Promise<string> {
-    const program = new URL('../support/consumer-program.js', import.meta.url)
+    const program = new URL('../support/consumer-program.ts', import.meta.url)
     const child = new ChildProgram(program, [JSON.stringify(this.place)])
     return child.ready().finally(() => child.end())
   }

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import type { IncomingMessage } from 'node:http'
 import type { TestContext } from 'node:test'
-import type { RuntimeOptions } from '#runtime/index.js'
-import { sha256 } from '#test/support/blob-actors.js'
-import { historyOf } from '#test/support/engine-fixture.js'
-import { account, clientOn, SECRET, watched, webFixture } from '#test/support/web-fixture.js'
+import type { RuntimeOptions } from '#runtime/index.ts'
+import { sha256 } from '#test/support/blob-actors.ts'
+import { historyOf } from '#test/support/engine-fixture.ts'
+import { account, clientOn, SECRET, watched, webFixture } from '#test/support/web-fixture.ts'
 
 const authorize: RuntimeOptions['authorize'] = (request, { key }) =>
   key !== 'other' && {

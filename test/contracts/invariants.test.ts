@@ -9,10 +9,10 @@ import {
   createRuntime,
   defineMachine,
   defineWorkflow,
-} from '#runtime/index.js'
-import { assertReplays, engineFixture } from '#test/support/engine-fixture.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { testLimits } from '#test/support/timeouts.js'
+} from '#runtime/index.ts'
+import { assertReplays, engineFixture } from '#test/support/engine-fixture.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { testLimits } from '#test/support/timeouts.ts'
 
 test('a recovery loads no actor', async () => {
   const fail = activity(() => Promise.reject(new Error('down')), { retry: { initialMs: '1h' } })

@@ -1,12 +1,12 @@
 /** Part of the journal contract: dead letters, and counts of actors. */
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, describe, it } from 'node:test'
-import { toErrorValue } from '#actors/codec/codec.js'
-import { CommandHeldError } from '#actors/errors/errors.js'
-import type { DeadLetter } from '#actors/model/commit.js'
-import type { Journal, StoredLetter } from '#actors/ports/journal.js'
-import { type Applied, type CommitExtras, CommitMaker, remove, T0 } from '#test/support/journal-commits.js'
-import type { JournalKind } from './journal.contract.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import { CommandHeldError } from '#actors/errors/errors.ts'
+import type { DeadLetter } from '#actors/model/commit.ts'
+import type { Journal, StoredLetter } from '#actors/ports/journal.ts'
+import { type Applied, type CommitExtras, CommitMaker, remove, T0 } from '#test/support/journal-commits.ts'
+import type { JournalKind } from './journal.contract.ts'
 
 export function lettersContract(name: string, kind: JournalKind): void {
   for (const settled of [false, true])

@@ -1,10 +1,10 @@
 /** Part of the journal contract: the scan of actors with pending work, and the marks of attempts lost in a crash. */
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, describe, it } from 'node:test'
-import type { Journal } from '#actors/ports/journal.js'
-import { type Applied, CommitMaker } from '#test/support/journal-commits.js'
-import { pendingWorkAddresses, pendingWorkPages } from '#test/support/pending-work-pages.js'
-import type { JournalKind } from './journal.contract.js'
+import type { Journal } from '#actors/ports/journal.ts'
+import { type Applied, CommitMaker } from '#test/support/journal-commits.ts'
+import { pendingWorkAddresses, pendingWorkPages } from '#test/support/pending-work-pages.ts'
+import type { JournalKind } from './journal.contract.ts'
 
 export function pendingWorkContract(name: string, kind: JournalKind): void {
   describe(`${name}: pending work`, () => {

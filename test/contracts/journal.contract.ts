@@ -1,16 +1,16 @@
 /** The contract of every journal implementation. Each implementation has a test file that runs it. */
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, describe, it } from 'node:test'
-import type { Attributes, Where } from '#actors/model/attributes.js'
-import type { Command } from '#actors/model/command.js'
-import type { Commit } from '#actors/model/commit.js'
-import type { Journal, ListFilter } from '#actors/ports/journal.js'
-import { runToCompletion } from '#journal/index.js'
-import { type Applied, type CommitExtras, CommitMaker, remove, T0 } from '#test/support/journal-commits.js'
-import { pendingWorkAddresses } from '#test/support/pending-work-pages.js'
-import { keepingContract } from './journal-keeping.contract.js'
-import { lettersContract } from './journal-letters.contract.js'
-import { pendingWorkContract } from './journal-pending-work.contract.js'
+import type { Attributes, Where } from '#actors/model/attributes.ts'
+import type { Command } from '#actors/model/command.ts'
+import type { Commit } from '#actors/model/commit.ts'
+import type { Journal, ListFilter } from '#actors/ports/journal.ts'
+import { runToCompletion } from '#journal/index.ts'
+import { type Applied, type CommitExtras, CommitMaker, remove, T0 } from '#test/support/journal-commits.ts'
+import { pendingWorkAddresses } from '#test/support/pending-work-pages.ts'
+import { keepingContract } from './journal-keeping.contract.ts'
+import { lettersContract } from './journal-letters.contract.ts'
+import { pendingWorkContract } from './journal-pending-work.contract.ts'
 
 /** Journals under test; each call of `open` gives an empty one. */
 export interface JournalKind {

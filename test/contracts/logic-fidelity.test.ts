@@ -6,11 +6,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
 import { type Actor, type AnyMachineSnapshot, type AnyStateMachine, createActor } from 'xstate'
-import { digest } from '#actors/codec/digest.js'
-import { Stepper, underEither } from '#test/machines/stepping.js'
-import { runs } from '#test/support/effort.js'
-import { logicContract } from './logic.contract.js'
-import { eventTypes, ran, randomStatechart } from './logic-random-statechart.js'
+import { digest } from '#actors/codec/digest.ts'
+import { Stepper, underEither } from '#test/machines/stepping.ts'
+import { runs } from '#test/support/effort.ts'
+import { logicContract } from './logic.contract.ts'
+import { eventTypes, ran, randomStatechart } from './logic-random-statechart.ts'
 
 interface Seen {
   readonly state: string

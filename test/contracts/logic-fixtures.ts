@@ -15,9 +15,9 @@ import {
   setup,
   stopChild,
 } from 'xstate'
-import type { ActorLogic, Stimulus } from '#actors/model/logic.js'
-import { activity, ref, storeLogic } from '#machines/index.js'
-import type { LogicUnderTest } from './logic.contract.js'
+import type { ActorLogic, Stimulus } from '#actors/model/logic.ts'
+import { activity, ref, storeLogic } from '#machines/index.ts'
+import type { LogicUnderTest } from './logic.contract.ts'
 
 const events = (...types: string[]): Stimulus[] =>
   types.map(type => ({ type: 'event', event: { type, by: 3 } }))

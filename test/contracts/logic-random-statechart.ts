@@ -3,7 +3,7 @@
  * and final states, and optionally parallel states.
  */
 import { type AnyStateMachine, assign, createMachine, emit, raise } from 'xstate'
-import { randomBits } from '#machines/common/random.js'
+import { randomBits } from '#machines/common/random.ts'
 
 export const eventTypes = ['A', 'B', 'C', 'D'] as const
 

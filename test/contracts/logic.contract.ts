@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import { digest } from '#actors/codec/digest.js'
-import type { ActorLogic, Effect, Step, StepContext, Stimulus } from '#actors/model/logic.js'
-import { runs } from '#test/support/effort.js'
+import { digest } from '#actors/codec/digest.ts'
+import type { ActorLogic, Effect, Step, StepContext, Stimulus } from '#actors/model/logic.ts'
+import { runs } from '#test/support/effort.ts'
 
 export interface LogicUnderTest {
   readonly name: string

@@ -1,7 +1,7 @@
 import { suite } from 'node:test'
-import { executors } from '#test/machines/stepping.js'
-import { logicContract } from './logic.contract.js'
-import { fixtures } from './logic-fixtures.js'
+import { executors } from '#test/machines/stepping.ts'
+import { logicContract } from './logic.contract.ts'
+import { fixtures } from './logic-fixtures.ts'
 
 for (const [name, logicOf] of Object.entries(executors))
   suite(`${name} executor`, () => {

@@ -14,21 +14,14 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:
 import { dirname, join, posix } from 'node:path'
 import { suite, test } from 'node:test'
 import { parseSync } from 'oxc-parser'
-import { readOwnPackage } from '#runtime/tools/cli/init/own-package.js'
-import {
-  anchorsOf,
-  blocksOf,
-  linksOf,
-  type Page,
-  quotesStarter,
-  readPages,
-  root,
-} from '#test/support/manual.js'
-import { ApiReference, type Example } from '#test/support/reference/api.js'
+import { readOwnPackage } from '#runtime/tools/cli/init/own-package.ts'
+import { anchorsOf, blocksOf, linksOf, type Page, quotesStarter, readPages } from '#test/support/manual.ts'
+import { ApiReference, type Example } from '#test/support/reference/api.ts'
+import { root } from '#test/support/root.ts'
 
 const SCOPE = `
-import { activity, asks, connect, createRuntime, createWorker, defineMachine, defineStore, defineWorkflow, each, ref, sends, starts } from 'perdure'
-import type { ActivityArguments, AnyDefinition, Runtime } from 'perdure'
+import { activity, asks, connect, createRuntime, createWorker, defineMachine, defineStore, defineWorkflow, each, ref, sends, starts } from '#runtime/index.ts'
+import type { ActivityArguments, AnyDefinition, Runtime } from '#runtime/index.ts'
 import { assign, emit, sendTo, setup } from 'xstate'
 
 declare const payments: { charge(cents: number, key: string, signal?: AbortSignal): Promise<{ receipt: string }> }
@@ -63,13 +56,13 @@ const EXAMPLE_SCOPE = `${SCOPE}
 import assert from 'node:assert/strict'
 import { createUIMessageStreamResponse, tool } from 'ai'
 import { Decimal } from 'decimal.js'
-import { calls, defineClass, httpStatusOf, NonRetryableError, queryJournal, saga, sleep, step, undo } from 'perdure'
-import { chatMessages, chatResponse, chatStream, defineAgent, eventTools, modelActivity, toolScope } from 'perdure/agents'
-import { createClient } from 'perdure/client'
-import { connectNats, connectWithFailover, streamSource } from 'perdure/nats'
-import { outboxSchema, postgresOutbox } from 'perdure/postgres'
-import { useActor } from 'perdure/react'
-import { createTestRuntime, explore, startNatsServer } from 'perdure/testing'
+import { calls, defineClass, httpStatusOf, NonRetryableError, queryJournal, saga, sleep, step, undo } from '#runtime/index.ts'
+import { chatMessages, chatResponse, chatStream, defineAgent, eventTools, modelActivity, toolScope } from '#machines/agent/index.ts'
+import { createClient } from '#runtime/addons/web/client.ts'
+import { connectNats, connectWithFailover, streamSource } from '#runtime/addons/source/index.ts'
+import { outboxSchema, postgresOutbox } from '#runtime/addons/outbox/postgres/index.ts'
+import { useActor } from '#runtime/addons/web/react.ts'
+import { createTestRuntime, explore, startNatsServer } from '#runtime/tools/testing/index.ts'
 import { z } from 'zod'
 
 declare const cents: number, key: string, sku: string, token: string, request: Request, response: Response

@@ -1,4 +1,4 @@
-import { MemoryJournal } from '#test/support/memory-journal.js'
-import { journalContract } from './journal.contract.js'
+import { MemoryJournal } from '#test/support/memory-journal.ts'
+import { journalContract } from './journal.contract.ts'
 
 journalContract('MemoryJournal', { open: () => new MemoryJournal(), dispose: () => {} })

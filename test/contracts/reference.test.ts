@@ -1,8 +1,8 @@
 /** The generated parts of the reference say what the source says. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { blocksOf, readPage } from '#test/support/manual.js'
-import { generatedPages } from '#test/support/reference/pages.js'
+import { blocksOf, readPage } from '#test/support/manual.ts'
+import { generatedPages } from '#test/support/reference/pages.ts'
 
 test('the reference is current', () => {
   const pages = generatedPages()

@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import { createClient } from '#runtime/addons/web/client.js'
-import { type Client, defineWorkflow } from '#runtime/index.js'
-import { TIMEOUT_MS, testLimits } from '#test/support/timeouts.js'
-import { untilTrue } from '#test/support/until.js'
+import { createClient } from '#runtime/addons/web/client.ts'
+import { type Client, defineWorkflow } from '#runtime/index.ts'
+import { TIMEOUT_MS, testLimits } from '#test/support/timeouts.ts'
+import { untilTrue } from '#test/support/until.ts'
 
 export const quote = defineWorkflow({
   type: 'quote',

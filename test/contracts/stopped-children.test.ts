@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
 import { sendTo, setup } from 'xstate'
-import { type AnyDefinition, activity, defineMachine, defineWorkflow, each, starts } from '#runtime/index.js'
-import { assertNoFailedSteps, assertReplays, engineFixture, entriesAt } from '#test/support/engine-fixture.js'
+import { type AnyDefinition, activity, defineMachine, defineWorkflow, each, starts } from '#runtime/index.ts'
+import { assertNoFailedSteps, assertReplays, engineFixture, entriesAt } from '#test/support/engine-fixture.ts'
 
 const [MINUTE, DAY] = [60_000, 86_400_000]
 const act = activity(

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import { FORMAT_OF } from '#actors/model/formats.js'
-import { Random } from '#test/simulation/random.js'
-import { fewRuns, isSoak } from '#test/support/effort.js'
-import { CANCEL, compareSeed, nextInput } from './workflow-model/compare.js'
-import { bindingsOf, EngineSystem } from './workflow-model/engine-system.js'
-import { met } from './workflow-model/interpreter.js'
-import { charges } from './workflow-model/money.js'
-import { generateProgram } from './workflow-model/programs.js'
+import { FORMAT_OF } from '#actors/model/formats.ts'
+import { Random } from '#test/simulation/random.ts'
+import { fewRuns, isSoak } from '#test/support/effort.ts'
+import { CANCEL, compareSeed, nextInput } from './workflow-model/compare.ts'
+import { bindingsOf, EngineSystem } from './workflow-model/engine-system.ts'
+import { met } from './workflow-model/interpreter.ts'
+import { charges } from './workflow-model/money.ts'
+import { generateProgram } from './workflow-model/programs.ts'
 
 /** These are known to meet the rare cases by the rules of format 12, some of which today's rules no longer have. */
 const HELD_SEEDS = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 12, 13, 19, 23, 27, 44, 60, 67]

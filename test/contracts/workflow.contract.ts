@@ -1,10 +1,10 @@
 /** The contract of workflows, for every kind of runtime and client. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { activity, calls as callsTo, defineWorkflow, starts } from '#runtime/index.js'
-import { TIMEOUT_MS } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
-import type { FixtureMaker } from './client-fixtures.js'
+import { activity, calls as callsTo, defineWorkflow, starts } from '#runtime/index.ts'
+import { TIMEOUT_MS } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
+import type { FixtureMaker } from './client-fixtures.ts'
 
 const patience = { timeoutMs: TIMEOUT_MS }
 const WAIT_MS = 20

@@ -3,11 +3,11 @@ import assert from 'node:assert/strict'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { createTestRuntime } from 'perdure/testing'
-import { indexManual } from '#examples/agents/manual-index.js'
-import { callsTools, modelAt, says, startModelServer } from '#examples/agents/model-server.js'
-import { refunds } from '#examples/agents/refunds.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
+import { indexManual } from '#examples/agents/manual-index.ts'
+import { callsTools, modelAt, says, startModelServer } from '#examples/agents/model-server.ts'
+import { refunds } from '#examples/agents/refunds.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
 
 test('refunds: a large refund waits for approval', async () => {
   const find = callsTools(['findOrder', { id: 'o-1' }])

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, defineMachine } from 'perdure'
-import { createTestRuntime } from 'perdure/testing'
-import { orderMachine, profile } from './order.js'
+import { activity, defineMachine } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { orderMachine, profile } from './order.ts'
 
 type ProfileEvent = { type: 'SCORE'; amount: number } | { type: 'RECORD'; amount: number }
 type ChargeIn = { key: string; amount: number }

@@ -1,9 +1,9 @@
 /** Runs `explore` over each example that compensates. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { explore } from 'perdure/testing'
-import { purchase, shipment } from '#examples/workflows/linked.js'
-import { trip } from '#examples/workflows/saga.js'
+import { purchase, shipment } from '#examples/workflows/linked.ts'
+import { trip } from '#examples/workflows/saga.ts'
+import { explore } from '#runtime/tools/testing/index.ts'
 
 const logger = { warn() {}, error() {} }
 

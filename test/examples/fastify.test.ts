@@ -3,8 +3,8 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { until } from '#test/support/until.js'
-import { createService } from './fastify.js'
+import { until } from '#test/support/until.ts'
+import { createService } from './fastify.ts'
 
 /** Longer than a charge plus the one-second shipping delay take, even on a very busy machine. */
 const PATIENCE_MS = 60_000

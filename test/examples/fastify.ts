@@ -1,7 +1,7 @@
 import { fileURLToPath } from 'node:url'
 import Fastify, { type FastifyInstance } from 'fastify'
-import { createRuntime, PerdureError } from 'perdure'
-import { order, profile } from './order.js'
+import { createRuntime, PerdureError } from '#runtime/index.ts'
+import { order, profile } from './order.ts'
 
 const statusOf = {
   NotFound: 404,

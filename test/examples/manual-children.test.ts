@@ -1,8 +1,8 @@
 /** Runs the machine of "Start children and call other actors". */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createTestRuntime } from 'perdure/testing'
-import { importPage, type PageMachine } from '#test/support/import-page.js'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { importPage, type PageMachine } from '#test/support/import-page.ts'
 
 const { packing, delivery, points, fulfillment } =
   await importPage<Record<'packing' | 'delivery' | 'points' | 'fulfillment', PageMachine>>(

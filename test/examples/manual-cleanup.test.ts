@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type TestContext, test } from 'node:test'
 import { transformSync } from 'esbuild'
-import { activity, defineWorkflow } from '#runtime/index.js'
-import { engineFixture } from '#test/support/engine-fixture.js'
-import { blocksOf, readPage } from '#test/support/manual.js'
-import { untilEqual } from '#test/support/until.js'
+import { activity, defineWorkflow } from '#runtime/index.ts'
+import { engineFixture } from '#test/support/engine-fixture.ts'
+import { blocksOf, readPage } from '#test/support/manual.ts'
+import { untilEqual } from '#test/support/until.ts'
 
 const { code } = blocksOf(readPage('docs/guides/activities.md')).find(block =>
   block.code.includes('const exportOrders'),

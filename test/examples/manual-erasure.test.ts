@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { defineMachine, defineStore, defineWorkflow, type Mentions } from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { erasePerson } from '#test/support/erase-person.js'
+import { defineMachine, defineStore, defineWorkflow, type Mentions } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { erasePerson } from '#test/support/erase-person.ts'
 
 interface Purchase {
   readonly customer: string

@@ -1,10 +1,10 @@
 /** Runs the recipes for long jobs, and the manual's parent that follows its child's state. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ActorDefinition } from 'perdure'
-import { createTestRuntime } from 'perdure/testing'
 import type { AnyStateMachine } from 'xstate'
-import { importPage, type PageMachine, type PageWorkflow } from '#test/support/import-page.js'
+import type { ActorDefinition } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { importPage, type PageMachine, type PageWorkflow } from '#test/support/import-page.ts'
 
 const page = await importPage<
   Record<'report' | 'onboarding' | 'campaign', PageWorkflow> & {

@@ -1,9 +1,9 @@
 /** The manual's machines end the same when their events come early. Its checkout is in manual-payments.test.ts. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { NonRetryableError } from 'perdure'
-import { createTestRuntime, explore } from 'perdure/testing'
-import { importPage, type PageMachine } from '#test/support/import-page.js'
+import { NonRetryableError } from '#runtime/index.ts'
+import { createTestRuntime, explore } from '#runtime/tools/testing/index.ts'
+import { importPage, type PageMachine } from '#test/support/import-page.ts'
 
 const logger = { warn() {}, error() {} }
 const withoutDefer = (code: string) => code.replace(/,\s+defer: \[.*?\]/, '')

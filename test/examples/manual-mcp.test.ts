@@ -6,9 +6,9 @@ import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import type { ToolSet } from 'ai'
-import { callsTools, says } from '#examples/agents/model-server.js'
-import { agentFixture } from '#test/support/agent-fixture.js'
-import { importPage } from '#test/support/import-page.js'
+import { callsTools, says } from '#examples/agents/model-server.ts'
+import { agentFixture } from '#test/support/agent-fixture.ts'
+import { importPage } from '#test/support/import-page.ts'
 
 const { mcpTools } = await importPage<{ mcpTools(url: string): Promise<ToolSet> }>('docs/guides/agents.md')
 

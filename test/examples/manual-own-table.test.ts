@@ -1,9 +1,9 @@
 /** Runs the recipe of "Keep a table of your own" embedded. test/integration/cluster has it on two members. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { engineFixture } from '#test/support/engine-fixture.js'
-import { importPage } from '#test/support/import-page.js'
-import { assertTableStaysTrue, PAGE, type Page, Table } from '#test/support/own-table.js'
+import { engineFixture } from '#test/support/engine-fixture.ts'
+import { importPage } from '#test/support/import-page.ts'
+import { assertTableStaysTrue, PAGE, type Page, Table } from '#test/support/own-table.ts'
 
 const nodeSqlite = await import('node:sqlite' as string).catch(() => undefined)
 

@@ -1,14 +1,14 @@
 /** Runs the files of "Take a payment" with the real `stripe` package against a local stand-in. */
 import assert from 'node:assert/strict'
 import { after, before, beforeEach, suite, test } from 'node:test'
-import { type Client, NonRetryableError } from 'perdure'
-import { explore } from 'perdure/testing'
 import type Stripe from 'stripe'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { callsInDoubt } from '#test/support/calls-in-doubt.js'
-import { importPage, type PageWorkflow } from '#test/support/import-page.js'
-import { StripeAccount, serveStripe, signedWebhook, WEBHOOK_SECRET } from '#test/support/stripe-stand-in.js'
-import { TIMEOUT_MS } from '#test/support/timeouts.js'
+import { type Client, NonRetryableError } from '#runtime/index.ts'
+import { explore } from '#runtime/tools/testing/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { callsInDoubt } from '#test/support/calls-in-doubt.ts'
+import { importPage, type PageWorkflow } from '#test/support/import-page.ts'
+import { StripeAccount, serveStripe, signedWebhook, WEBHOOK_SECRET } from '#test/support/stripe-stand-in.ts'
+import { TIMEOUT_MS } from '#test/support/timeouts.ts'
 
 interface PageExports {
   checkout: PageWorkflow

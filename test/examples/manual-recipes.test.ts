@@ -1,10 +1,10 @@
 /** Runs the files of "Recipes". The one that needs PostgreSQL is in test/integration/outbox. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { type ActorDefinition, type Client, NonRetryableError } from 'perdure'
-import { createTestRuntime, explore } from 'perdure/testing'
 import type { AnyStateMachine } from 'xstate'
-import { importPage, type PageMachine, type PageWorkflow } from '#test/support/import-page.js'
+import { type ActorDefinition, type Client, NonRetryableError } from '#runtime/index.ts'
+import { createTestRuntime, explore } from '#runtime/tools/testing/index.ts'
+import { importPage, type PageMachine, type PageWorkflow } from '#test/support/import-page.ts'
 
 const page = await importPage<
   Record<

@@ -12,9 +12,9 @@ import {
   step,
   undo,
   type WorkflowLogic,
-} from 'perdure'
-import { explore } from 'perdure/testing'
-import { blocksOf, readPages } from '#test/support/manual.js'
+} from '#runtime/index.ts'
+import { explore } from '#runtime/tools/testing/index.ts'
+import { blocksOf, readPages } from '#test/support/manual.ts'
 
 type Saga = ActorDefinition<WorkflowLogic<object, unknown, NoEvent, object, NoEvent>>
 

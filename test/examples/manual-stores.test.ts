@@ -1,8 +1,8 @@
 /** Runs the files of the guide to stores. The page's own test for Vitest runs with Node's `test`. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createTestRuntime } from 'perdure/testing'
-import { importPage, type PageMachine } from '#test/support/import-page.js'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { importPage, type PageMachine } from '#test/support/import-page.ts'
 
 const { account, purchase } = await importPage<Record<'account' | 'purchase', PageMachine>>(
   'docs/guides/stores.md',

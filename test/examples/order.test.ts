@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createTestRuntime, type TestRuntime } from 'perdure/testing'
-import { gateway } from './gateway.js'
-import { order, profile } from './order.js'
+import { createTestRuntime, type TestRuntime } from '#runtime/tools/testing/index.ts'
+import { gateway } from './gateway.ts'
+import { order, profile } from './order.ts'
 
 const start = () => createTestRuntime({ actors: [order, profile], now: '2026-01-01T00:00:00Z' })
 

@@ -1,6 +1,6 @@
-import { activity, asks, createRuntime, defineMachine, ref } from 'perdure'
 import { assign, emit, sendTo, setup } from 'xstate'
-import { gateway } from './gateway.js'
+import { activity, asks, createRuntime, defineMachine, ref } from '#runtime/index.ts'
+import { gateway } from './gateway.ts'
 
 type ProfileEvent = { type: 'SCORE'; amount: number } | { type: 'RECORD'; amount: number }
 const charge = activity(

@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { root } from '#test/support/manual.js'
+import { root } from '#test/support/root.ts'
 
 const FORGETFUL = `type Step<Result> = Generator<object, Result, unknown>
 declare function sleep(ms: number): Step<void>

@@ -3,10 +3,11 @@ import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { createTestRuntime, explore } from 'perdure/testing'
-import { actors } from '#examples/starter/src/actors.js'
-import { order } from '#examples/starter/src/order.js'
-import { blocksOf, quotesStarter, readPage, readTutorial, root } from '#test/support/manual.js'
+import { actors } from '#examples/starter/src/actors.ts'
+import { order } from '#examples/starter/src/order.ts'
+import { createTestRuntime, explore } from '#runtime/tools/testing/index.ts'
+import { blocksOf, quotesStarter, readPage, readTutorial } from '#test/support/manual.ts'
+import { root } from '#test/support/root.ts'
 
 const COLUMNS_MAX = 88
 

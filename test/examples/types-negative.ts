@@ -1,7 +1,7 @@
 // Type errors that a user might make. This file compiles only if every line marked as an expected error has one. It is never
 // run.
-import { type ActorHandle, createRuntime, defineMachine, asks, activity, starts, defineWorkflow } from 'perdure'
-import { order, profile } from './order.js'
+import { type ActorHandle, createRuntime, defineMachine, asks, activity, starts, defineWorkflow } from '#runtime/index.ts'
+import { order, profile } from './order.ts'
 import { type AnyActorLogic, createMachine, type InputFrom, setup } from 'xstate'
 const rt = await createRuntime({ actors: [order, profile] }); const o = rt.actor(order, 'x')
 // @ts-expect-error

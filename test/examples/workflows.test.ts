@@ -2,32 +2,31 @@
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { readdirSync } from 'node:fs'
-import { basename, dirname, join } from 'node:path'
+import { basename, join } from 'node:path'
 import { suite, test } from 'node:test'
-import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { NonRetryableError, type PerdureError } from 'perdure'
-import { createTestRuntime, explore, type TestRuntimeOptions } from 'perdure/testing'
-import { approval } from '#examples/workflows/approval.js'
-import { digest } from '#examples/workflows/batching.js'
-import { pipeline } from '#examples/workflows/chained.js'
-import { delivery, parcel } from '#examples/workflows/children.js'
-import { claim } from '#examples/workflows/conditional.js'
-import { draft } from '#examples/workflows/debounce.js'
-import { newsletter } from '#examples/workflows/fan-out.js'
-import { purchase, shipment } from '#examples/workflows/linked.js'
-import { lock, worker } from '#examples/workflows/mutex.js'
-import { cheapestCarrier } from '#examples/workflows/parallel.js'
-import { report } from '#examples/workflows/polling.js'
-import { trip } from '#examples/workflows/saga.js'
-import { onboarding } from '#examples/workflows/sequential.js'
-import { subscription } from '#examples/workflows/subscription.js'
-import { reminder } from '#examples/workflows/timer.js'
-import type { AnyDefinition } from '#machines/index.js'
-import { slowTest } from '#test/support/effort.js'
-import { listeningLogger } from '#test/support/engine-fixture.js'
-import { sourceRoot } from '#test/support/source-root.js'
-import { TIMEOUT_MS } from '#test/support/timeouts.js'
+import { approval } from '#examples/workflows/approval.ts'
+import { digest } from '#examples/workflows/batching.ts'
+import { pipeline } from '#examples/workflows/chained.ts'
+import { delivery, parcel } from '#examples/workflows/children.ts'
+import { claim } from '#examples/workflows/conditional.ts'
+import { draft } from '#examples/workflows/debounce.ts'
+import { newsletter } from '#examples/workflows/fan-out.ts'
+import { purchase, shipment } from '#examples/workflows/linked.ts'
+import { lock, worker } from '#examples/workflows/mutex.ts'
+import { cheapestCarrier } from '#examples/workflows/parallel.ts'
+import { report } from '#examples/workflows/polling.ts'
+import { trip } from '#examples/workflows/saga.ts'
+import { onboarding } from '#examples/workflows/sequential.ts'
+import { subscription } from '#examples/workflows/subscription.ts'
+import { reminder } from '#examples/workflows/timer.ts'
+import type { AnyDefinition } from '#machines/index.ts'
+import { NonRetryableError, type PerdureError } from '#runtime/index.ts'
+import { createTestRuntime, explore, type TestRuntimeOptions } from '#runtime/tools/testing/index.ts'
+import { slowTest } from '#test/support/effort.ts'
+import { listeningLogger } from '#test/support/engine-fixture.ts'
+import { root } from '#test/support/root.ts'
+import { TIMEOUT_MS } from '#test/support/timeouts.ts'
 
 const HOUR = 3_600_000
 const DAY = 24 * HOUR
@@ -313,7 +312,6 @@ suite('the example workflows', () => {
 })
 
 suite('the command of the README', () => {
-  const root = sourceRoot(dirname(fileURLToPath(import.meta.url)))
   const results: Record<string, string> = {
     approval: "{ type: 'APPROVE', by: 'ann' }",
     batching: 'receive',
@@ -334,7 +332,7 @@ suite('the command of the README', () => {
   const names = readdirSync(join(root, 'examples/workflows'))
     .filter(file => file.endsWith('.ts') && file !== 'run.ts')
     .map(file => basename(file, '.ts'))
-  const programOf = (name: string) => join(root, `dist/examples/workflows/${name}.js`)
+  const programOf = (name: string) => join(root, `examples/workflows/${name}.ts`)
   const options = { cwd: root, timeout: TIMEOUT_MS, env: { ...process.env, FORCE_COLOR: '0' } }
   const node = async (...args: string[]) =>
     (await promisify(execFile)(process.execPath, args, options)).stdout

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { isSoak } from '#test/support/effort.js'
+import { isSoak } from '#test/support/effort.ts'
 
 test('seeded inputs are decoded or refused, within the caps on time and memory', () => {
-  const program = fileURLToPath(new URL('run.js', import.meta.url))
+  const program = fileURLToPath(new URL('run.ts', import.meta.url))
   const inputs = isSoak ? 10_000 : 2_000
   const run = spawnSync(process.execPath, [program, '--inputs', String(inputs)], { encoding: 'utf8' })
   assert.equal(run.status, 0, run.stdout + run.stderr)

@@ -1,6 +1,6 @@
 /** Seeded inputs for decoders: values, MessagePack that no encoder would write, and mutations of valid bytes. */
 import { Packr } from 'msgpackr'
-import { encode } from '#actors/codec/codec.js'
+import { encode } from '#actors/codec/codec.ts'
 
 /** xorshift32. */
 export class Dice {

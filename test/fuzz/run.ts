@@ -1,14 +1,14 @@
 /**
- * Gives seeded inputs to the decoders: `node dist/test/fuzz/run.js --inputs 1000000 --from 1`. Each must be decoded or refused, within a
+ * Gives seeded inputs to the decoders: `node test/fuzz/run.ts --inputs 1000000 --from 1`. Each must be decoded or refused, within a
  * cap on CPU time and on memory. They run in a thread, so that one that never returns is reported with its seed too.
  */
 import { parseArgs } from 'node:util'
 import { getHeapStatistics } from 'node:v8'
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import * as files from './files.js'
-import { Dice } from './inputs.js'
-import * as messages from './messages.js'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import * as files from './files.ts'
+import { Dice } from './inputs.ts'
+import * as messages from './messages.ts'
 
 /** For one input, in CPU time of the process, so that a busy machine does not matter. */
 const CPU_MS_MAX = 5_000

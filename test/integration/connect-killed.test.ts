@@ -7,14 +7,14 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { connect } from '#runtime/index.js'
-import { ChildProgram } from '#test/support/child-program.js'
-import { counter } from '#test/support/control-child.js'
-import { isSoak } from '#test/support/effort.js'
-import { historyOf } from '#test/support/engine-fixture.js'
-import { TIMEOUT_MS, testLimits } from '#test/support/timeouts.js'
+import { connect } from '#runtime/index.ts'
+import { ChildProgram } from '#test/support/child-program.ts'
+import { counter } from '#test/support/control-child.ts'
+import { isSoak } from '#test/support/effort.ts'
+import { historyOf } from '#test/support/engine-fixture.ts'
+import { TIMEOUT_MS, testLimits } from '#test/support/timeouts.ts'
 
-const PROGRAM = new URL('../support/control-child.js', import.meta.url)
+const PROGRAM = new URL('../support/control-child.ts', import.meta.url)
 const KILLS = isSoak ? 5 : 2
 const SENDERS = 8
 const SENDS = 60

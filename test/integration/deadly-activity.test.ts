@@ -5,10 +5,10 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { bundled } from '#test/support/bundled.js'
-import { isSoak } from '#test/support/effort.js'
+import { bundled } from '#test/support/bundled.ts'
+import { isSoak } from '#test/support/effort.ts'
 
-const program = bundled(new URL('../support/deadly-program.js', import.meta.url))
+const program = bundled(new URL('../support/deadly-program.ts', import.meta.url))
 
 for (const how of isSoak ? ['exit', 'abort', 'memory'] : ['exit', 'abort'])
   test(`an activity that kills its process by ${how} suspends its actor, and no other`, t => {

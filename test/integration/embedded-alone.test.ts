@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 
 test('an embedded program and its local client load no NATS module', async () => {
-  const program = fileURLToPath(new URL('../support/loaded-scripts.js', import.meta.url))
+  const program = fileURLToPath(new URL('../support/loaded-scripts.ts', import.meta.url))
   const { stdout } = await promisify(execFile)(process.execPath, [program])
   const [embedded, cluster] = stdout
     .trim()
@@ -22,7 +22,7 @@ test('an embedded program and its local client load no NATS module', async () =>
 
 test("importing the package does not load Node's fetch", async () => {
   const program = `const hasFetch = () => process.moduleLoadList.some(name => name.includes('undici'))
-    await import('${new URL('../../bundle/index.js', import.meta.url)}')
+    await import('${new URL('../../dist/bundle/index.js', import.meta.url)}')
     console.log(JSON.stringify([hasFetch(), new Headers() && hasFetch()]))`
   const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', program])
   assert.equal(stdout, '[false,true]\n')

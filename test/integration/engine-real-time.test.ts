@@ -5,9 +5,9 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { assign, setup } from 'xstate'
-import { SetupError } from '#actors/errors/errors.js'
-import { activity, createRuntime, defineMachine } from '#runtime/index.js'
-import { TIMEOUT_MS } from '#test/support/timeouts.js'
+import { SetupError } from '#actors/errors/errors.ts'
+import { activity, createRuntime, defineMachine } from '#runtime/index.ts'
+import { TIMEOUT_MS } from '#test/support/timeouts.ts'
 
 let works = 0
 const machine = setup({

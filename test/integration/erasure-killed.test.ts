@@ -1,18 +1,18 @@
 /** A process that is killed during an erasure loses nothing, and the next process completes the erasure by itself. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { limits } from '#actors/limits/limits.js'
-import type { SqliteJournal } from '#journal/index.js'
-import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
-import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
-import { createRuntime } from '#runtime/index.js'
-import { ChildProgram } from '#test/support/child-program.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { person } from '#test/support/note-taker.js'
-import { filesWith } from '#test/support/stored-text.js'
-import { until } from '#test/support/until.js'
+import { limits } from '#actors/limits/limits.ts'
+import type { SqliteJournal } from '#journal/index.ts'
+import { verifyJournal } from '#runtime/core/engine/verify/verify.ts'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
+import { createRuntime } from '#runtime/index.ts'
+import { ChildProgram } from '#test/support/child-program.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { person } from '#test/support/note-taker.ts'
+import { filesWith } from '#test/support/stored-text.ts'
+import { until } from '#test/support/until.ts'
 
-const PROGRAM = new URL('../support/erasing-program.js', import.meta.url)
+const PROGRAM = new URL('../support/erasing-program.ts', import.meta.url)
 const STEPS = {
   'before the copy is made': ['mkdtempSync', 'after'],
   'when the copy is complete': ['chmodSync', 'before'],

@@ -1,6 +1,6 @@
 import { after, before } from 'node:test'
-import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { eventsContract } from '#test/contracts/events.contract.js'
+import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { eventsContract } from '#test/contracts/events.contract.ts'
 
 let server: NatsServer
 before(async () => {

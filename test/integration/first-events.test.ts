@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { type Client, defineWorkflow, type RuntimeOptions } from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { startRuntime } from '#test/support/members.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { apiOf } from '#test/support/source-fixture.js'
-import { untilTrue } from '#test/support/until.js'
+import { type Client, defineWorkflow, type RuntimeOptions } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { startRuntime } from '#test/support/members.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { apiOf } from '#test/support/source-fixture.ts'
+import { untilTrue } from '#test/support/until.ts'
 
 const order = defineWorkflow({
   type: 'order',

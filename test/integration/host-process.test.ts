@@ -4,13 +4,13 @@ import { execFile } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync } from 'node:fs'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
-import { BackupFixture } from '#test/support/bank.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { testLimits } from '#test/support/timeouts.js'
+import { BackupFixture } from '#test/support/bank.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { testLimits } from '#test/support/timeouts.ts'
 
 const IMPORTS = `
-  import { createRuntime } from '${new URL('../../runtime/index.js', import.meta.url)}'
-  import { person } from '${new URL('../support/note-taker.js', import.meta.url)}'`
+  import { createRuntime } from '${new URL('../../runtime/index.ts', import.meta.url)}'
+  import { person } from '${new URL('../support/note-taker.ts', import.meta.url)}'`
 
 const run = (cwd: string, program: string) =>
   promisify(execFile)(process.execPath, ['--input-type=module', '-e', `${IMPORTS}\n${program}`], { cwd })

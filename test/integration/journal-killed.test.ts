@@ -6,12 +6,12 @@ import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { afterEach, beforeEach, describe, it } from 'node:test'
-import { bundled } from '#test/support/bundled.js'
-import { isSoak } from '#test/support/effort.js'
-import { openForTest, temporaryDirectory, writers } from '#test/support/journal-files.js'
-import { refusal } from '#test/support/journal-refusal.js'
+import { bundled } from '#test/support/bundled.ts'
+import { isSoak } from '#test/support/effort.ts'
+import { openForTest, temporaryDirectory, writers } from '#test/support/journal-files.ts'
+import { refusal } from '#test/support/journal-refusal.ts'
 
-const childProgram = bundled(new URL('../support/journal-child.js', import.meta.url))
+const childProgram = bundled(new URL('../support/journal-child.ts', import.meta.url))
 
 let path = ''
 let remove = () => {}

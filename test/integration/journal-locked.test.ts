@@ -6,12 +6,12 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { suite, type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { activity, type Client, createRuntime, defineWorkflow } from '#runtime/index.js'
-import { shelf } from '#test/support/blob-actors.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { RepairFixture } from '#test/support/repair-fixture.js'
-import { testLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { activity, type Client, createRuntime, defineWorkflow } from '#runtime/index.ts'
+import { shelf } from '#test/support/blob-actors.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { RepairFixture } from '#test/support/repair-fixture.ts'
+import { testLimits } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 const LOCKED = /another program has a write transaction open on .*journal\.db/
 

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { z } from 'zod'
-import { activity, createRuntime, defineWorkflow, type Runtime } from '#runtime/index.js'
-import { deployments, owningAll } from '#test/support/deployments.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { testLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { activity, createRuntime, defineWorkflow, type Runtime } from '#runtime/index.ts'
+import { deployments, owningAll } from '#test/support/deployments.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { testLimits } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 const notify = activity(
   async ({ input, attempt, elsewhere }) =>

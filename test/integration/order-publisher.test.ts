@@ -1,8 +1,8 @@
 /** The order service's publisher, in several clusters that share one stream and happen to choose the same id. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { createPublisher } from '#apps/orders/service/nats/publisher.js'
-import { connectionTo, managerOf, serverFor } from '#test/support/nats/nats-fixture.js'
+import { createPublisher } from '#apps/orders/service/nats/publisher.ts'
+import { connectionTo, managerOf, serverFor } from '#test/support/nats/nats-fixture.ts'
 
 const SUBJECT = 'orders.decisions'
 const USERS = `authorization { users: [

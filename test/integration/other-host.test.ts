@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { test } from 'node:test'
-import { connect } from '#runtime/index.js'
-import { perdure } from '#test/scenarios/cli/in-process.js'
-import { BackupFixture } from '#test/support/bank.js'
-import { ChildProgram } from '#test/support/child-program.js'
-import { person } from '#test/support/note-taker.js'
-import { until } from '#test/support/until.js'
+import { connect } from '#runtime/index.ts'
+import { perdure } from '#test/scenarios/cli/in-process.ts'
+import { BackupFixture } from '#test/support/bank.ts'
+import { ChildProgram } from '#test/support/child-program.ts'
+import { person } from '#test/support/note-taker.ts'
+import { until } from '#test/support/until.ts'
 
-const PROGRAM = new URL('../support/replicated-program.js', import.meta.url)
+const PROGRAM = new URL('../support/replicated-program.ts', import.meta.url)
 const IN_CONTAINER =
   "data:text/javascript,import os from 'node:os'; import m from 'node:module'; os.hostname = () => 'the-container'; m.syncBuiltinESMExports()"
 

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createMachine } from 'xstate'
-import { calls, defineMachine, defineStore, defineWorkflow } from '#runtime/index.js'
-import { redeploys } from '#test/support/redeploys.js'
-import { retryAll } from '#test/support/retry-fixture.js'
-import { until } from '#test/support/until.js'
+import { calls, defineMachine, defineStore, defineWorkflow } from '#runtime/index.ts'
+import { redeploys } from '#test/support/redeploys.ts'
+import { retryAll } from '#test/support/retry-fixture.ts'
+import { until } from '#test/support/until.ts'
 
 test('a selector is that of the own version, unless that version lacks it or is not listed', async t => {
   const deploy = redeploys(t)

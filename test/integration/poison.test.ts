@@ -5,11 +5,11 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { limits } from '#actors/limits/limits.js'
-import { openJournal } from '#journal/index.js'
-import { bundled } from '#test/support/bundled.js'
+import { limits } from '#actors/limits/limits.ts'
+import { openJournal } from '#journal/index.ts'
+import { bundled } from '#test/support/bundled.ts'
 
-const program = bundled(new URL('../support/poisonous-program.js', import.meta.url))
+const program = bundled(new URL('../support/poisonous-program.ts', import.meta.url))
 
 test('a command that kills its process becomes a dead letter, and no other command does', t => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-poison-'))

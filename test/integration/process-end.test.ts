@@ -4,10 +4,10 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { type TestContext, test } from 'node:test'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { until } from '#test/support/until.js'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { until } from '#test/support/until.ts'
 
-const ENTRY_POINT = new URL('../../runtime/index.js', import.meta.url)
+const ENTRY_POINT = new URL('../../runtime/index.ts', import.meta.url)
 /** The step `mail` lasts until the test writes a line. The server's part is played by an interval. */
 const PRELUDE = `
   import { once } from 'node:events'
@@ -60,7 +60,7 @@ const BYSTANDERS = {
       process.kill(process.pid, 'SIGTERM')
     })`,
   'a runtime of another copy of Perdure': `
-    const copy = await import('${new URL('../../bundle/index.js', import.meta.url)}')
+    const copy = await import('${new URL('../../dist/bundle/index.js', import.meta.url)}')
     const idle = copy.defineWorkflow({ type: 'idle', version: '1', *run() {} })
     await copy.createRuntime({ actors: [idle], path: path + '/copy' })`,
 }

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { EXPECTED } from '#test/simulation/checks/coverage.js'
-import { simulateRemoval } from '#test/simulation/removal.js'
-import { replayCommand } from '#test/simulation/seeds.js'
+import { EXPECTED } from '#test/simulation/checks/coverage.ts'
+import { simulateRemoval } from '#test/simulation/removal.ts'
+import { replayCommand } from '#test/simulation/seeds.ts'
 
 test('removal with crashes loses no live data and leaves no removed data', async () => {
   const seen = new Set<string>()

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { defineWorkflow, type RuntimeOptions } from '#runtime/index.js'
-import { perdure } from '#test/scenarios/cli/in-process.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { startRuntime } from '#test/support/members.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
+import { defineWorkflow, type RuntimeOptions } from '#runtime/index.ts'
+import { perdure } from '#test/scenarios/cli/in-process.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { startRuntime } from '#test/support/members.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
 
 const order = defineWorkflow({ type: 'order', version: '1', *run() {} })
 const invoice = defineWorkflow({ type: 'invoice', version: '1', reserveKeyMs: '1d', *run() {} })

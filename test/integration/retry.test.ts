@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { createMachine } from 'xstate'
-import { type AnyDefinition, defineMachine, defineWorkflow, starts, step } from '#runtime/index.js'
-import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { startRuntime } from '#test/support/members.js'
-import { getJson, Outside, runtimeFor } from '#test/support/retry-fixture.js'
-import { memberLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { type AnyDefinition, defineMachine, defineWorkflow, starts, step } from '#runtime/index.ts'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { startRuntime } from '#test/support/members.ts'
+import { getJson, Outside, runtimeFor } from '#test/support/retry-fixture.ts'
+import { memberLimits } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 async function started(t: TestContext, actors: AnyDefinition[], isCluster: boolean) {
   const { path, remove } = temporaryDirectory()

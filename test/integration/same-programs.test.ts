@@ -5,8 +5,8 @@ import { after, before, describe, test } from 'node:test'
 import { tool } from 'ai'
 import { Decimal } from 'decimal.js'
 import { z } from 'zod'
-import { callsTools, modelAt, says, startModelServer } from '#examples/agents/model-server.js'
-import { defineAgent } from '#machines/agent/index.js'
+import { callsTools, modelAt, says, startModelServer } from '#examples/agents/model-server.ts'
+import { defineAgent } from '#machines/agent/index.ts'
 import {
   type ActivityArguments,
   activity,
@@ -15,12 +15,12 @@ import {
   defineWorkflow,
   type Runtime,
   starts,
-} from '#runtime/index.js'
-import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { startRuntime } from '#test/support/members.js'
-import { inspectionLimits, testLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+} from '#runtime/index.ts'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { startRuntime } from '#test/support/members.ts'
+import { inspectionLimits, testLimits } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 defineClass('Decimal', { is: Decimal.isDecimal, encode: String, decode: (text: string) => new Decimal(text) })
 

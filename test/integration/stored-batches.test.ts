@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
-import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
-import { createRuntime, defineStore } from '#runtime/index.js'
-import { clockFrom, unpack } from '#test/released/archives.js'
-import { gate } from '#test/support/engine-fixture.js'
-import { testLimits } from '#test/support/timeouts.js'
+import { verifyJournal } from '#runtime/core/engine/verify/verify.ts'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
+import { createRuntime, defineStore } from '#runtime/index.ts'
+import { clockFrom, unpack } from '#test/released/archives.ts'
+import { gate } from '#test/support/engine-fixture.ts'
+import { testLimits } from '#test/support/timeouts.ts'
 
 // The archive is a data directory with 210 counters and two batches. One has ended; the other is in its second page.
 test('batches that were stored in format 4 end, and their histories replay', async t => {

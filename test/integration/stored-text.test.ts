@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { compareStrings } from '#actors/model/attributes.js'
-import { createRuntime, defineMachine } from '#runtime/index.js'
-import { historyOf } from '#test/support/engine-fixture.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
+import { compareStrings } from '#actors/model/attributes.ts'
+import { createRuntime, defineMachine } from '#runtime/index.ts'
+import { historyOf } from '#test/support/engine-fixture.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
 
 const ODD = [
   '',
@@ -83,7 +83,7 @@ test('states, histories, ids, tags and attributes are the same after a restart, 
 test("a leading U+FEFF is kept without msgpackr's native addon", () => {
   const script = `
     import assert from 'node:assert/strict'
-    import { decode, encode } from '${new URL('../../actors/codec/codec.js', import.meta.url).href}'
+    import { decode, encode } from '${new URL('../../actors/codec/codec.ts', import.meta.url).href}'
     for (const length of [0, 28, 29, 61, 62, 252, 253, 65_532, 65_533]) {
       const text = '\\uFEFF' + 'x'.repeat(length)
       const plain = [text, 0xefbbbf, 1.5, -200, { [text]: '\\uFEFF' + text }, 'x' + text, Array(20).fill(text)]

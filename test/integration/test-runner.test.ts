@@ -3,13 +3,13 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { test } from 'node:test'
-import { fileURLToPath, pathToFileURL } from 'node:url'
+import { pathToFileURL } from 'node:url'
 import { parse } from 'yaml'
-import { VirtualClock } from '#runtime/tools/testing/virtual-clock.js'
-import { sourceRoot } from '#test/support/source-root.js'
-import { TIMEOUT_MS } from '#test/support/timeouts.js'
+import { VirtualClock } from '#runtime/tools/testing/virtual-clock.ts'
+import { root } from '#test/support/root.ts'
+import { TIMEOUT_MS } from '#test/support/timeouts.ts'
 
 interface Result {
   readonly type: string
@@ -30,8 +30,6 @@ type RunFiles = (run: {
   readonly silenceMsMax: number
   readonly onResult: (result: Result) => void
 }) => Promise<void>
-
-const root = sourceRoot(dirname(fileURLToPath(import.meta.url)))
 
 const FILES = {
   passes: `test('well', () => console.log('said'))`,

@@ -1,16 +1,16 @@
 /** The manual's table of what becomes of an event, for each way to send it and each condition of its actor. */
 import assert from 'node:assert/strict'
 import { after, before, type TestContext, test } from 'node:test'
-import { postgresOutbox } from '#runtime/addons/outbox/postgres/index.js'
-import { streamSource } from '#runtime/addons/source/index.js'
-import { asks, calls, defineWorkflow, type Runtime, ref, sends } from '#runtime/index.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { readPage } from '#test/support/manual.js'
-import { startRuntime } from '#test/support/members.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { inTransaction, type PostgresServer, startPostgres } from '#test/support/postgres.js'
-import { apiOf, rawStream } from '#test/support/source-fixture.js'
-import { until } from '#test/support/until.js'
+import { postgresOutbox } from '#runtime/addons/outbox/postgres/index.ts'
+import { streamSource } from '#runtime/addons/source/index.ts'
+import { asks, calls, defineWorkflow, type Runtime, ref, sends } from '#runtime/index.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { readPage } from '#test/support/manual.ts'
+import { startRuntime } from '#test/support/members.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { inTransaction, type PostgresServer, startPostgres } from '#test/support/postgres.ts'
+import { apiOf, rawStream } from '#test/support/source-fixture.ts'
+import { until } from '#test/support/until.ts'
 
 const MAILBOX_EVENTS = 1_000
 const BACKFILL = "a schedule's backfill"

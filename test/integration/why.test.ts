@@ -7,9 +7,9 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { jsonSchema, tool } from 'ai'
 import { assign, createMachine } from 'xstate'
-import type { WhyView } from '#actors/contract/waits.js'
-import { callsTools, modelAt, startModelServer } from '#examples/agents/model-server.js'
-import { chatResponse, defineAgent } from '#machines/agent/index.js'
+import type { WhyView } from '#actors/contract/waits.ts'
+import { callsTools, modelAt, startModelServer } from '#examples/agents/model-server.ts'
+import { chatResponse, defineAgent } from '#machines/agent/index.ts'
 import {
   type AnyDefinition,
   activity,
@@ -22,12 +22,12 @@ import {
   type Runtime,
   type RuntimeOptions,
   starts,
-} from '#runtime/index.js'
-import { perdure } from '#test/scenarios/cli/in-process.js'
-import { makeDeadLetter } from '#test/support/dead-letter.js'
-import { deployments, owningAll } from '#test/support/deployments.js'
-import { testLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+} from '#runtime/index.ts'
+import { perdure } from '#test/scenarios/cli/in-process.ts'
+import { makeDeadLetter } from '#test/support/dead-letter.ts'
+import { deployments, owningAll } from '#test/support/deployments.ts'
+import { testLimits } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 const DAY_MS = 86_400_000
 const patient = { attemptMs: DAY_MS, overallMs: 9 * DAY_MS, retry: { initialMs: DAY_MS, maxMs: DAY_MS } }

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { isHeartbeat } from '#runtime/core/engine/step/attempt-operations.js'
+import { isHeartbeat } from '#runtime/core/engine/step/attempt-operations.ts'
 import {
   type ActivityOptions,
   activity,
@@ -16,13 +16,13 @@ import {
   createWorker,
   type RuntimeOptions,
   type WorkerOptions,
-} from '#runtime/index.js'
-import { gate, historyOf, listeningLogger } from '#test/support/engine-fixture.js'
-import { lacks } from '#test/support/programs.js'
-import { startPythonWorker } from '#test/support/python-worker.js'
-import { queuedJob, startJobs, type Work } from '#test/support/queued-job.js'
-import { TIMEOUT_MS, testLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+} from '#runtime/index.ts'
+import { gate, historyOf, listeningLogger } from '#test/support/engine-fixture.ts'
+import { lacks } from '#test/support/programs.ts'
+import { startPythonWorker } from '#test/support/python-worker.ts'
+import { queuedJob, startJobs, type Work } from '#test/support/queued-job.ts'
+import { TIMEOUT_MS, testLimits } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 async function fixture(t: TestContext, options: ActivityOptions = {}, own?: Work) {
   const job = queuedJob({ queue: 'mail', attemptMs: TIMEOUT_MS, ...options }, own)

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
-import { openForTest, temporaryDirectory } from '#test/support/journal-files.js'
+import { openForTest, temporaryDirectory } from '#test/support/journal-files.ts'
 
 test('a backup in a process with too many open files says so, and can be repeated', async t => {
   const { path, remove } = temporaryDirectory()
@@ -11,7 +11,7 @@ test('a backup in a process with too many open files says so, and can be repeate
   openForTest(join(path, 'data')).close()
   const program = `
     import { closeSync, openSync } from 'node:fs'
-    import { backupJournal } from '${import.meta.resolve('../../journal/backup/backup.js')}'
+    import { backupJournal } from '${import.meta.resolve('../../journal/backup/backup.ts')}'
     const { stdout, stderr } = process
     const files = []
     try {

@@ -6,12 +6,12 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import Database from 'better-sqlite3'
-import { openJournal, restoreJournal } from '#journal/index.js'
-import { slowTest } from '#test/support/effort.js'
-import { CommitMaker } from '#test/support/journal-commits.js'
-import { flipByte, flipEvery, openForTest, temporaryDirectory } from '#test/support/journal-files.js'
-import { refusal } from '#test/support/journal-refusal.js'
-import { MemoryJournal } from '#test/support/memory-journal.js'
+import { openJournal, restoreJournal } from '#journal/index.ts'
+import { slowTest } from '#test/support/effort.ts'
+import { CommitMaker } from '#test/support/journal-commits.ts'
+import { flipByte, flipEvery, openForTest, temporaryDirectory } from '#test/support/journal-files.ts'
+import { refusal } from '#test/support/journal-refusal.ts'
+import { MemoryJournal } from '#test/support/memory-journal.ts'
 
 const filler = (n: number) => ({ type: 'FILL', n, text: `${n} `.repeat(2_000) })
 

@@ -4,15 +4,15 @@ import assert from 'node:assert/strict'
 import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, it } from 'node:test'
-import { joined } from '#actors/codec/split-bytes.js'
-import { SetupError } from '#actors/errors/errors.js'
-import { connect } from '#journal/files/database.js'
-import { journalFiles } from '#journal/files/directory.js'
-import { type Damage, openJournal } from '#journal/index.js'
-import { checkHighWater } from '#journal/sqlite/memtable/load.js'
-import { SegmentTable } from '#journal/sqlite/tables/segment-table.js'
-import { runs } from '#test/support/effort.js'
-import { CommitMaker } from '#test/support/journal-commits.js'
+import { joined } from '#actors/codec/split-bytes.ts'
+import { SetupError } from '#actors/errors/errors.ts'
+import { connect } from '#journal/files/database.ts'
+import { journalFiles } from '#journal/files/directory.ts'
+import { type Damage, openJournal } from '#journal/index.ts'
+import { checkHighWater } from '#journal/sqlite/memtable/load.ts'
+import { SegmentTable } from '#journal/sqlite/tables/segment-table.ts'
+import { runs } from '#test/support/effort.ts'
+import { CommitMaker } from '#test/support/journal-commits.ts'
 import {
   copyJournal,
   flipByte,
@@ -21,8 +21,8 @@ import {
   tearWal,
   temporaryDirectory,
   walSize,
-} from '#test/support/journal-files.js'
-import { refusal } from '#test/support/journal-refusal.js'
+} from '#test/support/journal-files.ts'
+import { refusal } from '#test/support/journal-refusal.ts'
 
 /** A state whose bytes can be searched for in a file. */
 const stateOf = (seq: number) => Buffer.from(`<state of order/1 at seq ${seq}>`)

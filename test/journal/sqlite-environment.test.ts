@@ -4,11 +4,11 @@ import { execFileSync } from 'node:child_process'
 import { chmodSync, mkdirSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, it, type TestContext } from 'node:test'
-import { openJournal } from '#journal/index.js'
-import { CommitMaker, noise } from '#test/support/journal-commits.js'
-import { openForTest, temporaryDirectory, writers } from '#test/support/journal-files.js'
-import { refusal } from '#test/support/journal-refusal.js'
-import { pendingWorkAddresses } from '#test/support/pending-work-pages.js'
+import { openJournal } from '#journal/index.ts'
+import { CommitMaker, noise } from '#test/support/journal-commits.ts'
+import { openForTest, temporaryDirectory, writers } from '#test/support/journal-files.ts'
+import { refusal } from '#test/support/journal-refusal.ts'
+import { pendingWorkAddresses } from '#test/support/pending-work-pages.ts'
 
 /** Makes a commit about 40 KB large. */
 const filler = { type: 'FILL', text: noise(50_000) }
@@ -144,7 +144,7 @@ describe('a directory that cannot be written to', () => {
     chmodSync(path, 0o755)
     // The process gives up root's rights after its imports, since another user may not be allowed to read them.
     const program = `
-      import { openJournal } from '${import.meta.resolve('#journal/index.js')}'
+      import { openJournal } from '${import.meta.resolve('#journal/index.ts')}'
       openJournal({ path: process.argv[1] + '/first' }).close()
       process.setuid(1000)
       for (const path of [process.argv[1], process.argv[1] + '/app'])

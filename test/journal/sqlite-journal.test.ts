@@ -1,7 +1,7 @@
 import { test } from 'node:test'
-import { journalContract } from '#test/contracts/journal.contract.js'
-import { slow } from '#test/support/effort.js'
-import { openForTest, sharedWriterThread, temporaryDirectory } from '#test/support/journal-files.js'
+import { journalContract } from '#test/contracts/journal.contract.ts'
+import { slow } from '#test/support/effort.ts'
+import { openForTest, sharedWriterThread, temporaryDirectory } from '#test/support/journal-files.ts'
 
 let remove = () => {}
 const dispose = () => remove()

@@ -7,20 +7,20 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import * as fc from 'fast-check'
-import { rootOf } from '#actors/model/address.js'
-import type { Attributes } from '#actors/model/attributes.js'
-import type { Journal } from '#actors/ports/journal.js'
-import { commitForm, openJournal, type SqliteJournal, type WriterOptions } from '#journal/index.js'
-import { isSoak } from '#test/support/effort.js'
-import { type Applied, CommitMaker, prune, remove, T0 } from '#test/support/journal-commits.js'
-import { assertSameAsModel, assertSameSummaries } from '#test/support/journal-comparison.js'
+import { rootOf } from '#actors/model/address.ts'
+import type { Attributes } from '#actors/model/attributes.ts'
+import type { Journal } from '#actors/ports/journal.ts'
+import { commitForm, openJournal, type SqliteJournal, type WriterOptions } from '#journal/index.ts'
+import { isSoak } from '#test/support/effort.ts'
+import { type Applied, CommitMaker, prune, remove, T0 } from '#test/support/journal-commits.ts'
+import { assertSameAsModel, assertSameSummaries } from '#test/support/journal-comparison.ts'
 import {
   copyJournal,
   openForTest,
   sharedWriterThread,
   temporaryDirectory,
-} from '#test/support/journal-files.js'
-import { MemoryJournal } from '#test/support/memory-journal.js'
+} from '#test/support/journal-files.ts'
+import { MemoryJournal } from '#test/support/memory-journal.ts'
 
 const ADDRESSES = ['order/1', 'order/2', 'order/2/pay', 'stock/a%20b', 'stock/c', 'z/9']
 const LOG = { stream: 'PERDURE_JOURNAL', shard: 3 }

@@ -1,10 +1,10 @@
 /** Where the journal reads published events from. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { SegmentTable } from '#journal/sqlite/tables/segment-table.js'
-import { SegmentCleaner } from '#journal/sqlite/writer/segment-cleaner.js'
-import { CommitMaker, T0 } from '#test/support/journal-commits.js'
-import { openForTest, temporaryDirectory } from '#test/support/journal-files.js'
+import { SegmentTable } from '#journal/sqlite/tables/segment-table.ts'
+import { SegmentCleaner } from '#journal/sqlite/writer/segment-cleaner.ts'
+import { CommitMaker, T0 } from '#test/support/journal-commits.ts'
+import { openForTest, temporaryDirectory } from '#test/support/journal-files.ts'
 
 test('the events of commits that are not materialized come from memory, after those of the file', async t => {
   const { path, remove } = temporaryDirectory()

@@ -1,5 +1,5 @@
 /** An agent and a machine with `modelActivity` answer around a crash. Each must publish its answer, with its tokens. */
-import type { Row } from './rows.js'
+import type { Row } from './rows.ts'
 
 export function answerRow(crash: Row['run']): Row {
   return {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { drawPlan } from './plan.js'
-import { play } from './play.js'
+import { drawPlan } from './plan.ts'
+import { play } from './play.ts'
 
 test("a grant's values and the end of a stream of events hold through a restart", async () => {
   const { lines, findings } = await play({

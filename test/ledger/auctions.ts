@@ -3,11 +3,11 @@
  * once, and as his own. A page follows the auction with `until: 'done'`, and its stream must end after the last event.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { createClient } from 'perdure/client'
-import { TIMEOUT_MS } from '#test/support/timeouts.js'
-import { type Announcement, type auctionWorkflow, BIDDER_HEADER } from './actors/auction.js'
-import type { Draw, Row } from './rows.js'
-import type { Scene } from './scene.js'
+import { createClient } from '#runtime/addons/web/client.ts'
+import { TIMEOUT_MS } from '#test/support/timeouts.ts'
+import { type Announcement, type auctionWorkflow, BIDDER_HEADER } from './actors/auction.ts'
+import type { Draw, Row } from './rows.ts'
+import type { Scene } from './scene.ts'
 
 const ANNS_CENTS = 100
 const BOBS_CENTS = 200

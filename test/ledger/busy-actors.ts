@@ -3,9 +3,9 @@
  * stored as a patch. After some crashes all events are published again, in other traces, and each must count once.
  */
 import { headers } from '@nats-io/transport-node'
-import type { Row } from './rows.js'
-import type { Scene } from './scene.js'
-import { drainStream } from './stream.js'
+import type { Row } from './rows.ts'
+import type { Scene } from './scene.ts'
+import { drainStream } from './stream.ts'
 
 /** The number of events before each crash. Those after a crash are stored as patches on the actor's row. */
 const ROUNDS = [66, 3, 3]

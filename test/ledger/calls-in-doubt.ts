@@ -2,10 +2,10 @@
  * A payroll without refunds is canceled while its bank loses its responses, and the process then crashes. Each transfer
  * that has left the bank must stay listed as in doubt, until the operator closes it.
  */
-import type { Problem } from 'perdure'
-import { until } from '#test/support/until.js'
-import type { Row } from './rows.js'
-import type { Scene } from './scene.js'
+import type { Problem } from '#runtime/index.ts'
+import { until } from '#test/support/until.ts'
+import type { Row } from './rows.ts'
+import type { Scene } from './scene.ts'
 
 type ProblemMember = Problem['example']
 

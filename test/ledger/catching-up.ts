@@ -1,8 +1,8 @@
 /** Deadlines pass during a pause or an outage, while a source or the outbox has payments. Those in time count. */
-import { inTransaction } from '#test/support/postgres.js'
-import { until } from '#test/support/until.js'
-import { unbookable } from './actors/invoice.js'
-import type { Scene } from './scene.js'
+import { inTransaction } from '#test/support/postgres.ts'
+import { until } from '#test/support/until.ts'
+import { unbookable } from './actors/invoice.ts'
+import type { Scene } from './scene.ts'
 
 export async function catchUp(scene: Scene, meanwhile: () => Promise<unknown>): Promise<string> {
   const { host, outside, findings } = scene

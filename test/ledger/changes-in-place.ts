@@ -1,5 +1,5 @@
 /** A store's handler changes its context in place. Each acknowledged event must still count once. */
-import type { Scene } from './scene.js'
+import type { Scene } from './scene.ts'
 
 export async function fillBasket(scene: Scene, meanwhile: () => Promise<unknown>): Promise<string> {
   const { host, findings } = scene

@@ -1,9 +1,10 @@
 /** Clients: they make requests under ids, and note what they are told. */
-import { PerdureError } from 'perdure'
-import { createClient } from 'perdure/client'
-import type { Input } from './actors/parts.js'
-import { nodesOf } from './actors/programs.js'
-import { type Actor, type Answer, idOf, type Request, type Scene, secretOf } from './scene.js'
+
+import { createClient } from '#runtime/addons/web/client.ts'
+import { PerdureError } from '#runtime/index.ts'
+import type { Input } from './actors/parts.ts'
+import { nodesOf } from './actors/programs.ts'
+import { type Actor, type Answer, idOf, type Request, type Scene, secretOf } from './scene.ts'
 
 /** Longer than any run, so a caller that still waits at the end was forgotten. */
 const timeoutMs = '20d'

@@ -1,6 +1,6 @@
 /** A run meets a mistake in its code, and a restart brings the correction. It must wait for that, and then end with each call made once. */
-import { approvingAgent, type Mistake } from './actors/errand.js'
-import type { Row } from './rows.js'
+import { approvingAgent, type Mistake } from './actors/errand.ts'
+import type { Row } from './rows.ts'
 
 export function correctionRows(restart: Row['run']): Record<Mistake, Row> {
   const rowOf = (mistake: Mistake, waitsIn: string): Row => ({

@@ -1,7 +1,8 @@
 /** The application's database, for runs with an outbox. */
-import { type PostgresOutbox, postgresOutbox } from 'perdure/postgres'
+
 import type pg from 'pg'
-import { until } from '#test/support/until.js'
+import { type PostgresOutbox, postgresOutbox } from '#runtime/addons/outbox/postgres/index.ts'
+import { until } from '#test/support/until.ts'
 
 export interface Database {
   readonly pool: pg.Pool

@@ -2,9 +2,9 @@
  * An operator ends a payroll whose bank has lost its responses. Each transfer that has left the bank is named as dropped, and so is
  * each refund that will not run and each acknowledged event.
  */
-import type { Debt } from 'perdure'
-import { until } from '#test/support/until.js'
-import type { Scene } from './scene.js'
+import type { Debt } from '#runtime/index.ts'
+import { until } from '#test/support/until.ts'
+import type { Scene } from './scene.ts'
 
 export const DROPPING = ['cancel', 'terminate', 'erase'] as const
 

@@ -1,11 +1,11 @@
 /** Plans for rows that need a data directory and a certain actor, which the seeds of a test run rarely bring together. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ACCOUNT, RECORD_BYTES_MAX } from './actors/parts.js'
-import type { Kind, Node } from './actors/programs.js'
-import { drawPlan, type Move, type Plan } from './plan.js'
-import { play } from './play.js'
-import type { Actor } from './scene.js'
+import { ACCOUNT, RECORD_BYTES_MAX } from './actors/parts.ts'
+import type { Kind, Node } from './actors/programs.ts'
+import { drawPlan, type Move, type Plan } from './plan.ts'
+import { play } from './play.ts'
+import type { Actor } from './scene.ts'
 
 async function played(
   actor: Actor,

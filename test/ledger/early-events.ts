@@ -3,10 +3,10 @@
  * or is erased. An early event that is not listed waits behind them, and becomes a dead letter when the machine is busy
  * again. A client cannot send the internal event that ends its wait.
  */
-import { until } from '#test/support/until.js'
-import { backUp, deadLettersOf, restore } from './operator.js'
-import type { Row } from './rows.js'
-import type { Scene } from './scene.js'
+import { until } from '#test/support/until.ts'
+import { backUp, deadLettersOf, restore } from './operator.ts'
+import type { Row } from './rows.ts'
+import type { Scene } from './scene.ts'
 
 const FATES = ['opened', 'quarantined', 'reset', 'terminated', 'erased'] as const
 

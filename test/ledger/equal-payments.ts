@@ -2,11 +2,11 @@
  * With `doubleClickMs: 0`, equal payments under different ids each count once, however often they are sent. They come
  * from a client and, if the run has a source, in a backlog. The process crashes or fails over while they wait.
  */
-import { until } from '#test/support/until.js'
-import { deadLettersOf } from './operator.js'
-import type { Row } from './rows.js'
-import type { Scene } from './scene.js'
-import { drainStream } from './stream.js'
+import { until } from '#test/support/until.ts'
+import { deadLettersOf } from './operator.ts'
+import type { Row } from './rows.ts'
+import type { Scene } from './scene.ts'
+import { drainStream } from './stream.ts'
 
 export function equalPaymentsRow(crash: (scene: Scene) => Promise<unknown>): Row {
   const run: Row['run'] = async scene => {

@@ -1,7 +1,7 @@
 /** An operator fails the event on which a consumer is stuck, and later delivers its dead letter again. */
-import { deadLettersOf } from './operator.js'
-import type { Row } from './rows.js'
-import type { Scene } from './scene.js'
+import { deadLettersOf } from './operator.ts'
+import type { Row } from './rows.ts'
+import type { Scene } from './scene.ts'
 
 interface GroupReply {
   readonly actor: { readonly context: { readonly pending: { offset: string; failures?: number }[] } }

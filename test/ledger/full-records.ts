@@ -1,5 +1,5 @@
 /** A `fill` suspends its run. The operator gives it up, so it must compensate like any failed run. */
-import type { Scene } from './scene.js'
+import type { Scene } from './scene.ts'
 
 /** @param note gets what the operator has dealt with */
 export async function dropFullRuns(scene: Scene, note: (what: string) => void): Promise<void> {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { drawPlan } from './plan.js'
-import { play } from './play.js'
+import { drawPlan } from './plan.ts'
+import { play } from './play.ts'
 
 test('the six promises hold for consumers that gather their commits, through a crash', async () => {
   for (let seed = 1; seed <= 6; seed++) {

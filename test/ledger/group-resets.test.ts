@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ACCOUNT } from './actors/parts.js'
-import { drawPlan } from './plan.js'
-import { play } from './play.js'
+import { ACCOUNT } from './actors/parts.ts'
+import { drawPlan } from './plan.ts'
+import { play } from './play.ts'
 
 test('the six promises hold when an operator resets a consumer group', async () => {
   const happened: string[] = []

@@ -1,6 +1,6 @@
 /** An operator resets a consumer group while its consumer runs, and while events wait for their retries. */
-import type { Row } from './rows.js'
-import type { Scene } from './scene.js'
+import type { Row } from './rows.ts'
+import type { Scene } from './scene.ts'
 
 export function groupResetRow(sends: Row['run'], crash: (scene: Scene) => Promise<string>): Row {
   const run: Row['run'] = async (scene, draw) => {

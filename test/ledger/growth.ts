@@ -1,7 +1,7 @@
 /** Erasures that run together, and a consumer group that skips the history. */
-import { ACCOUNT } from './actors/parts.js'
-import { erase } from './operator.js'
-import type { Row } from './rows.js'
+import { ACCOUNT } from './actors/parts.ts'
+import { erase } from './operator.ts'
+import type { Row } from './rows.ts'
 
 const eraseTogether: Row = {
   weight: 0.2,

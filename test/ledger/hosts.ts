@@ -10,18 +10,30 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { jetstreamManager } from '@nats-io/jetstream'
 import { connect as connectNats } from '@nats-io/transport-node'
-import { type Client, connect, createRuntime, type Runtime, type RuntimeOptions, SetupError } from 'perdure'
-import { createTestRuntime, type NatsServer, startNatsServer, type TestRuntime } from 'perdure/testing'
-import { crashFor } from '#test/support/engine-fixture.js'
-import { between, type Link } from '#test/support/faults/link.js'
-import { stopwatch, TIMEOUT_MS, testLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
-import { authorize } from './actors/auction.js'
-import { type Definitions, definitions } from './actors/definitions.js'
-import { type Code, RECORD_BYTES_MAX as recordBytesMax, type Settings } from './actors/parts.js'
-import { type Database, secondOutbox } from './database.js'
-import type { Outside } from './outside.js'
-import { type Stream, sourceOf } from './stream.js'
+import {
+  type Client,
+  connect,
+  createRuntime,
+  type Runtime,
+  type RuntimeOptions,
+  SetupError,
+} from '#runtime/index.ts'
+import {
+  createTestRuntime,
+  type NatsServer,
+  startNatsServer,
+  type TestRuntime,
+} from '#runtime/tools/testing/index.ts'
+import { crashFor } from '#test/support/engine-fixture.ts'
+import { between, type Link } from '#test/support/faults/link.ts'
+import { stopwatch, TIMEOUT_MS, testLimits } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
+import { authorize } from './actors/auction.ts'
+import { type Definitions, definitions } from './actors/definitions.ts'
+import { type Code, RECORD_BYTES_MAX as recordBytesMax, type Settings } from './actors/parts.ts'
+import { type Database, secondOutbox } from './database.ts'
+import type { Outside } from './outside.ts'
+import { type Stream, sourceOf } from './stream.ts'
 
 export type HostKind = 'virtual' | 'directory' | 'cluster'
 
@@ -31,10 +43,10 @@ export interface Setup extends Pick<Settings, 'hasOneSlot' | 'isSlotShared' | 'h
 }
 
 const logger = { warn() {}, error() {} }
-const COMMAND_LINE = fileURLToPath(new URL('../../runtime/tools/cli/main.js', import.meta.url))
+const COMMAND_LINE = fileURLToPath(new URL('../../runtime/tools/cli/main.ts', import.meta.url))
 /** It starts in half the time, but would load a second copy of Perdure for the ledger's actors. */
-const BUNDLED_COMMAND_LINE = fileURLToPath(new URL('../../bundle/main.js', import.meta.url))
-const VERIFIED = fileURLToPath(new URL('./actors/verified.js', import.meta.url))
+const BUNDLED_COMMAND_LINE = fileURLToPath(new URL('../../dist/bundle/main.js', import.meta.url))
+const VERIFIED = fileURLToPath(new URL('./actors/verified.ts', import.meta.url))
 /** The real clock never reaches a deadline. */
 const REAL_TIMES = { sleepMs: 2, attemptMs: '30d' } as const
 /** The runtime counts as quiet once it has committed nothing for that many pauses. No verdict depends on this. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { drawPlan } from './plan.js'
-import { play } from './play.js'
+import { drawPlan } from './plan.ts'
+import { play } from './play.ts'
 
 test('an invitation keeps its token across a crash, and shares neither it nor its readers with the next one', async () => {
   const { lines, findings } = await play({

@@ -2,7 +2,7 @@
  * An invitation makes a token with `crypto`, which a crash does not change. Once the invitation is erased, the next one
  * under its key has another token, and a reader of the first cannot resume with the second.
  */
-import type { Scene } from './scene.js'
+import type { Scene } from './scene.ts'
 
 export async function inviteTwice(scene: Scene, meanwhile: () => Promise<unknown>): Promise<string> {
   const { host, findings } = scene

@@ -1,6 +1,6 @@
 /** Through a crash, the history keeps the input of a call that was stopped, and a group hears of each change. */
-import type { Row } from './rows.js'
-import type { Scene } from './scene.js'
+import type { Row } from './rows.ts'
+import type { Scene } from './scene.ts'
 
 export function keptRecordRow(crash: (scene: Scene) => Promise<string>): Row {
   const run: Row['run'] = async scene => {

@@ -3,8 +3,8 @@
  * repetition. A late cancellation is not stored, and its receipt says that it had no effect. An earlier one
  * is refused, since the machine has no `cancelEvent`.
  */
-import { outcomeOf } from './operator.js'
-import type { Scene } from './scene.js'
+import { outcomeOf } from './operator.ts'
+import type { Scene } from './scene.ts'
 
 export async function sendLate(scene: Scene, meanwhile: () => Promise<unknown>): Promise<string> {
   const { host, findings } = scene

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { test } from 'node:test'
-import { isSoak, slowTest } from '#test/support/effort.js'
-import { drawPlan, type Move } from './plan.js'
-import { playSeed } from './seeds.js'
+import { isSoak, slowTest } from '#test/support/effort.ts'
+import { drawPlan, type Move } from './plan.ts'
+import { playSeed } from './seeds.ts'
 
 const ALL_SEEDS = 300
 const SEEDS = isSoak ? ALL_SEEDS : 20

@@ -2,11 +2,11 @@
  * Each member runs a local consumer of a new group, while clients send events and the members have trouble. In half of
  * the runs, the handler of the first member always fails, and the other members must deliver its events.
  */
-import type { Runtime } from 'perdure'
-import { untilTrue } from '#test/support/until.js'
-import type { ClusterHost } from './hosts.js'
-import type { Row } from './rows.js'
-import type { Scene } from './scene.js'
+import type { Runtime } from '#runtime/index.ts'
+import { untilTrue } from '#test/support/until.ts'
+import type { ClusterHost } from './hosts.ts'
+import type { Row } from './rows.ts'
+import type { Scene } from './scene.ts'
 
 export function localConsumersRow(sends: Row['run'], troubles: readonly Row['run'][]): Row {
   const run: Row['run'] = async (scene, draw) => {

@@ -2,13 +2,13 @@
  * Other actors send or call a tally more often than it has room for, also in a quarantine.
  * Each note is read once, can be found, or gives its caller an error.
  */
-import { until } from '#test/support/until.js'
-import { RECORD_BYTES_MAX } from './actors/parts.js'
-import { LAST_NOTE } from './actors/tally.js'
-import { deadLettersOf } from './operator.js'
-import { NAMES } from './queued-events.js'
-import type { Row } from './rows.js'
-import { queuedFor, type Scene } from './scene.js'
+import { until } from '#test/support/until.ts'
+import { RECORD_BYTES_MAX } from './actors/parts.ts'
+import { LAST_NOTE } from './actors/tally.ts'
+import { deadLettersOf } from './operator.ts'
+import { NAMES } from './queued-events.ts'
+import type { Row } from './rows.ts'
+import { queuedFor, type Scene } from './scene.ts'
 
 export function messageRows(
   crash: Row['run'],

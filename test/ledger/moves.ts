@@ -1,6 +1,6 @@
 /** The row of a move by `backup --retire` and `restore --move`. Unlike a restore, it excuses no loss and no repeat. */
-import type { ClusterHost, DirectoryHost } from './hosts.js'
-import type { Row } from './rows.js'
+import type { ClusterHost, DirectoryHost } from './hosts.ts'
+import type { Row } from './rows.ts'
 
 /**
  * It takes several processes, so it is never drawn: test/integration/cluster/move-ledger.test.ts adds it to its plans.

@@ -1,7 +1,7 @@
 /** A machine moves in from XState once, whatever happens between the start and its repetition, and continues where it was. */
 import { createActor } from 'xstate'
-import { voucherMachine } from './actors/machines.js'
-import type { Scene } from './scene.js'
+import { voucherMachine } from './actors/machines.ts'
+import type { Scene } from './scene.ts'
 
 export async function moveIn(scene: Scene, meanwhile: () => Promise<unknown>): Promise<string> {
   const { host, findings } = scene

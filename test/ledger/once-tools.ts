@@ -1,6 +1,6 @@
 /** The process crashes while an agent's tool with `replay: 'never'` runs. The tool must not run again. */
-import { until } from '#test/support/until.js'
-import type { Row } from './rows.js'
+import { until } from '#test/support/until.ts'
+import type { Row } from './rows.ts'
 
 export function onceToolRow(crash: Row['run']): Row {
   return {

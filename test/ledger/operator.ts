@@ -1,12 +1,12 @@
 /** What an operator does, and the notes that the judge needs of it. Each function resolves with what the operator was told. */
-import { type DeadLetter, PerdureError } from 'perdure'
-import type { Code } from './actors/parts.js'
-import { isPartOf } from './actors/programs.js'
-import { isAcknowledged } from './clients.js'
-import type { DirectoryHost } from './hosts.js'
-import { listed, noteRemains, noteRemainsIn } from './promises.js'
-import type { Actor, Scene } from './scene.js'
-import { drainStream, eraseFromStream } from './stream.js'
+import { type DeadLetter, PerdureError } from '#runtime/index.ts'
+import type { Code } from './actors/parts.ts'
+import { isPartOf } from './actors/programs.ts'
+import { isAcknowledged } from './clients.ts'
+import type { DirectoryHost } from './hosts.ts'
+import { listed, noteRemains, noteRemainsIn } from './promises.ts'
+import type { Actor, Scene } from './scene.ts'
+import { drainStream, eraseFromStream } from './stream.ts'
 
 /** Resolves with `done`, or with the code of the refusal. */
 export async function outcomeOf(scene: Scene, request: Promise<unknown>): Promise<string> {

@@ -1,9 +1,9 @@
 /** The outside world: a gateway that deduplicates by key and also serves the stock, the mail of consumer groups, and their faults. */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { setImmediate as turn } from 'node:timers/promises'
-import type { ActivityArguments, ActivityInterceptor, Client } from 'perdure'
-import { isPartOf } from './actors/programs.js'
-import { Bank } from './bank.js'
+import type { ActivityArguments, ActivityInterceptor, Client } from '#runtime/index.ts'
+import { isPartOf } from './actors/programs.ts'
+import { Bank } from './bank.ts'
 
 export type Fault =
   /** Fails before it acts, until it is repaired. */

@@ -1,8 +1,8 @@
 /** An edit changes no past state of the account, unless that state is marked as inferred. */
 import { isDeepStrictEqual } from 'node:util'
-import { PerdureError } from 'perdure'
-import { ACCOUNT } from './actors/parts.js'
-import type { Scene } from './scene.js'
+import { PerdureError } from '#runtime/index.ts'
+import { ACCOUNT } from './actors/parts.ts'
+import type { Scene } from './scene.ts'
 
 export async function keepsPast(scene: Scene, edit: () => Promise<string>): Promise<string> {
   const account = scene.actors.find(({ key }) => key === ACCOUNT)

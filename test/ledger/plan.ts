@@ -1,10 +1,10 @@
 /** A plan is all that a seed decides: the setup, the actors, and the rows that happen to them. It is plain data, so it can shrink. */
-import { Random } from '#test/simulation/random.js'
-import { ACCOUNT, RECORD_BYTES_MAX } from './actors/parts.js'
-import { drawProgram, type RootType, stepsOf } from './actors/programs.js'
-import type { HostKind, Setup } from './hosts.js'
-import { FAULT_ROWS, ROWS, type RowName } from './rows.js'
-import type { Actor } from './scene.js'
+import { Random } from '#test/simulation/random.ts'
+import { ACCOUNT, RECORD_BYTES_MAX } from './actors/parts.ts'
+import { drawProgram, type RootType, stepsOf } from './actors/programs.ts'
+import type { HostKind, Setup } from './hosts.ts'
+import { FAULT_ROWS, ROWS, type RowName } from './rows.ts'
+import type { Actor } from './scene.ts'
 
 export interface Move {
   readonly row: RowName

@@ -1,19 +1,19 @@
 /** Plays a plan. Then it repairs what the plan broke, lets everything finish, and asks the judge. */
 
 import type pg from 'pg'
-import { stopwatch, TIMEOUT_MS } from '#test/support/timeouts.js'
-import { ACCOUNT } from './actors/parts.js'
-import { emptyDatabase } from './database.js'
-import { dropFullRuns } from './full-records.js'
-import { ClusterHost, DirectoryHost, VirtualHost } from './hosts.js'
-import { deadLettersOf, outcomeOf, retryAll } from './operator.js'
-import { clientContext, Outside } from './outside.js'
-import type { Move, Plan } from './plan.js'
-import { judge, noteEndsByBugs, noteRemains } from './promises.js'
-import { ROWS } from './rows.js'
-import { settleSagaCalls } from './saga-trouble.js'
-import { type Actor, Scene } from './scene.js'
-import { drainStream, type Stream } from './stream.js'
+import { stopwatch, TIMEOUT_MS } from '#test/support/timeouts.ts'
+import { ACCOUNT } from './actors/parts.ts'
+import { emptyDatabase } from './database.ts'
+import { dropFullRuns } from './full-records.ts'
+import { ClusterHost, DirectoryHost, VirtualHost } from './hosts.ts'
+import { deadLettersOf, outcomeOf, retryAll } from './operator.ts'
+import { clientContext, Outside } from './outside.ts'
+import type { Move, Plan } from './plan.ts'
+import { judge, noteEndsByBugs, noteRemains } from './promises.ts'
+import { ROWS } from './rows.ts'
+import { settleSagaCalls } from './saga-trouble.ts'
+import { type Actor, Scene } from './scene.ts'
+import { drainStream, type Stream } from './stream.ts'
 
 export interface PlayOptions {
   /** How long a run on the real clock may go without finishing. */

@@ -2,12 +2,12 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { inspect } from 'node:util'
-import type { DeadLetter, HistoryEntry } from 'perdure'
-import { ACCOUNT, BUG, isToReject } from './actors/parts.js'
-import { isPartOf, type Kind, type Node, nodesOf, UNDONE } from './actors/programs.js'
-import { isAcknowledged } from './clients.js'
-import { textOfOutbox } from './database.js'
-import { receiptOf } from './outside.js'
+import type { DeadLetter, HistoryEntry } from '#runtime/index.ts'
+import { ACCOUNT, BUG, isToReject } from './actors/parts.ts'
+import { isPartOf, type Kind, type Node, nodesOf, UNDONE } from './actors/programs.ts'
+import { isAcknowledged } from './clients.ts'
+import { textOfOutbox } from './database.ts'
+import { receiptOf } from './outside.ts'
 import {
   type Actor,
   groupOf,
@@ -17,7 +17,7 @@ import {
   type Scene,
   type State,
   secretOf,
-} from './scene.js'
+} from './scene.ts'
 
 /** What can be read at the end. */
 interface View {

@@ -1,10 +1,10 @@
 /** The account's `keep` prunes entries that an edit has outdated, and no event that it has acknowledged gets lost. */
-import { PerdureError } from 'perdure'
-import { until } from '#test/support/until.js'
-import { ACCOUNT } from './actors/parts.js'
-import { make, newRequest } from './clients.js'
-import type { Row } from './rows.js'
-import type { Scene } from './scene.js'
+import { PerdureError } from '#runtime/index.ts'
+import { until } from '#test/support/until.ts'
+import { ACCOUNT } from './actors/parts.ts'
+import { make, newRequest } from './clients.ts'
+import type { Row } from './rows.ts'
+import type { Scene } from './scene.ts'
 
 type Act = (scene: Scene) => Promise<string | undefined>
 

@@ -1,11 +1,11 @@
 /** A stream brings an actor more notes than it has room for. Whatever follows, each is read in order, can be found, or is erased. */
-import type { Debt } from 'perdure'
-import { until } from '#test/support/until.js'
-import { RECORD_BYTES_MAX } from './actors/parts.js'
-import { LAST_NOTE, refusedTallies } from './actors/tally.js'
-import { deadLettersOf } from './operator.js'
-import { queuedFor, type Scene } from './scene.js'
-import { drainStream } from './stream.js'
+import type { Debt } from '#runtime/index.ts'
+import { until } from '#test/support/until.ts'
+import { RECORD_BYTES_MAX } from './actors/parts.ts'
+import { LAST_NOTE, refusedTallies } from './actors/tally.ts'
+import { deadLettersOf } from './operator.ts'
+import { queuedFor, type Scene } from './scene.ts'
+import { drainStream } from './stream.ts'
 
 export const QUEUE_FATES = ['opened', 'retried', 'canceled', 'erased'] as const
 export const NAMES = Array.from({ length: 12 }, (_, index) => `note-${index}`)

@@ -2,9 +2,9 @@
  * A redacted field reaches a worker with its real value, also after a crash. It reaches no viewer, not even through a
  * client that has no `redact` of its own. Neither a sender of events nor a stranger can end its actor.
  */
-import { until } from '#test/support/until.js'
-import { BIDDER_HEADER } from './actors/auction.js'
-import type { Scene } from './scene.js'
+import { until } from '#test/support/until.ts'
+import { BIDDER_HEADER } from './actors/auction.ts'
+import type { Scene } from './scene.ts'
 
 interface Task {
   readonly token: string

@@ -1,5 +1,5 @@
 /** A webhook is repeated after its actor was erased, and after a crash. It starts no second actor. */
-import type { Row } from './rows.js'
+import type { Row } from './rows.ts'
 
 export function repeatAfterErasureRow(crash: Row['run']): Row {
   const run: Row['run'] = async (scene, draw) => {

@@ -2,7 +2,7 @@
  * An agent pays two equal vouchers. The first reply to each is lost, and the process crashes before the model's
  * repeated call runs. The gateway must see exactly two keys.
  */
-import type { Row } from './rows.js'
+import type { Row } from './rows.ts'
 
 const isAtRest = (snapshot: object) =>
   Object(snapshot).status !== 'active' || Object(snapshot).hasTag('waiting')

@@ -1,5 +1,5 @@
 /** A deploy and an upgrade move the timer of a waiting renewal. Through a crash, it is paid under one key. */
-import type { Row } from './rows.js'
+import type { Row } from './rows.ts'
 
 /** @param type `renewal` is a machine, and `lease` a workflow */
 export function rescheduledTimerRow(

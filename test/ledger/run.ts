@@ -5,8 +5,8 @@
  */
 import { existsSync } from 'node:fs'
 import { parseArgs } from 'node:util'
-import '#test/support/distinct-clocks.js'
-import { playSeed } from './seeds.js'
+import '#test/support/distinct-clocks.ts'
+import { playSeed } from './seeds.ts'
 
 const { values } = parseArgs({
   options: {

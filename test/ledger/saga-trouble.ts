@@ -1,11 +1,11 @@
 /** What happens to sagas in particular: refused refunds, downtime, and an operator who settles their paused calls. */
 
-import { stepsOf } from './actors/programs.js'
-import { SAGA_CALL } from './actors/sagas.js'
-import type { VirtualHost } from './hosts.js'
-import { receiptOf } from './outside.js'
-import type { Row } from './rows.js'
-import type { Scene } from './scene.js'
+import { stepsOf } from './actors/programs.ts'
+import { SAGA_CALL } from './actors/sagas.ts'
+import type { VirtualHost } from './hosts.ts'
+import { receiptOf } from './outside.ts'
+import type { Row } from './rows.ts'
+import type { Scene } from './scene.ts'
 
 const DOWN_MS = 30 * 3_600_000
 

@@ -1,13 +1,13 @@
 /** The ledger with plans in which nested sagas meet the rows that matter to them, which the usual plans rarely bring together. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Random } from '#test/simulation/random.js'
-import { isSoak } from '#test/support/effort.js'
-import { drawProgram, stepsOf } from './actors/programs.js'
-import { drawPlan, type Move, type Plan } from './plan.js'
-import { play } from './play.js'
-import { ROWS, type RowName } from './rows.js'
-import { report, shrunk } from './shrink.js'
+import { Random } from '#test/simulation/random.ts'
+import { isSoak } from '#test/support/effort.ts'
+import { drawProgram, stepsOf } from './actors/programs.ts'
+import { drawPlan, type Move, type Plan } from './plan.ts'
+import { play } from './play.ts'
+import { ROWS, type RowName } from './rows.ts'
+import { report, shrunk } from './shrink.ts'
 
 const ALL_SEEDS = 200
 const SEEDS = isSoak ? ALL_SEEDS : 20

@@ -1,9 +1,9 @@
 /** One run of a plan: the host, the outside world, and the notes on what clients were told and what operators asked for. */
-import type { ActorHandle, AnyDefinition, Consumer } from 'perdure'
-import type { Books, Code, Published } from './actors/parts.js'
-import type { Node, RootType } from './actors/programs.js'
-import type { Host } from './hosts.js'
-import type { Outside } from './outside.js'
+import type { ActorHandle, AnyDefinition, Consumer } from '#runtime/index.ts'
+import type { Books, Code, Published } from './actors/parts.ts'
+import type { Node, RootType } from './actors/programs.ts'
+import type { Host } from './hosts.ts'
+import type { Outside } from './outside.ts'
 
 export interface Actor {
   readonly type: RootType

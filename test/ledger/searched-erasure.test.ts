@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { drawPlan } from './plan.js'
-import { play } from './play.js'
+import { drawPlan } from './plan.ts'
+import { play } from './play.ts'
 
 /** The first move crashes. On a directory, the second deploys version 2, which adds the attribute to both versions. */
 const SEARCHES = {

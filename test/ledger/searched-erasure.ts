@@ -3,10 +3,10 @@
  * the name in a field of its own, and only its own selector can read it. The attribute `person` comes with version 2, so
  * a search with `complete` must fail before that deploy, and must wait for the index after it.
  */
-import { PerdureError } from 'perdure'
-import { erasePerson } from '#test/support/erase-person.js'
-import { until } from '#test/support/until.js'
-import type { Scene } from './scene.js'
+import { PerdureError } from '#runtime/index.ts'
+import { erasePerson } from '#test/support/erase-person.ts'
+import { until } from '#test/support/until.ts'
+import type { Scene } from './scene.ts'
 
 export async function eraseBySearch(scene: Scene, meanwhile: () => Promise<unknown>): Promise<string> {
   const { host, findings } = scene

@@ -1,7 +1,7 @@
 /** Plays a seed, and says what is wrong with it. */
-import { drawPlan } from './plan.js'
-import { type PlayOptions, play, type Result } from './play.js'
-import { report, shrunk } from './shrink.js'
+import { drawPlan } from './plan.ts'
+import { type PlayOptions, play, type Result } from './play.ts'
+import { report, shrunk } from './shrink.ts'
 
 export interface SeedResult extends Result {
   /** If it broke a promise: the shrunk plan, and the command that repeats the seed. */
@@ -16,6 +16,6 @@ export async function playSeed(
   const result = await play(plan, options)
   if (result.findings.length === 0) return result
   const smallest = options.shrinks === false ? ([plan, result] as const) : await shrunk(plan, result, options)
-  const command = `node dist/test/ledger/run.js --seeds 1 --from ${seed}${options.onCluster ? ' --cluster' : ''}`
+  const command = `node test/ledger/run.ts --seeds 1 --from ${seed}${options.onCluster ? ' --cluster' : ''}`
   return { ...result, failure: `seed ${seed} (${command})\n${report(smallest[0], smallest[1])}` }
 }

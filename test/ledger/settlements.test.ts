@@ -1,11 +1,11 @@
 /** Plans of payrolls alone (settlements.ts, debts.ts), since few of the usual seeds draw one. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isFull, isSoak } from '#test/support/effort.js'
-import { DROPPING } from './debts.js'
-import type { HostKind } from './hosts.js'
-import { drawPlan, type Move } from './plan.js'
-import { play } from './play.js'
+import { isFull, isSoak } from '#test/support/effort.ts'
+import { DROPPING } from './debts.ts'
+import type { HostKind } from './hosts.ts'
+import { drawPlan, type Move } from './plan.ts'
+import { play } from './play.ts'
 
 const SEEDS_MAX = 300
 

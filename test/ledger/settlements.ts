@@ -3,14 +3,14 @@
  * The operator reads the bank's records, so no transfer may take effect twice, and none may be attempted once it is settled as done.
  */
 import { setTimeout as delay } from 'node:timers/promises'
-import type { PendingWork, Settlement } from 'perdure'
-import { Random } from '#test/simulation/random.js'
-import { crashFor } from '#test/support/engine-fixture.js'
-import { stopwatch, TIMEOUT_MS } from '#test/support/timeouts.js'
-import { KEY_LIFE, type Payroll, TRANSFERS } from './actors/payroll.js'
-import type { Bank } from './bank.js'
-import * as operator from './operator.js'
-import type { Scene } from './scene.js'
+import type { PendingWork, Settlement } from '#runtime/index.ts'
+import { Random } from '#test/simulation/random.ts'
+import { crashFor } from '#test/support/engine-fixture.ts'
+import { stopwatch, TIMEOUT_MS } from '#test/support/timeouts.ts'
+import { KEY_LIFE, type Payroll, TRANSFERS } from './actors/payroll.ts'
+import type { Bank } from './bank.ts'
+import * as operator from './operator.ts'
+import type { Scene } from './scene.ts'
 
 /** Longer than `pauseAfterMs`, in virtual and in real time. */
 const LONG_MS = { virtual: (KEY_LIFE + 5) * 60_000, real: (KEY_LIFE + 5) * 2 }

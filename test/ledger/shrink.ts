@@ -1,9 +1,9 @@
 /** Makes a failing plan smaller for as long as it breaks the same promise, and prints it. */
 
-import { smallerPrograms, textOf } from './actors/programs.js'
-import type { Plan } from './plan.js'
-import { type PlayOptions, play, type Result } from './play.js'
-import { idOf } from './scene.js'
+import { smallerPrograms, textOf } from './actors/programs.ts'
+import type { Plan } from './plan.ts'
+import { type PlayOptions, play, type Result } from './play.ts'
+import { idOf } from './scene.ts'
 
 const PLAYS_MAX = { virtual: 400, directory: 40, cluster: 15 }
 /** A smaller plan that is merely slow is taken for one that hangs. That can mislead the report, but not the verdict. */

@@ -3,8 +3,8 @@
  * refund must still wait and be paid once, and each message must be in the conversation once. The last replies are
  * still queued when the model answers. It must get them, except the one that its filter refuses.
  */
-import { chatMessages } from 'perdure/agents'
-import type { Row } from './rows.js'
+import { chatMessages } from '#machines/agent/index.ts'
+import type { Row } from './rows.ts'
 
 const EXPECTED = 'question assistant correction reply thanks assistant POISON laterReply'
 

@@ -3,8 +3,8 @@
  * one's attempt, but its response is lost, and the process crashes. The second decision must be refused, and so must a
  * termination by an operator who has not seen the first.
  */
-import { until } from '#test/support/until.js'
-import type { Row } from './rows.js'
+import { until } from '#test/support/until.ts'
+import type { Row } from './rows.ts'
 
 interface Seen {
   readonly seq: number

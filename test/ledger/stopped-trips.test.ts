@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { TRIPS } from './actors/trip.js'
-import { drawPlan } from './plan.js'
-import { play } from './play.js'
+import { TRIPS } from './actors/trip.ts'
+import { drawPlan } from './plan.ts'
+import { play } from './play.ts'
 
 test('the six promises hold when workflows are stopped halfway', async () => {
   const happened: string[] = []

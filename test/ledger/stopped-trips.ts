@@ -3,9 +3,9 @@
  * that it never receives must become a dead letter. The late result of a charge must reach the `undo`, and no code
  * after it.
  */
-import { TRIPS } from './actors/trip.js'
-import { deadLettersOf } from './operator.js'
-import type { Row } from './rows.js'
+import { TRIPS } from './actors/trip.ts'
+import { deadLettersOf } from './operator.ts'
+import type { Row } from './rows.ts'
 
 export const stoppedTripRow: Row = {
   weight: 0.5,

@@ -1,9 +1,9 @@
 /** The application's stream, for runs with a source. Each actor has a subject. */
 import type { JetStreamClient, StreamAPI } from '@nats-io/jetstream'
-import { type StreamSource, streamSource } from 'perdure/nats'
-import { until } from '#test/support/until.js'
-import type { Definitions } from './actors/definitions.js'
-import type { Actor, Scene } from './scene.js'
+import { type StreamSource, streamSource } from '#runtime/addons/source/index.ts'
+import { until } from '#test/support/until.ts'
+import type { Definitions } from './actors/definitions.ts'
+import type { Actor, Scene } from './scene.ts'
 
 export interface Stream {
   readonly servers: string

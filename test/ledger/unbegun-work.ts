@@ -1,7 +1,7 @@
 /** A parcel waits in a state whose `invoke` an import or an edit has not begun. It makes its call only after `begin`, and under one key. */
 import type { AnyStateMachine } from 'xstate'
-import { STORAGE_MS } from './actors/machines.js'
-import type { Scene } from './scene.js'
+import { STORAGE_MS } from './actors/machines.ts'
+import type { Scene } from './scene.ts'
 
 type Move = () => Promise<unknown>
 

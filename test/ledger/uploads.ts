@@ -1,6 +1,6 @@
 /** An uploaded file reaches its actor, though another with the same bytes expires in between. An erasure then deletes it at once. */
 import { createHash } from 'node:crypto'
-import type { Scene } from './scene.js'
+import type { Scene } from './scene.ts'
 
 /** @param restart also makes retention look for expired actors. */
 export async function upload(scene: Scene, restart: () => Promise<unknown>): Promise<string> {

@@ -4,8 +4,8 @@
  */
 import { after, before, suite } from 'node:test'
 import type { AnyMachineSnapshot, AnyStateMachine } from 'xstate'
-import type { ActorLogic, Effect, Step, StepContext, Stimulus } from '#actors/model/logic.js'
-import { machineLogic, referenceLogic } from '#machines/index.js'
+import type { ActorLogic, Effect, Step, StepContext, Stimulus } from '#actors/model/logic.ts'
+import { machineLogic, referenceLogic } from '#machines/index.ts'
 
 export const executors = { compiled: machineLogic, reference: referenceLogic } as const
 

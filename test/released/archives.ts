@@ -3,12 +3,12 @@ import { execFileSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
-import { engineClock, SystemClock } from '#runtime/core/util/system-clock.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { sourceRoot } from '#test/support/source-root.js'
+import { engineClock, SystemClock } from '#runtime/core/util/system-clock.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { root } from '#test/support/root.ts'
 
 /** This folder in the source tree. */
-export const RELEASED = join(sourceRoot(import.meta.dirname), 'test/released')
+export const RELEASED = join(root, 'test/released')
 
 /** @param archive its path within this folder */
 export function unpackInto(directory: string, archive: string): void {

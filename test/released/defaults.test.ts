@@ -2,12 +2,20 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { MockLanguageModelV4 } from 'ai/test'
-import { asks, defineMachine, defineStore, defineWorkflow, type Receipt, sends, step } from 'perdure'
-import { defineAgent } from 'perdure/agents'
-import { createTestRuntime, explore } from 'perdure/testing'
 import { assign, createMachine, fromPromise, setup } from 'xstate'
-import { buyer, stock, world as stockWorld, ticket } from './1.0/actors.js'
-import { adviser, booking, world as bookingWorld } from './1.1/actors.js'
+import { defineAgent } from '#machines/agent/index.ts'
+import {
+  asks,
+  defineMachine,
+  defineStore,
+  defineWorkflow,
+  type Receipt,
+  sends,
+  step,
+} from '#runtime/index.ts'
+import { createTestRuntime, explore } from '#runtime/tools/testing/index.ts'
+import { buyer, stock, world as stockWorld, ticket } from './1.0/actors.ts'
+import { adviser, booking, world as bookingWorld } from './1.1/actors.ts'
 
 suite('retries and repeated starts', () => {
   const attempts = { step: 0, promise: 0 }

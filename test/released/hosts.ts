@@ -1,10 +1,10 @@
 /** Opens the data of a release in an embedded runtime, and as the only member of a cluster. */
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { restoreAndResume } from '#test/support/restores.js'
-import { TIMEOUT_MS, testLimits } from '#test/support/timeouts.js'
-import { unpack } from './archives.js'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { restoreAndResume } from '#test/support/restores.ts'
+import { TIMEOUT_MS, testLimits } from '#test/support/timeouts.ts'
+import { unpack } from './archives.ts'
 
 export interface Host {
   /** The data directory. Backups and other files of the release's program are beside it, as `<path>.<name>`. */

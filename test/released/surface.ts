@@ -7,12 +7,12 @@ import type { AddressInfo } from 'node:net'
 import { join, posix } from 'node:path'
 import Database from 'better-sqlite3'
 import type { Command } from 'commander'
-import { createRuntime, defineWorkflow, type Runtime } from 'perdure'
-import { perdureProgram } from '#runtime/tools/cli/program.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { sourceRoot } from '#test/support/source-root.js'
-import { testLimits } from '#test/support/timeouts.js'
-import { RELEASED, readJson } from './archives.js'
+import { createRuntime, defineWorkflow, type Runtime } from '#runtime/index.ts'
+import { perdureProgram } from '#runtime/tools/cli/program.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { root } from '#test/support/root.ts'
+import { testLimits } from '#test/support/timeouts.ts'
+import { RELEASED, readJson } from './archives.ts'
 
 export const SURFACE_FILE = join(RELEASED, 'surface.txt')
 
@@ -41,7 +41,7 @@ export async function listSurface(): Promise<string[]> {
 
 /** Asks a process in the project's root, where `perdure` resolves to the bundle, as it does for users. */
 function listExports(): string[] {
-  const cwd = sourceRoot(import.meta.dirname)
+  const cwd = root
   const { exports } = readJson<{ exports: object }>(join(cwd, 'package.json'))
   const entries = Object.keys(exports).map(subpath => posix.join('perdure', subpath))
   const program = `for (const entry of ${JSON.stringify(entries)})

@@ -6,12 +6,12 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { sourceRoot } from '#test/support/source-root.js'
-import { RELEASED, readJson } from './archives.js'
-import { HOST_KINDS, type Host, runOnHost } from './hosts.js'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { root } from '#test/support/root.ts'
+import { RELEASED, readJson } from './archives.ts'
+import { HOST_KINDS, type Host, runOnHost } from './hosts.ts'
 
-const manifest = readJson<{ version: string }>(join(sourceRoot(import.meta.dirname), 'package.json'))
+const manifest = readJson<{ version: string }>(join(root, 'package.json'))
 const version = manifest.version.split('.', 2).join('.')
 const folder = join(RELEASED, version)
 const archive = join(folder, 'stored.tar.gz')
@@ -44,7 +44,7 @@ try {
 }
 
 async function beginAndKill(host: Host): Promise<void> {
-  const program = fileURLToPath(new URL('./begin-program.js', import.meta.url))
+  const program = fileURLToPath(new URL('./begin-program.ts', import.meta.url))
   const { signal } = spawnSync(process.execPath, [program, version, JSON.stringify(host)], {
     stdio: 'inherit',
   })
@@ -52,7 +52,7 @@ async function beginAndKill(host: Host): Promise<void> {
 }
 
 async function storeOrders(): Promise<void> {
-  const program = await import(`./${version}/orders.js`)
+  const program = await import(`./${version}/orders.ts`)
   await program.storeOrders(directory)
   // This file has the service's command line, with local paths.
   const holder = join(directory, 'orders/holder.json')

@@ -8,7 +8,6 @@ import { fork } from 'node:child_process'
 import { resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import { inSources } from './source-places.mjs'
 
 const PROCESS = fileURLToPath(new URL('process.mjs', import.meta.url))
 const REPORTER = new URL('reporter.mjs', import.meta.url).href
@@ -44,7 +43,7 @@ function runProcess({ queue, taken, env, silenceMsMax, bytesMax, onResult }) {
 
   for (const stream of [child.stdout, child.stderr])
     createInterface({ input: stream }).on('line', line => {
-      onResult({ type: 'written', source: job?.source, line: inSources(line) })
+      onResult({ type: 'written', source: job?.source, line })
     })
   const kill = why => {
     failure = why
@@ -72,7 +71,7 @@ function runProcess({ queue, taken, env, silenceMsMax, bytesMax, onResult }) {
     taken.add(job)
     sources.add(job.source)
     watch()
-    child.send({ file: { source: job.source, env: job.env, url: pathToFileURL(resolve(job.compiled)).href } })
+    child.send({ file: { source: job.source, env: job.env, url: pathToFileURL(resolve(job.source)).href } })
   }
   child.on('message', message => {
     if (hanging !== undefined) watch()

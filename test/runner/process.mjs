@@ -4,7 +4,7 @@
  */
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
-import nodeModule from 'node:module'
+import { flushCompileCache } from 'node:module'
 import { mock, suite, test } from 'node:test'
 import './property-defaults.mjs'
 
@@ -17,8 +17,8 @@ process.on('message', () => {})
 channel.unref()
 
 // Each copy of Perdure wraps process.hrtime and node:crypto. The tests' own copy comes first, so that any other counts as a change.
-await import(new URL('../../dist/machines/common/deterministic-window.js', import.meta.url).href)
-await import(new URL('../../dist/test/support/distinct-clocks.js', import.meta.url).href)
+await import('#machines/common/deterministic-window.ts')
+await import('#test/support/distinct-clocks.ts')
 const globalsAtStart = globals()
 /** The number of active resources after each file, to find leaks. */
 const left = []
@@ -90,7 +90,7 @@ async function run({ source, url }) {
     try {
       await import(url)
       // Node would write it only at the exit, and the programs that this file starts load the same modules.
-      nodeModule.flushCompileCache?.()
+      flushCompileCache()
     } catch (error) {
       test('can be loaded', () => {
         throw error

@@ -3,8 +3,8 @@
  * and getters, differently in each Node version.
  */
 import { AssertionError } from 'node:assert'
+import { relative } from 'node:path'
 import { inspect } from 'node:util'
-import { inSources } from './source-places.mjs'
 
 /** Failure type of a suite that failed only because its tests did. */
 const REPEATED = 'subtestsFailed'
@@ -21,7 +21,7 @@ export default async function* report(events) {
     const { nesting, name, details } = data
     if (type === 'test:dequeue') process.send({ type: 'begun', name, nesting })
     else if (type === 'test:diagnostic' && TOO_LATE.test(data.message))
-      process.send({ type: 'failed', path: ['after the end of a test'], why: inSources(data.message) })
+      process.send({ type: 'failed', path: ['after the end of a test'], why: data.message })
     else if (type === 'test:diagnostic' && nesting > 0)
       process.send({ type: 'written', line: `${names.join(' › ')}: ${data.message}` })
     else if (type === 'test:start') names.splice(nesting, Infinity, name)
@@ -46,7 +46,7 @@ function textOf(reason) {
 }
 
 function placeOf({ file, line, column }) {
-  return file === undefined ? undefined : inSources(`${file}:${line}:${column}`)
+  return file === undefined ? undefined : `${relative('.', file)}:${line}:${column}`
 }
 
 function describe(failure) {
@@ -60,9 +60,9 @@ function describe(failure) {
   return readable(isShown ? error.stack : `${error.stack}${values}`)
 }
 
-/** Maps a stack trace to the sources and removes Node's internal frames. */
+/** Removes Node's internal frames from a stack trace. */
 function readable(text) {
-  return inSources(text)
+  return text
     .split('\n')
     .filter(line => !/^\s+at (.*\(?node:|async Promise\.all)/.test(line))
     .join('\n')

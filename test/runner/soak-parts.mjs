@@ -26,26 +26,26 @@ export const PARTS = {
     isAlone: true,
     round: seed => ({ args: runnerOf(TROUBLES), env: { PERDURE_TROUBLE: String(seed) } }),
   },
-  families: program(15, 100, (from, count) => `contracts/families/run.js --seeds ${count} --from ${from}`),
-  workflows: program(30, 50, (from, count) => `contracts/workflow-model/compare.js ${count} ${from}`),
-  fuzz: program(15, 10_000, (from, count) => `fuzz/run.js --inputs ${count} --from ${from}`),
-  ledger: program(60, 30, (from, count) => `ledger/run.js --seeds ${count} --from ${from}`),
-  life: program(15, 2, (from, count) => `scenarios/life/run.js --seeds ${count} --from ${from}`),
-  'cluster-life': program(30, 1, seed => `scenarios/cluster-life/run.js --from ${seed}`),
-  chats: program(15, 200, (from, count) => `machines/agent/lives/run.js --seeds ${count} --from ${from}`),
+  families: program(15, 100, (from, count) => `contracts/families/run.ts --seeds ${count} --from ${from}`),
+  workflows: program(30, 50, (from, count) => `contracts/workflow-model/compare.ts ${count} ${from}`),
+  fuzz: program(15, 10_000, (from, count) => `fuzz/run.ts --inputs ${count} --from ${from}`),
+  ledger: program(60, 30, (from, count) => `ledger/run.ts --seeds ${count} --from ${from}`),
+  life: program(15, 2, (from, count) => `scenarios/life/run.ts --seeds ${count} --from ${from}`),
+  'cluster-life': program(30, 1, seed => `scenarios/cluster-life/run.ts --from ${seed}`),
+  chats: program(15, 200, (from, count) => `machines/agent/lives/run.ts --seeds ${count} --from ${from}`),
   simulation: program(
     60,
     20,
-    (from, count) => `simulation/run.js --workers 1 --seeds ${count} --from ${from}`,
+    (from, count) => `simulation/run.ts --workers 1 --seeds ${count} --from ${from}`,
   ),
   'cluster-simulation': program(
     30,
     10,
-    (from, count) => `simulation/run.js --cluster --workers 1 --seeds ${count} --from ${from}`,
+    (from, count) => `simulation/run.ts --cluster --workers 1 --seeds ${count} --from ${from}`,
   ),
   network: {
-    ...program(75, 1, seed => `scenarios/network/run.js --seed ${seed}`),
-    check: ['dist/test/scenarios/network/run.js', '--check'],
+    ...program(75, 1, seed => `scenarios/network/run.ts --seed ${seed}`),
+    check: ['test/scenarios/network/run.ts', '--check'],
   },
 }
 
@@ -60,7 +60,7 @@ function files(minutes, takes) {
 }
 
 function program(minutes, seeds, commandOf) {
-  return { minutes, seeds, round: seed => ({ args: `dist/test/${commandOf(seed, seeds)}`.split(' ') }) }
+  return { minutes, seeds, round: seed => ({ args: `test/${commandOf(seed, seeds)}`.split(' ') }) }
 }
 
 function runnerOf(path) {

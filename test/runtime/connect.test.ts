@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite, test } from 'node:test'
 import { setup } from 'xstate'
-import type { Limits } from '#actors/limits/limits.js'
+import type { Limits } from '#actors/limits/limits.ts'
 import {
   type AnyDefinition,
   type Client,
@@ -12,12 +12,12 @@ import {
   defineMachine,
   defineWorkflow,
   PerdureError,
-} from '#runtime/index.js'
-import { counterMachine } from '#test/support/engine-counter.js'
-import { historyOf } from '#test/support/engine-fixture.js'
-import { createRuntime } from '#test/support/runtime-here.js'
-import { NEVER_MS } from '#test/support/timeouts.js'
-import { ended } from '#test/support/until.js'
+} from '#runtime/index.ts'
+import { counterMachine } from '#test/support/engine-counter.ts'
+import { historyOf } from '#test/support/engine-fixture.ts'
+import { createRuntime } from '#test/support/runtime-here.ts'
+import { NEVER_MS } from '#test/support/timeouts.ts'
+import { ended } from '#test/support/until.ts'
 
 const counter = defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 const lamp = (states: 'two' | 'three', version: string, previous: readonly AnyDefinition[] = []) =>

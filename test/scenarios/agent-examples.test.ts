@@ -5,18 +5,18 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import { hangs, startModelServer, status } from '#examples/agents/model-server.js'
-import { roleOf, scriptedAnswer } from '#examples/agents/scripted-answers.js'
-import { ChildProgram } from '#test/support/child-program.js'
-import { GoalService } from '#test/support/goal-service.js'
-import { until } from '#test/support/until.js'
+import { hangs, startModelServer, status } from '#examples/agents/model-server.ts'
+import { roleOf, scriptedAnswer } from '#examples/agents/scripted-answers.ts'
+import { ChildProgram } from '#test/support/child-program.ts'
+import { GoalService } from '#test/support/goal-service.ts'
+import { until } from '#test/support/until.ts'
 
 const root = mkdtempSync(join(tmpdir(), 'perdure-examples-'))
 after(() => rmSync(root, { recursive: true, force: true, maxRetries: 20 }))
 // Many processes load the same modules. They start faster from the published bundle.
 const USE_BUNDLE = `import { registerHooks } from 'node:module'
 registerHooks({ resolve: (name, context, next) =>
-  next(name, /^perdure\\b/.test(name) ? { ...context, parentURL: ${JSON.stringify(new URL('../../../package.json', import.meta.url))} } : context) })`
+  next(name, /^perdure\\b/.test(name) ? { ...context, parentURL: ${JSON.stringify(new URL('../../package.json', import.meta.url))} } : context) })`
 const execArgv = ['--import', `data:text/javascript,${encodeURIComponent(USE_BUNDLE)}`]
 
 // With the real manual, any edit of a page could change what the examples find.
@@ -43,7 +43,7 @@ async function killed(name: string, at: string): Promise<{ lines: string[]; call
     void first.end()
     return hangs
   })
-  const program = new URL(`../../examples/agents/${name}.js`, import.meta.url)
+  const program = new URL(`../../examples/agents/${name}.ts`, import.meta.url)
   const start = () =>
     new ChildProgram(program, ['--data', join(root, name), '--model-url', server.url], {
       execArgv,
@@ -68,7 +68,7 @@ test('retrieval answers from the best section, and does not search again', async
 
 test('retrieval takes a folder and a question, and another question in the same directory', async () => {
   await using server = await startModelServer(scriptedAnswer)
-  const program = new URL('../../examples/agents/retrieval.js', import.meta.url)
+  const program = new URL('../../examples/agents/retrieval.ts', import.meta.url)
   const args = ['--data', join(root, 'questions'), '--model-url', server.url, join(MANUAL_PATH, 'guides')]
   for (const [question, answer] of [
     ['Who runs jobs?', 'See queues.md: Queues.'],
@@ -107,7 +107,7 @@ test("MODEL chooses a provider's own package", async () => {
     ANTHROPIC_BASE_URL: server.url,
     ANTHROPIC_API_KEY: 'none',
   }
-  const program = new URL('../../examples/agents/retrieval.js', import.meta.url)
+  const program = new URL('../../examples/agents/retrieval.ts', import.meta.url)
   const child = new ChildProgram(program, ['--data', join(root, 'native')], { execArgv, env })
   const { path, body } = await until(() => server.requests[0]).finally(() => child.end())
   assert.deepEqual([path, body.model], ['/messages', 'claude-sonnet-4-5'])

@@ -6,14 +6,14 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
-import { sourceRoot } from '#test/support/source-root.js'
+import { root } from '#test/support/root.ts'
 
 const require = createRequire(import.meta.url)
 const TESTS = [
-  '../contracts/agent-loop.test.js',
-  '../machines/agent/agent.test.js',
-  '../machines/agent/model-activity.test.js',
-  '../machines/agent/settings-of-sdk.test.js',
+  '../contracts/agent-loop.test.ts',
+  '../machines/agent/agent.test.ts',
+  '../machines/agent/model-activity.test.ts',
+  '../machines/agent/settings-of-sdk.test.ts',
 ]
 
 /**
@@ -30,7 +30,6 @@ const PROGRAM = `
   await Promise.all(${JSON.stringify(TESTS)}.map(name => import(name)))`
 
 test('agents work with the lowest version of the AI SDK that package.json allows', async () => {
-  const root = sourceRoot(import.meta.dirname)
   const { peerDependencies } = require(join(root, 'package.json'))
   const flags = [
     '--test-reporter=tap',

@@ -6,7 +6,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { promisify } from 'node:util'
-import { blocksOf, readPages, root } from '#test/support/manual.js'
+import { blocksOf, readPages } from '#test/support/manual.ts'
+import { root } from '#test/support/root.ts'
 
 const COMMANDS = readPages()
   .flatMap(blocksOf)

@@ -11,9 +11,9 @@ import { after, suite, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { build } from 'esbuild'
-import { TIMEOUT_MS } from '#test/support/timeouts.js'
+import { TIMEOUT_MS } from '#test/support/timeouts.ts'
 
-const project = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..')
+const project = join(dirname(fileURLToPath(import.meta.url)), '..', '..')
 const run = promisify(execFile)
 
 const SERVICE = `

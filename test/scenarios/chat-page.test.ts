@@ -19,17 +19,17 @@ import {
   says,
   startModelServer,
   status,
-} from '#examples/agents/model-server.js'
-import { haltAfter } from '#test/support/agent-fixture.js'
-import { written } from '#test/support/chat-route.js'
-import { ChildProgram } from '#test/support/child-program.js'
-import { closePage, launchBrowser } from '#test/support/console/tab.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { TIMEOUT_MS } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+} from '#examples/agents/model-server.ts'
+import { haltAfter } from '#test/support/agent-fixture.ts'
+import { written } from '#test/support/chat-route.ts'
+import { ChildProgram } from '#test/support/child-program.ts'
+import { closePage, launchBrowser } from '#test/support/console/tab.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { TIMEOUT_MS } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
-const inDist = (path: string) => fileURLToPath(new URL(`../../${path}`, import.meta.url))
-const SERVER = new URL('../../examples/agents/chat/server.js', import.meta.url)
+const inDist = (path: string) => fileURLToPath(new URL(`../../dist/${path}`, import.meta.url))
+const SERVER = new URL('../../examples/agents/chat/server.ts', import.meta.url)
 const TEAPOT = `<body style="margin:0"><svg viewBox="0 0 300 200" style="display:block;background:#e8dcc5">
   <path d="M0 160h300v40H0z" fill="#a9825a"/><path d="M200 90c50-15 50 55 0 50M100 130C70 125 75 95 55 85" fill="none" stroke="#3d6a8c" stroke-width="13"/>
   <g fill="#4a7ca3"><ellipse cx="150" cy="118" rx="62" ry="50"/><circle cx="150" cy="62" r="9"/></g>

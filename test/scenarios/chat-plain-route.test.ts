@@ -8,12 +8,12 @@ import { fileURLToPath } from 'node:url'
 import { serve } from '@hono/node-server'
 import { build } from 'esbuild'
 import { Hono } from 'hono'
-import { reasons, says } from '#examples/agents/model-server.js'
-import { chatResponse } from '#machines/agent/index.js'
-import { agentFixture } from '#test/support/agent-fixture.js'
-import { launchBrowser } from '#test/support/console/tab.js'
-import { refund, tools } from '#test/support/refusing-chat.js'
-import { TIMEOUT_MS } from '#test/support/timeouts.js'
+import { reasons, says } from '#examples/agents/model-server.ts'
+import { chatResponse } from '#machines/agent/index.ts'
+import { agentFixture } from '#test/support/agent-fixture.ts'
+import { launchBrowser } from '#test/support/console/tab.ts'
+import { refund, tools } from '#test/support/refusing-chat.ts'
+import { TIMEOUT_MS } from '#test/support/timeouts.ts'
 
 const PAGE = `
   import { useChat } from '@ai-sdk/react'
@@ -32,7 +32,7 @@ const PAGE = `
   createRoot(document.querySelector('div')).render(<Chat />)`
 
 test('a plain page chats through the route, gets nothing private, and cannot pay twice', async t => {
-  const resolveDir = fileURLToPath(new URL('../../..', import.meta.url))
+  const resolveDir = fileURLToPath(new URL('../..', import.meta.url))
   const stdin = { contents: PAGE, loader: 'jsx', resolveDir } as const
   const { outputFiles } = await build({ stdin, jsx: 'automatic', bundle: true, write: false })
   const script = [says('Welcome.'), says('Good day.'), reasons('SECRET', refund('SECRET')), says('Refunded.')]

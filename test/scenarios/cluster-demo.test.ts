@@ -4,9 +4,9 @@ import { execFile } from 'node:child_process'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
 
-const main = fileURLToPath(new URL('../../bundle/main.js', import.meta.url))
+const main = fileURLToPath(new URL('../../dist/bundle/main.js', import.meta.url))
 
 test('the demo shows which member had which shards, and who took those of the killed one', async t => {
   const { url } = await serverFor(t)

@@ -9,14 +9,14 @@ import { type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { parse, parseAllDocuments } from 'yaml'
-import { ensureNatsServer } from '#runtime/tools/testing/nats-server/find-server.js'
-import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { findPromtool, lacks } from '#test/support/programs.js'
-import { until } from '#test/support/until.js'
+import { ensureNatsServer } from '#runtime/tools/testing/nats-server/find-server.ts'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { findPromtool, lacks } from '#test/support/programs.ts'
+import { until } from '#test/support/until.ts'
 
-const FOLDER = fileURLToPath(new URL('../../../examples/deploy/', import.meta.url))
-const MAIN = fileURLToPath(new URL('../../bundle/main.js', import.meta.url))
+const FOLDER = fileURLToPath(new URL('../../examples/deploy/', import.meta.url))
+const MAIN = fileURLToPath(new URL('../../dist/bundle/main.js', import.meta.url))
 const run = promisify(execFile)
 const read = (file: string) => readFileSync(join(FOLDER, file), 'utf8')
 const all = (text: string, pattern: RegExp) => [...text.matchAll(pattern)].map(match => match[1]!)

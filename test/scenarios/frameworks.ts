@@ -13,8 +13,9 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { after, before, suite, type TestContext, test } from 'node:test'
 import { promisify } from 'node:util'
-import { blocksOf, readPage, root } from '#test/support/manual.js'
-import { ended, until, untilMatches } from '#test/support/until.js'
+import { blocksOf, readPage } from '#test/support/manual.ts'
+import { root } from '#test/support/root.ts'
+import { ended, until, untilMatches } from '#test/support/until.ts'
 
 const run = promisify(execFile)
 const blocks = blocksOf(readPage('docs/guides/frameworks.md'))

@@ -13,9 +13,10 @@ import {
 } from 'node:fs'
 import { join, relative } from 'node:path'
 import { test } from 'node:test'
-import { isSoak } from '#test/support/effort.js'
-import { blocksOf, readPage, root } from '#test/support/manual.js'
-import { findEslint } from '#test/support/programs.js'
+import { isSoak } from '#test/support/effort.ts'
+import { blocksOf, readPage } from '#test/support/manual.ts'
+import { findEslint } from '#test/support/programs.ts'
+import { root } from '#test/support/root.ts'
 
 interface Result {
   readonly filePath: string

@@ -7,11 +7,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, describe, it } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { afterSale, order, riskProfile } from '#test/support/edited-orders.js'
-import { perdure as called } from './cli/in-process.js'
+import { afterSale, order, riskProfile } from '#test/support/edited-orders.ts'
+import { perdure as called } from './cli/in-process.ts'
 
-const main = fileURLToPath(new URL('../../bundle/main.js', import.meta.url))
-const editedOrders = fileURLToPath(new URL('../support/edited-orders.js', import.meta.url))
+const main = fileURLToPath(new URL('../../dist/bundle/main.js', import.meta.url))
+const editedOrders = fileURLToPath(new URL('../support/edited-orders.ts', import.meta.url))
 const directory = mkdtempSync(join(tmpdir(), 'perdure-cli-'))
 after(() => rmSync(directory, { recursive: true, maxRetries: 20 }))
 

@@ -17,7 +17,7 @@ import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { promisify } from 'node:util'
 import { buildSync } from 'esbuild'
-import { root } from '#test/support/manual.js'
+import { root } from '#test/support/root.ts'
 
 const run = promisify(execFile)
 const bundle = join(root, 'dist/bundle')

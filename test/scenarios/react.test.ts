@@ -4,12 +4,12 @@ import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
 import { createElement } from 'react'
 import { renderToString } from 'react-dom/server'
-import { useActor } from '#runtime/addons/web/react.js'
-import { launchBrowser } from '#test/support/console/tab.js'
-import { pageScript } from '#test/support/page-script.js'
-import { TIMEOUT_MS } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
-import { account, webFixture } from '#test/support/web-fixture.js'
+import { useActor } from '#runtime/addons/web/react.ts'
+import { launchBrowser } from '#test/support/console/tab.ts'
+import { pageScript } from '#test/support/page-script.ts'
+import { TIMEOUT_MS } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
+import { account, webFixture } from '#test/support/web-fixture.ts'
 
 test('the client and the hook need nothing of Node.js, and have less than 15 KB gzipped', async t => {
   const source = "export { createClient, PerdureError } from 'perdure/client'; export * from 'perdure/react'"

@@ -15,9 +15,9 @@ import {
   each,
   ref,
   starts,
-} from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { engineFixture, sendUnawaited } from '#test/support/engine-fixture.js'
+} from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { engineFixture, sendUnawaited } from '#test/support/engine-fixture.ts'
 
 /** Compiles only if the two types are the same. */
 function same<One, Other>(

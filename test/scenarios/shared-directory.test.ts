@@ -4,10 +4,10 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { ChildProgram } from '#test/support/child-program.js'
-import { until } from '#test/support/until.js'
+import { ChildProgram } from '#test/support/child-program.ts'
+import { until } from '#test/support/until.ts'
 
-const SERVICE = new URL('../support/shared-service.js', import.meta.url)
+const SERVICE = new URL('../support/shared-service.ts', import.meta.url)
 const USERS = 8
 
 function servicesIn(t: TestContext) {

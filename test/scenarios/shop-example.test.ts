@@ -5,14 +5,14 @@ import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import type { Page } from 'playwright-core'
-import { ChildProgram } from '#test/support/child-program.js'
-import { closePage, launchBrowser } from '#test/support/console/tab.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { restartPort } from '#test/support/restart-port.js'
-import { TIMEOUT_MS } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { ChildProgram } from '#test/support/child-program.ts'
+import { closePage, launchBrowser } from '#test/support/console/tab.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { restartPort } from '#test/support/restart-port.ts'
+import { TIMEOUT_MS } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
-const ROOT = new URL('../../../', import.meta.url)
+const ROOT = new URL('../../', import.meta.url)
 const { NODE_TEST_CONTEXT: _, ...env } = process.env
 const run = (program: string, ...args: string[]) =>
   promisify(execFile)(program, args, { cwd: fileURLToPath(ROOT), env })

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { GCProfiler, getHeapStatistics } from 'node:v8'
-import { activity, createRuntime, defineWorkflow, each } from '#runtime/index.js'
-import { isSoak } from '#test/support/effort.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { parent } from '#test/support/parent-machine.js'
+import { activity, createRuntime, defineWorkflow, each } from '#runtime/index.ts'
+import { isSoak } from '#test/support/effort.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { parent } from '#test/support/parent-machine.ts'
 
 const range = (length: number) => Array.from({ length }, (_, index) => index)
 const work = activity(async ({ input }: { input: number }) => `${input}`.padEnd(200, '.'))

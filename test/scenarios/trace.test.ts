@@ -4,10 +4,10 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { ChildProgram } from '#test/support/child-program.js'
-import { OtlpReceiver, type ReceivedSpan } from '#test/support/otlp-receiver.js'
+import { ChildProgram } from '#test/support/child-program.ts'
+import { OtlpReceiver, type ReceivedSpan } from '#test/support/otlp-receiver.ts'
 
-const PROGRAM = new URL('../support/traced-program.js', import.meta.url)
+const PROGRAM = new URL('../support/traced-program.ts', import.meta.url)
 
 /** Runs the program until its first line of output. Returns that line and a function that kills the program. */
 async function live(t: TestContext, path: string, url: string, life: number) {

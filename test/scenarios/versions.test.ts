@@ -11,15 +11,15 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { type AnyDefinition, type Client, connect, defineMachine, type Runtime } from '#runtime/index.js'
-import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { startRuntime } from '#test/support/members.js'
-import { recordedUpgrades } from '#test/support/renewals.js'
-import { memberLimits } from '#test/support/timeouts.js'
-import { machineV2, orderV2 as order, orderV1 } from '#test/support/versioned-orders.js'
-import { perdure } from './cli/in-process.js'
+import { type AnyDefinition, type Client, connect, defineMachine, type Runtime } from '#runtime/index.ts'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { startRuntime } from '#test/support/members.ts'
+import { recordedUpgrades } from '#test/support/renewals.ts'
+import { memberLimits } from '#test/support/timeouts.ts'
+import { machineV2, orderV2 as order, orderV1 } from '#test/support/versioned-orders.ts'
+import { perdure } from './cli/in-process.ts'
 
-const module = fileURLToPath(new URL('../support/versioned-orders.js', import.meta.url))
+const module = fileURLToPath(new URL('../support/versioned-orders.ts', import.meta.url))
 const limits = { ...memberLimits, leaveMsMax: 100, pageRowsMax: 4 }
 
 for (const mode of ['embedded', 'cluster'])
@@ -131,7 +131,7 @@ test('verify counts the timers that an upgrade would keep, and the upgrade and i
   const first = await startRuntime({ actors: [old], path, logger })
   for (const key of ['a', 'b', 'c']) await first.actor(old, key).start(undefined)
   await first.stop()
-  const renewals = fileURLToPath(new URL('../support/renewal-upgrade.js', import.meta.url))
+  const renewals = fileURLToPath(new URL('../support/renewal-upgrade.ts', import.meta.url))
   const kept = "the timer 'due' of the state 'active' keeps its time.*stays due at 2.*would set it to 2"
   for (const flags of [[], ['--waiting']]) {
     const { code, stdout } = await perdure(path, 'verify', path, '--actors', renewals, ...flags)

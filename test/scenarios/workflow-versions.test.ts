@@ -2,15 +2,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { type AnyDefinition, connect, type Runtime } from '#runtime/index.js'
-import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { startRuntime } from '#test/support/members.js'
-import { memberLimits } from '#test/support/timeouts.js'
-import { charged, firstVersions, plan, startOnFirstVersions, trial } from '#test/support/versioned-plans.js'
-import { perdure } from './cli/terminal.js'
+import { type AnyDefinition, connect, type Runtime } from '#runtime/index.ts'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { startRuntime } from '#test/support/members.ts'
+import { memberLimits } from '#test/support/timeouts.ts'
+import { charged, firstVersions, plan, startOnFirstVersions, trial } from '#test/support/versioned-plans.ts'
+import { perdure } from './cli/terminal.ts'
 
-const module = fileURLToPath(new URL('../support/versioned-plans.js', import.meta.url))
+const module = fileURLToPath(new URL('../support/versioned-plans.ts', import.meta.url))
 const limits = { ...memberLimits, leaveMsMax: 100 }
 
 for (const mode of ['embedded', 'cluster'])

@@ -8,15 +8,15 @@ import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
-import { NEWEST_TESTED } from '#machines/common/xstate-version.js'
-import { sourceRoot } from '#test/support/source-root.js'
+import { NEWEST_TESTED } from '#machines/common/xstate-version.ts'
+import { root } from '#test/support/root.ts'
 
 const require = createRequire(import.meta.url)
 const folderOf = (name: string) => dirname(require.resolve(`${name}/package.json`))
 const COMPARISONS = [
-  '../contracts/beside-xstate/walks.test.js',
-  '../contracts/families/walks.test.js',
-  '../machines/statechart/interpreter/executor.test.js',
+  '../contracts/beside-xstate/walks.test.ts',
+  '../contracts/families/walks.test.ts',
+  '../machines/statechart/interpreter/executor.test.ts',
 ]
 
 /** Loads modules in a process in which `xstate` is the package in that folder. Its output begins with the version. */
@@ -45,9 +45,7 @@ async function loadWith(folder: string, modules: readonly string[]): Promise<str
   return stdout
 }
 
-const oldest: string = require(
-  join(sourceRoot(import.meta.dirname), 'package.json'),
-).peerDependencies.xstate.slice(1)
+const oldest: string = require(join(root, 'package.json')).peerDependencies.xstate.slice(1)
 
 for (const [name, version] of [
   ['xstate-oldest', oldest],

@@ -2,14 +2,14 @@
  * Generates the orders (commands to actors) of the simulated clients, each with its own id, some meant to fail. They
  * are plain data: the clients send and retry them.
  */
-import type { AccountEvent } from './machines/account.js'
-import type { CounterEvent } from './machines/counter.js'
-import type { FamilyEvent } from './machines/family.js'
-import type { JobEvent, JobInput } from './machines/job.js'
-import type { ReminderEvent } from './machines/reminder.js'
-import type { TourEvent, TourInput } from './machines/tour.js'
-import type { TransferInput } from './machines/transfer.js'
-import type { Random } from './random.js'
+import type { AccountEvent } from './machines/account.ts'
+import type { CounterEvent } from './machines/counter.ts'
+import type { FamilyEvent } from './machines/family.ts'
+import type { JobEvent, JobInput } from './machines/job.ts'
+import type { ReminderEvent } from './machines/reminder.ts'
+import type { TourEvent, TourInput } from './machines/tour.ts'
+import type { TransferInput } from './machines/transfer.ts'
+import type { Random } from './random.ts'
 
 export type Intent =
   | { readonly to: 'counter'; readonly event: CounterEvent; readonly delayMs?: number }

@@ -3,14 +3,14 @@
  * answered order, or reuse its id for another event. All answers are recorded.
  */
 import type { AnyActorLogic } from 'xstate'
-import { PerdureError } from '#actors/errors/errors.js'
-import type { Runtime } from '#runtime/api/client/types.js'
-import type { ActorHandle } from '#runtime/core/handle/types.js'
-import { type ClientCommand, commandsFor } from './client-commands.js'
-import type { Definitions } from './definitions.js'
-import type { Plan } from './plan.js'
-import type { Random } from './random.js'
-import type { Owner, Scheduler } from './scheduler.js'
+import { PerdureError } from '#actors/errors/errors.ts'
+import type { Runtime } from '#runtime/api/client/types.ts'
+import type { ActorHandle } from '#runtime/core/handle/types.ts'
+import { type ClientCommand, commandsFor } from './client-commands.ts'
+import type { Definitions } from './definitions.ts'
+import type { Plan } from './plan.ts'
+import type { Random } from './random.ts'
+import type { Owner, Scheduler } from './scheduler.ts'
 
 /** The answer to one submission of an order. */
 export interface ClientReply {

@@ -1,17 +1,17 @@
 /** The definitions of all actors in a simulation. */
 
-import { accountDefinition } from './machines/account.js'
-import { counterDefinition } from './machines/counter.js'
-import { excursionDefinition } from './machines/excursion.js'
-import { familyDefinition } from './machines/family.js'
-import { jobDefinition } from './machines/job.js'
-import { mailingDefinition } from './machines/mailing.js'
-import { reminderDefinition } from './machines/reminder.js'
-import { subscriptionDefinition, tickDefinition } from './machines/subscription.js'
-import { tourDefinition } from './machines/tour.js'
-import { transferDefinition } from './machines/transfer.js'
-import type { Outside } from './outside.js'
-import type { Plan } from './plan.js'
+import { accountDefinition } from './machines/account.ts'
+import { counterDefinition } from './machines/counter.ts'
+import { excursionDefinition } from './machines/excursion.ts'
+import { familyDefinition } from './machines/family.ts'
+import { jobDefinition } from './machines/job.ts'
+import { mailingDefinition } from './machines/mailing.ts'
+import { reminderDefinition } from './machines/reminder.ts'
+import { subscriptionDefinition, tickDefinition } from './machines/subscription.ts'
+import { tourDefinition } from './machines/tour.ts'
+import { transferDefinition } from './machines/transfer.ts'
+import type { Outside } from './outside.ts'
+import type { Plan } from './plan.ts'
 
 export type Definitions = ReturnType<typeof definitionsFor>
 

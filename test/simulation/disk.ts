@@ -13,12 +13,12 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { Limits } from '#actors/limits/limits.js'
-import type { Journal } from '#actors/ports/journal.js'
-import { withOverrides } from '#runtime/tools/testing/with-overrides.js'
-import { copyJournal, openForTest, tearWal, walSize } from '#test/support/journal-files.js'
-import { MemoryJournal } from '#test/support/memory-journal.js'
-import type { Random } from './random.js'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { Journal } from '#actors/ports/journal.ts'
+import { withOverrides } from '#runtime/tools/testing/with-overrides.ts'
+import { copyJournal, openForTest, tearWal, walSize } from '#test/support/journal-files.ts'
+import { MemoryJournal } from '#test/support/memory-journal.ts'
+import type { Random } from './random.ts'
 
 export interface Disk {
   /** Opens the journal from the disk's current contents. */

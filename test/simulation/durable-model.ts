@@ -5,16 +5,16 @@
  * It checks only the structure of commits; checks/ examines their meaning.
  */
 
-import { normalize } from '#actors/codec/codec.js'
-import { digest } from '#actors/codec/digest.js'
-import { joined } from '#actors/codec/split-bytes.js'
-import type { Address } from '#actors/model/address.js'
-import type { Command, InvocationToken } from '#actors/model/command.js'
-import type { Commit, JournalEntry, Loss, PublishedEvent } from '#actors/model/commit.js'
-import { type ActorRecord, plainRecord } from '#actors/model/record.js'
-import type { Journal, StoredCommit } from '#actors/ports/journal.js'
-import { itemsOf } from '#actors/util/shared-list.js'
-import { idempotencyKeyOf } from '#runtime/core/engine/step/attempt-commands.js'
+import { normalize } from '#actors/codec/codec.ts'
+import { digest } from '#actors/codec/digest.ts'
+import { joined } from '#actors/codec/split-bytes.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { Command, InvocationToken } from '#actors/model/command.ts'
+import type { Commit, JournalEntry, Loss, PublishedEvent } from '#actors/model/commit.ts'
+import { type ActorRecord, plainRecord } from '#actors/model/record.ts'
+import type { Journal, StoredCommit } from '#actors/ports/journal.ts'
+import { itemsOf } from '#actors/util/shared-list.ts'
+import { idempotencyKeyOf } from '#runtime/core/engine/step/attempt-commands.ts'
 
 interface DurableCommit {
   readonly first: number

@@ -1,8 +1,8 @@
 /** The simulations: the runtime in both of its forms, and the removal of data. */
 
-import { simulateCluster } from './cluster/cluster-simulation.js'
-import { simulateRemoval } from './removal.js'
-import { type SimulationOptions, type SimulationResult, simulate } from './simulation.js'
+import { simulateCluster } from './cluster/cluster-simulation.ts'
+import { simulateRemoval } from './removal.ts'
+import { type SimulationOptions, type SimulationResult, simulate } from './simulation.ts'
 
 export type Kind = 'embedded' | 'cluster' | 'removal'
 

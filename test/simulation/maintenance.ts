@@ -3,11 +3,11 @@
  * under its id until it is answered. checks/maintenance.ts judges the outcome.
  */
 
-import { PerdureError } from '#actors/errors/errors.js'
-import type { Address } from '#actors/model/address.js'
-import { BATCH_TYPE } from '#runtime/features/batches/batch-workflow.js'
-import { SCHEDULE_TYPE } from '#runtime/features/schedules/schedule-actor.js'
-import type { Operated, OperatorDeps } from './operator.js'
+import { PerdureError } from '#actors/errors/errors.ts'
+import type { Address } from '#actors/model/address.ts'
+import { BATCH_TYPE } from '#runtime/features/batches/batch-workflow.ts'
+import { SCHEDULE_TYPE } from '#runtime/features/schedules/schedule-actor.ts'
+import type { Operated, OperatorDeps } from './operator.ts'
 
 interface MaintenanceDeps extends Omit<OperatorDeps, 'process'> {
   /** The actor's shard, while a process serves it. */

@@ -3,10 +3,10 @@
  * a letter remains if the request was refused or lost in a crash. The operator also quarantines random actors, and
  * releases them at the latest when the run winds down.
  */
-import { DeadLetterNotFoundError, PerdureError } from '#actors/errors/errors.js'
-import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
-import type { Random } from './random.js'
-import type { Owner, Scheduler } from './scheduler.js'
+import { DeadLetterNotFoundError, PerdureError } from '#actors/errors/errors.ts'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
+import type { Random } from './random.ts'
+import type { Owner, Scheduler } from './scheduler.ts'
 
 /** The parts of a runtime that an operator uses. */
 export type Operated = Pick<EmbeddedRuntime, 'shard' | 'api' | 'service'>

@@ -6,13 +6,13 @@
  * Invariant: it knows nothing of the runtime except whether the caller is alive to receive an answer.
  */
 
-import { PerdureError } from '#actors/errors/errors.js'
-import type { Address } from '#actors/model/address.js'
-import { readAttemptToken } from '#actors/model/attempt-token.js'
-import { completionCommand, recordHeartbeat, submitForAttempt } from '#runtime/core/handle/completing.js'
-import type { ActorService } from '#runtime/core/handle/service.js'
-import type { Random } from './random.js'
-import type { Owner, Scheduler } from './scheduler.js'
+import { PerdureError } from '#actors/errors/errors.ts'
+import type { Address } from '#actors/model/address.ts'
+import { readAttemptToken } from '#actors/model/attempt-token.ts'
+import { completionCommand, recordHeartbeat, submitForAttempt } from '#runtime/core/handle/completing.ts'
+import type { ActorService } from '#runtime/core/handle/service.ts'
+import type { Random } from './random.ts'
+import type { Owner, Scheduler } from './scheduler.ts'
 
 /** The arguments of an activity call. */
 export interface Request {

@@ -2,9 +2,9 @@
  * The parameters that a seed fixes before a run: the runtime's limits, the kind of disk, and the kinds and rates of
  * crashes.
  */
-import { limits as defaults, type Limits } from '#actors/limits/limits.js'
-import type { Random } from './random.js'
-import type { MaterializeFault, WriteFault } from './simulated-journal.js'
+import { limits as defaults, type Limits } from '#actors/limits/limits.ts'
+import type { Random } from './random.ts'
+import type { MaterializeFault, WriteFault } from './simulated-journal.ts'
 
 export interface Plan {
   readonly limits: Limits

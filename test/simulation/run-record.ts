@@ -1,6 +1,6 @@
 /** The record of one simulated run: its trace, its event counts and its first failure. */
 import { createHash } from 'node:crypto'
-import type { Scheduler } from './scheduler.js'
+import type { Scheduler } from './scheduler.ts'
 
 export class RunRecord {
   readonly counts: Record<string, number> = {}

@@ -5,9 +5,9 @@
  * purpose.
  */
 import { parseArgs } from 'node:util'
-import { simulations } from './kinds.js'
-import { sabotages } from './sabotage.js'
-import { replayCommand, runSeeds, seedRange } from './seeds.js'
+import { simulations } from './kinds.ts'
+import { sabotages } from './sabotage.ts'
+import { replayCommand, runSeeds, seedRange } from './seeds.ts'
 
 const { values } = parseArgs({
   options: {

@@ -3,13 +3,13 @@
  * must detect each of them.
  */
 
-import type { Commit, InboxPosition } from '#actors/model/commit.js'
-import type { ActorRecord } from '#actors/model/record.js'
-import type { Delivery } from '#actors/ports/inbox.js'
-import type { Journal } from '#actors/ports/journal.js'
-import { itemsOf } from '#actors/util/shared-list.js'
-import { withOverrides } from '#runtime/tools/testing/with-overrides.js'
-import type { Kind } from './kinds.js'
+import type { Commit, InboxPosition } from '#actors/model/commit.ts'
+import type { ActorRecord } from '#actors/model/record.ts'
+import type { Delivery } from '#actors/ports/inbox.ts'
+import type { Journal } from '#actors/ports/journal.ts'
+import { itemsOf } from '#actors/util/shared-list.ts'
+import { withOverrides } from '#runtime/tools/testing/with-overrides.ts'
+import type { Kind } from './kinds.ts'
 
 export interface Sabotage {
   readonly name: string

@@ -4,8 +4,8 @@
  *
  * Invariant: tasks run only through `step`, so the order of events depends on the seed and not on the machine.
  */
-import type { Clock } from '#actors/ports/clock.js'
-import type { Random } from './random.js'
+import type { Clock } from '#actors/ports/clock.ts'
+import type { Random } from './random.ts'
 
 /** The owner of a task. Tasks of a dead owner are dropped. */
 export interface Owner {

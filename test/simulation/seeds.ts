@@ -1,8 +1,8 @@
 /** Runs many seeds in a few child processes and sums up their results. */
 import { fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
-import type { Kind } from './kinds.js'
-import type { SimulationResult } from './simulation.js'
+import type { Kind } from './kinds.ts'
+import type { SimulationResult } from './simulation.ts'
 
 export interface Summary {
   readonly seeds: number
@@ -14,12 +14,12 @@ export interface Summary {
   readonly seconds: number
 }
 
-const WORKER = new URL('./worker.js', import.meta.url)
+const WORKER = new URL('./worker.ts', import.meta.url)
 
 /** The shell command that replays a seed step by step. */
 export function replayCommand(seed: number, kind: Kind = 'embedded'): string {
   const form = kind === 'embedded' ? '' : ` --${kind}`
-  return `node ${fileURLToPath(new URL('./run.js', import.meta.url))} --seed ${seed}${form}`
+  return `node ${fileURLToPath(new URL('./run.ts', import.meta.url))} --seed ${seed}${form}`
 }
 
 export async function runSeeds(options: {

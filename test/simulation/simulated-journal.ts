@@ -5,14 +5,14 @@
  * Invariant: an append that resolves is on the disk, unless the disk is sabotaged.
  */
 
-import { SetupError } from '#actors/errors/errors.js'
-import type { Commit } from '#actors/model/commit.js'
-import type { Journal } from '#actors/ports/journal.js'
-import { withOverrides } from '#runtime/tools/testing/with-overrides.js'
-import type { Disk } from './disk.js'
-import type { DurableModel } from './durable-model.js'
-import type { Random } from './random.js'
-import type { Owner, Scheduler } from './scheduler.js'
+import { SetupError } from '#actors/errors/errors.ts'
+import type { Commit } from '#actors/model/commit.ts'
+import type { Journal } from '#actors/ports/journal.ts'
+import { withOverrides } from '#runtime/tools/testing/with-overrides.ts'
+import type { Disk } from './disk.ts'
+import type { DurableModel } from './durable-model.ts'
+import type { Random } from './random.ts'
+import type { Owner, Scheduler } from './scheduler.ts'
 
 export type WriteFault = 'none' | 'before' | 'inside' | 'after' | 'full' | 'errorBefore' | 'errorAfter'
 export type MaterializeFault = 'none' | 'before' | 'inside' | 'after'

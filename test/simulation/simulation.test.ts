@@ -3,12 +3,12 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { suite, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { isSoak, slow, slowTest } from '#test/support/effort.js'
-import { EXPECTED } from './checks/coverage.js'
-import { type Kind, simulations } from './kinds.js'
-import { sabotages } from './sabotage.js'
-import { replayCommand, seedRange } from './seeds.js'
-import type { SimulationResult } from './simulation.js'
+import { isSoak, slow, slowTest } from '#test/support/effort.ts'
+import { EXPECTED } from './checks/coverage.ts'
+import { type Kind, simulations } from './kinds.ts'
+import { sabotages } from './sabotage.ts'
+import { replayCommand, seedRange } from './seeds.ts'
+import type { SimulationResult } from './simulation.ts'
 
 /**
  * Seeds run until every expected event has occurred. These come first: they are known to reach the rare events, so
@@ -86,7 +86,7 @@ suite('the simulation', () => {
     const sabotage = sabotages[0]!
     const found = await firstFailure(seed => simulations.embedded({ seed, sabotage }))
     assert.ok(found?.failure !== undefined)
-    const run = fileURLToPath(new URL('./run.js', import.meta.url))
+    const run = fileURLToPath(new URL('./run.ts', import.meta.url))
     const args = [run, '--seed', String(found.seed), '--sabotage', sabotage.name]
     const { status, stdout } = spawnSync(process.execPath, args, { encoding: 'utf8' })
     assert.equal(status, 1)

@@ -2,12 +2,12 @@
  * Checks the runtime's outputs while a simulation runs: nothing leaves the process before it is durable, and no
  * at-most-once effect occurs twice.
  */
-import type { ActivityPolicy } from '#actors/model/logic.js'
-import type { Runtime } from '#runtime/api/client/types.js'
-import type { ClientReply, Submission } from './clients.js'
-import type { Definitions } from './definitions.js'
-import type { DurableModel } from './durable-model.js'
-import type { Owner } from './scheduler.js'
+import type { ActivityPolicy } from '#actors/model/logic.ts'
+import type { Runtime } from '#runtime/api/client/types.ts'
+import type { ClientReply, Submission } from './clients.ts'
+import type { Definitions } from './definitions.ts'
+import type { DurableModel } from './durable-model.ts'
+import type { Owner } from './scheduler.ts'
 
 export interface WatchDeps {
   readonly durableModel: DurableModel

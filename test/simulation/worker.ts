@@ -1,6 +1,6 @@
 /** A child process that runs its share of the seeds and sends each result to its parent. */
 import { once } from 'node:events'
-import { kindOf, simulations } from './kinds.js'
+import { kindOf, simulations } from './kinds.ts'
 
 const [seeds] = (await once(process, 'message')) as [number[]]
 const simulate = simulations[kindOf(process.argv[2])]

@@ -8,16 +8,16 @@ import {
   type UIMessage,
   type UIMessageChunk,
 } from 'ai'
-import { limits } from '#actors/limits/limits.js'
-import { modelAt, type Script, startModelServer } from '#examples/agents/model-server.js'
-import { type AgentSettings, defineAgent } from '#machines/agent/index.js'
-import { asJson, textOf } from '#machines/agent/messages.js'
-import { Bindings } from '#runtime/core/engine/step/bindings.js'
-import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
-import type { AnyDefinition, RuntimeOptions } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { TIMEOUT_MS } from './timeouts.js'
-import { until } from './until.js'
+import { limits } from '#actors/limits/limits.ts'
+import { modelAt, type Script, startModelServer } from '#examples/agents/model-server.ts'
+import { type AgentSettings, defineAgent } from '#machines/agent/index.ts'
+import { asJson, textOf } from '#machines/agent/messages.ts'
+import { Bindings } from '#runtime/core/engine/step/bindings.ts'
+import { verifyJournal } from '#runtime/core/engine/verify/verify.ts'
+import type { AnyDefinition, RuntimeOptions } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { TIMEOUT_MS } from './timeouts.ts'
+import { until } from './until.ts'
 
 export type TestSettings = Omit<AgentSettings<ToolSet, OutputInterface>, 'type' | 'model'>
 

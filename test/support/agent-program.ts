@@ -1,10 +1,10 @@
 /** A support conversation, and a coder with a sub-agent. Their models and tools are paths of the test's server. */
 import { isLoopFinished, tool } from 'ai'
 import { z } from 'zod'
-import { modelAt } from '#examples/agents/model-server.js'
-import { refunds } from '#examples/agents/refunds.js'
-import { defineAgent } from '#machines/agent/index.js'
-import { createRuntime } from '#runtime/index.js'
+import { modelAt } from '#examples/agents/model-server.ts'
+import { refunds } from '#examples/agents/refunds.ts'
+import { defineAgent } from '#machines/agent/index.ts'
+import { createRuntime } from '#runtime/index.ts'
 
 export function agentsAt(url: string) {
   const post = async (path: string, key: string) =>

@@ -1,6 +1,6 @@
 /** Any value that can be stored, for property tests. */
 import * as fc from 'fast-check'
-import { Reference } from '#actors/model/address.js'
+import { Reference } from '#actors/model/address.ts'
 
 /** Any character but lone surrogates. fast-check's own unit, 'binary', takes a second to list them all first. */
 export const anyCharacter: fc.Arbitrary<string> = fc

@@ -5,12 +5,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { z } from 'zod'
-import { limits } from '#actors/limits/limits.js'
-import { checkIntegrity, openJournal } from '#journal/index.js'
-import { Bindings } from '#runtime/core/engine/step/bindings.js'
-import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
-import { shardsIn } from '#runtime/core/shard/directory-mode.js'
-import { builtInDefinitions } from '#runtime/features/built-in.js'
+import { limits } from '#actors/limits/limits.ts'
+import { checkIntegrity, openJournal } from '#journal/index.ts'
+import { Bindings } from '#runtime/core/engine/step/bindings.ts'
+import { verifyJournal } from '#runtime/core/engine/verify/verify.ts'
+import { shardsIn } from '#runtime/core/shard/directory-mode.ts'
+import { builtInDefinitions } from '#runtime/features/built-in.ts'
 import {
   type AnyDefinition,
   activity,
@@ -19,10 +19,10 @@ import {
   defineWorkflow,
   type Runtime,
   type RuntimeOptions,
-} from '#runtime/index.js'
-import { perdure } from '#test/scenarios/cli/in-process.js'
-import { startRuntime } from './members.js'
-import { NEVER_MS } from './timeouts.js'
+} from '#runtime/index.ts'
+import { perdure } from '#test/scenarios/cli/in-process.ts'
+import { startRuntime } from './members.ts'
+import { NEVER_MS } from './timeouts.ts'
 
 export const OPENING = 100
 

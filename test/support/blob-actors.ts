@@ -1,8 +1,8 @@
 /** Actors that pass blobs on, and helpers to make and compare blobs. */
 import { createHash } from 'node:crypto'
 import { assign, setup } from 'xstate'
-import { activity, defineMachine, defineWorkflow, starts } from '#runtime/index.js'
-import { until } from './until.js'
+import { activity, defineMachine, defineWorkflow, starts } from '#runtime/index.ts'
+import { until } from './until.ts'
 
 /** Bytes that repeat a text, by which they can be found in files. */
 export function bytesOf(text: string, size: number): Buffer<ArrayBuffer> {

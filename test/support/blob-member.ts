@@ -1,7 +1,7 @@
 /** A member that runs `report` (blob-actors.ts). Argument: its `path` and `cluster` as JSON. */
-import { createRuntime } from '#runtime/index.js'
-import { report } from './blob-actors.js'
-import { testLimits } from './timeouts.js'
+import { createRuntime } from '#runtime/index.ts'
+import { report } from './blob-actors.ts'
+import { testLimits } from './timeouts.ts'
 
 const { path, cluster } = JSON.parse(process.argv[2] ?? '{}')
 await createRuntime({

@@ -1,7 +1,7 @@
 /** An order that a customer can cancel during its charge, and the list of calls in doubt as HTTP serves it. */
 import { type AnyActorLogic, setup } from 'xstate'
-import type { ProblemMember, ProblemView } from '#actors/contract/problems.js'
-import { type AnyDefinition, type Client, defineMachine } from '#runtime/index.js'
+import type { ProblemMember, ProblemView } from '#actors/contract/problems.ts'
+import { type AnyDefinition, type Client, defineMachine } from '#runtime/index.ts'
 
 /** The charge gets the input of the order. */
 export function cancelableOrder(charge: AnyActorLogic, options: object = {}): AnyDefinition {

@@ -1,6 +1,6 @@
 /** Definitions that change within their version, for the tests of deploys. */
 import { setup } from 'xstate'
-import { type ActivityOptions, activity, defineMachine, defineWorkflow } from '#runtime/index.js'
+import { type ActivityOptions, activity, defineMachine, defineWorkflow } from '#runtime/index.ts'
 
 /** Each `PAY` calls a gateway that always fails, and records the number of the last attempt. `AUDIT` calls `audit`, if there is one. */
 export function paymentWith(options: ActivityOptions, { hasAudit = false, isVersioned = true } = {}) {

@@ -1,10 +1,10 @@
 /** A member that runs the example agent for refunds. Argument: its setting as JSON. The model's id is the member's name. */
 import { appendFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { modelAt } from '#examples/agents/model-server.js'
-import { refunds } from '#examples/agents/refunds.js'
-import { createRuntime } from '#runtime/index.js'
-import { testLimits } from './timeouts.js'
+import { modelAt } from '#examples/agents/model-server.ts'
+import { refunds } from '#examples/agents/refunds.ts'
+import { createRuntime } from '#runtime/index.ts'
+import { testLimits } from './timeouts.ts'
 
 const { directory, cluster, modelUrl } = JSON.parse(process.argv[2]!)
 const support = refunds(modelAt(modelUrl, cluster.member), {

@@ -7,7 +7,7 @@ import {
   isToolUIPart,
   type UIMessage,
 } from 'ai'
-import { until } from './until.js'
+import { until } from './until.ts'
 
 export class ChatPage extends AbstractChat<UIMessage> {
   /** The methods of its requests, with the statuses of their responses. */

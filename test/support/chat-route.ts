@@ -1,9 +1,9 @@
 /** An agent behind `chatResponse`, with the requests that a page or a forger can make. */
 import type { ChatInit, UIMessage } from 'ai'
-import type { Script } from '#examples/agents/model-server.js'
-import { type ChatResponseOptions, chatResponse } from '#machines/agent/index.js'
-import { agentFixture, type TestSettings } from './agent-fixture.js'
-import { ChatPage, textOfMessages } from './chat-page.js'
+import type { Script } from '#examples/agents/model-server.ts'
+import { type ChatResponseOptions, chatResponse } from '#machines/agent/index.ts'
+import { agentFixture, type TestSettings } from './agent-fixture.ts'
+import { ChatPage, textOfMessages } from './chat-page.ts'
 
 const ROUTE = 'http://127.0.0.1/api/chat'
 

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
-import { ChildProgram } from './child-program.js'
+import { ChildProgram } from './child-program.ts'
 
 export class ChildMembers {
   /** A directory that all members share, for their side effects and by default for their journals. */

@@ -3,12 +3,12 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface, type Interface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
-import { bundled } from './bundled.js'
-import { ended } from './until.js'
+import { bundled } from './bundled.ts'
+import { ended } from './until.ts'
 
-const EXIT_WITH_PARENT = new URL('./exit-with-parent.js', import.meta.url).href
+const EXIT_WITH_PARENT = new URL('./exit-with-parent.ts', import.meta.url).href
 const OFTEN_STARTED =
-  /((faulty|counter|press|strict|hanging)-member|(till|order|erasing|outbox|consumer|replicated)-program|-child)\.js$/
+  /((faulty|counter|press|strict|hanging)-member|(till|order|erasing|outbox|consumer|replicated)-program|-child)\.ts$/
 
 export interface ChildSetting {
   /** Added to this process's environment. */
@@ -27,7 +27,7 @@ export class ChildProgram {
   readonly #exit: Promise<unknown>
   readonly #firstLine: Promise<string | undefined>
 
-  /** @param program usually relative to the calling module: `new URL('./program.js', import.meta.url)` */
+  /** @param program usually relative to the calling module: `new URL('./program.ts', import.meta.url)` */
   constructor(
     program: URL,
     args: readonly string[],

@@ -3,11 +3,11 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { connect as natsConnect } from '@nats-io/transport-node'
-import { connect } from '#runtime/connect.js'
-import type { FixtureMaker } from '#test/contracts/client-fixtures.js'
-import { startRuntime } from './members.js'
-import { managerOf } from './nats/nats-fixture.js'
-import { inspectionLimits } from './timeouts.js'
+import { connect } from '#runtime/connect.ts'
+import type { FixtureMaker } from '#test/contracts/client-fixtures.ts'
+import { startRuntime } from './members.ts'
+import { managerOf } from './nats/nats-fixture.ts'
+import { inspectionLimits } from './timeouts.ts'
 
 /** Few, so that the journals open quickly; more than one, so that messages cross shards. */
 const SHARDS = 3

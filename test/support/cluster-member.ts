@@ -5,19 +5,19 @@
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { type Limits, limitsWith } from '#actors/limits/limits.js'
-import { type ClusterConnection, connectCluster } from '#cluster/connection/connection.js'
-import type { ClusterOptions } from '#cluster/connection/connection-settings.js'
-import { namesOf } from '#cluster/connection/names.js'
-import { Membership } from '#cluster/members/membership.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
+import { type Limits, limitsWith } from '#actors/limits/limits.ts'
+import { type ClusterConnection, connectCluster } from '#cluster/connection/connection.ts'
+import type { ClusterOptions } from '#cluster/connection/connection-settings.ts'
+import { namesOf } from '#cluster/connection/names.ts'
+import { Membership } from '#cluster/members/membership.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
 import {
   type NatsServer,
   type ServerOptions,
   startNatsServer,
-} from '#runtime/tools/testing/nats-server/start-server.js'
-import { testLimits } from './timeouts.js'
-import { untilTrue } from './until.js'
+} from '#runtime/tools/testing/nats-server/start-server.ts'
+import { testLimits } from './timeouts.ts'
+import { untilTrue } from './until.ts'
 
 export interface OwnerSetting {
   readonly id: string

@@ -1,9 +1,9 @@
 /** Any command that may come from outside, for property tests of the wire. */
 import * as fc from 'fast-check'
-import { encodePayload, normalize } from '#actors/codec/codec.js'
-import { addressOf, childAddress } from '#actors/model/address.js'
-import type { Command } from '#actors/model/command.js'
-import { anyCharacter, anyValue } from './any-value.js'
+import { encodePayload, normalize } from '#actors/codec/codec.ts'
+import { addressOf, childAddress } from '#actors/model/address.ts'
+import type { Command } from '#actors/model/command.ts'
+import { anyCharacter, anyValue } from './any-value.ts'
 
 const text = fc.string({ unit: anyCharacter, minLength: 1, maxLength: 12 })
 const plainText = fc.constantFrom(

@@ -1,6 +1,6 @@
 /** Counts the commits, records and bytes that are appended to a journal. */
-import { encodedLength } from '#actors/codec/codec.js'
-import type { Journal } from '#actors/ports/journal.js'
+import { encodedLength } from '#actors/codec/codec.ts'
+import type { Journal } from '#actors/ports/journal.ts'
 
 export interface Committed {
   commits: number

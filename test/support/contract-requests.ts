@@ -7,13 +7,13 @@ import type { TestContext } from 'node:test'
 import { inspect } from 'node:util'
 import { pino } from 'pino'
 import { assign, emit, raise, setup } from 'xstate'
-import { encode } from '#actors/codec/codec.js'
-import { type VerbName, verbNames, verbOf } from '#actors/contract/contract.js'
-import { attemptToken } from '#actors/model/attempt-token.js'
-import { causeOf } from '#actors/model/problem.js'
-import { MSGPACK } from '#runtime/api/http/paths.js'
-import { writeRequest } from '#runtime/api/http/write-request.js'
-import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
+import { encode } from '#actors/codec/codec.ts'
+import { type VerbName, verbNames, verbOf } from '#actors/contract/contract.ts'
+import { attemptToken } from '#actors/model/attempt-token.ts'
+import { causeOf } from '#actors/model/problem.ts'
+import { MSGPACK } from '#runtime/api/http/paths.ts'
+import { writeRequest } from '#runtime/api/http/write-request.ts'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
 import {
   activity,
   createRuntime,
@@ -21,11 +21,11 @@ import {
   defineMachine,
   defineStore,
   type RuntimeOptions,
-} from '#runtime/index.js'
-import { sendUnawaited } from './engine-fixture.js'
-import { temporaryDirectory } from './journal-files.js'
-import { NEVER_MS, testLimits } from './timeouts.js'
-import { until } from './until.js'
+} from '#runtime/index.ts'
+import { sendUnawaited } from './engine-fixture.ts'
+import { temporaryDirectory } from './journal-files.ts'
+import { NEVER_MS, testLimits } from './timeouts.ts'
+import { until } from './until.ts'
 
 /** Letters alone, since the pattern of a problem has no numbers. */
 export const SECRET = 'opensesame'

@@ -2,11 +2,11 @@
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import type { Limits } from '#actors/limits/limits.js'
-import { ChildMembers } from './child-members.js'
-import { testLimits } from './timeouts.js'
+import type { Limits } from '#actors/limits/limits.ts'
+import { ChildMembers } from './child-members.ts'
+import { testLimits } from './timeouts.ts'
 
-const PROGRAM = new URL('./counter-member.js', import.meta.url)
+const PROGRAM = new URL('./counter-member.ts', import.meta.url)
 
 /** The most unanswered asks of one load. Without a bound they would pile up on a slow machine. */
 const UNANSWERED_MAX = 256

@@ -1,6 +1,6 @@
 /** A member that hosts counters until SIGTERM. Argument: the runtime's options as JSON. */
-import { createRuntime, defineMachine } from '#runtime/index.js'
-import { counterMachine } from './engine-counter.js'
+import { createRuntime, defineMachine } from '#runtime/index.ts'
+import { counterMachine } from './engine-counter.ts'
 
 const runtime = await createRuntime({
   actors: [defineMachine({ machine: counterMachine, version: '1' })],

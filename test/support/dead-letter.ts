@@ -1,10 +1,10 @@
 /** Makes dead letters. An event whose step fails becomes one only if no sender waits for the refusal. */
 import { connect } from '@nats-io/transport-node'
 import type { AnyEventObject } from 'xstate'
-import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
-import type { Client } from '#runtime/index.js'
-import { sendUnawaited } from './engine-fixture.js'
-import { until } from './until.js'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
+import type { Client } from '#runtime/index.ts'
+import { sendUnawaited } from './engine-fixture.ts'
+import { until } from './until.ts'
 
 /**
  * Sends an event that fails, and resolves once it is a dead letter.

@@ -3,10 +3,10 @@
  * suspects to stderr and, once all actors have ended or are suspended, prints their outcomes as a line of JSON.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
-import { createRuntime } from '#runtime/index.js'
-import { workerOf } from './engine-worker.js'
-import { until } from './until.js'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
+import { createRuntime } from '#runtime/index.ts'
+import { workerOf } from './engine-worker.ts'
+import { until } from './until.ts'
 
 const [path = '', how = ''] = process.argv.slice(2)
 

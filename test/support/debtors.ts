@@ -9,8 +9,8 @@ import {
   type Step,
   step,
   undo,
-} from '#runtime/index.js'
-import { until } from './until.js'
+} from '#runtime/index.ts'
+import { until } from './until.ts'
 
 export const withdrawal = defineWorkflow({
   type: 'withdrawal',

@@ -4,12 +4,12 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
-import type { Limits } from '#actors/limits/limits.js'
-import { shardOf } from '#cluster/index.js'
-import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
-import type { AnyDefinition, RuntimeOptions } from '#runtime/index.js'
-import { joinMember } from './members.js'
-import { serverFor } from './nats/nats-fixture.js'
+import type { Limits } from '#actors/limits/limits.ts'
+import { shardOf } from '#cluster/index.ts'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
+import type { AnyDefinition, RuntimeOptions } from '#runtime/index.ts'
+import { joinMember } from './members.ts'
+import { serverFor } from './nats/nats-fixture.ts'
 
 const SHARDS = 4
 
@@ -56,4 +56,4 @@ export function keyOn(member: ClusterMember, type: string, prefix = 'k'): string
     if (member.owned.includes(shardOf(`${type}/${prefix}${index}`, SHARDS))) return `${prefix}${index}`
 }
 
-export { owningAll } from './members.js'
+export { owningAll } from './members.ts'

@@ -1,7 +1,7 @@
-/** An owner whose activities never end: `detaching-owner.js PATH`. Prints a line once both run. */
+/** An owner whose activities never end: `detaching-owner.ts PATH`. Prints a line once both run. */
 import { fileURLToPath } from 'node:url'
-import { type ActivityArguments, activity, createRuntime, defineWorkflow } from '#runtime/index.js'
-import { testLimits } from './timeouts.js'
+import { type ActivityArguments, activity, createRuntime, defineWorkflow } from '#runtime/index.ts'
+import { testLimits } from './timeouts.ts'
 
 /** Runs one activity, which has `once` if its input is `'once'`, and `onStop: 'wait'` if it is `'awaited'`. */
 export function jobOf(run: (call: ActivityArguments<string>) => Promise<unknown>) {

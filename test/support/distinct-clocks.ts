@@ -3,7 +3,7 @@
  * In users' test runtimes both return the same number, so a test could not notice code that confuses the two.
  * The test runner loads this module before any test file.
  */
-import { VirtualClock } from '#runtime/tools/testing/virtual-clock.js'
+import { VirtualClock } from '#runtime/tools/testing/virtual-clock.ts'
 
 /** The system's `elapsed()` counts from the start of the process, and a runtime starts about this much later. */
 const FIRST_ELAPSED_MS = 1_000

@@ -18,10 +18,10 @@ import {
   sleep,
   step,
   undo,
-} from '#runtime/index.js'
-import { createTestRuntime, type TestRuntime } from '#runtime/tools/testing/index.js'
-import { Random } from '../simulation/random.js'
-import { callsInDoubt } from './calls-in-doubt.js'
+} from '#runtime/index.ts'
+import { createTestRuntime, type TestRuntime } from '#runtime/tools/testing/index.ts'
+import { Random } from '../simulation/random.ts'
+import { callsInDoubt } from './calls-in-doubt.ts'
 
 const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS

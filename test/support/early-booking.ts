@@ -1,6 +1,6 @@
 /** A booking that charges a deposit before it can be confirmed, and then pays refunds. Its gateway is down at first. */
 import { assign, setup } from 'xstate'
-import { activity, defineMachine } from '#runtime/index.js'
+import { activity, defineMachine } from '#runtime/index.ts'
 
 export function bookingWith(options: object = {}) {
   const world = { error: new Error('down') as Error | undefined, hasBug: false }

@@ -6,8 +6,8 @@ import { appendFileSync, existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { type AnyActorLogic, type AnyEventObject, createActor, fromPromise, setup } from 'xstate'
-import { activity, defineMachine } from '#runtime/index.js'
-import { Random } from '#test/simulation/random.js'
+import { activity, defineMachine } from '#runtime/index.ts'
+import { Random } from '#test/simulation/random.ts'
 
 function machineWith(pay: AnyActorLogic) {
   const paying = (input: unknown, onDone: string) => ({ invoke: { src: 'pay' as const, input, onDone } })

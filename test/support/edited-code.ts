@@ -4,19 +4,19 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { type AnyStateMachine, createMachine } from 'xstate'
-import { limits } from '#actors/limits/limits.js'
-import { CURRENT_FORMAT } from '#actors/model/formats.js'
-import { openJournal } from '#journal/index.js'
-import { thisProcess } from '#runtime/compose.js'
-import { Bindings, checkDefinitions, verifyJournal, verifyWaiting } from '#runtime/core/engine/index.js'
+import { limits } from '#actors/limits/limits.ts'
+import { CURRENT_FORMAT } from '#actors/model/formats.ts'
+import { openJournal } from '#journal/index.ts'
+import { thisProcess } from '#runtime/compose.ts'
+import { Bindings, checkDefinitions, verifyJournal, verifyWaiting } from '#runtime/core/engine/index.ts'
 import {
   type ActivityOptions,
   type ActorDefinition,
   type AnyDefinition,
   activity,
   defineMachine,
-} from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+} from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
 
 type Order = ActorDefinition<AnyStateMachine>
 

@@ -5,14 +5,14 @@
 import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import type { AnyEventObject } from 'xstate'
-import type { Limits } from '#actors/limits/limits.js'
-import type { StoredDeadLetter } from '#actors/ports/journal.js'
-import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
-import type { HostLogger } from '#runtime/core/util/default-logger.js'
-import type { AnyDefinition, HistoryEntry } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { unpackInto } from '#test/released/archives.js'
-import { temporaryDirectory } from './journal-files.js'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { StoredDeadLetter } from '#actors/ports/journal.ts'
+import { verifyJournal } from '#runtime/core/engine/verify/verify.ts'
+import type { HostLogger } from '#runtime/core/util/default-logger.ts'
+import type { AnyDefinition, HistoryEntry } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { unpackInto } from '#test/released/archives.ts'
+import { temporaryDirectory } from './journal-files.ts'
 
 /** Activities of these tests answer at once or hang. */
 const activityWaitMs = 100

@@ -1,7 +1,7 @@
 /** A machine that uses most machine features, for property tests that send it random events. */
 import { assign, emit, enqueueActions, raise, sendParent, setup } from 'xstate'
-import { activity, asks, each } from '#machines/index.js'
-import { defineMachine, ref } from '#runtime/index.js'
+import { activity, asks, each } from '#machines/index.ts'
+import { defineMachine, ref } from '#runtime/index.ts'
 
 type PalEvent = { type: 'HELLO'; from: string } | { type: 'COUNT' }
 

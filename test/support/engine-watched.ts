@@ -3,7 +3,7 @@
  * demand it throws in a step or sends to an unknown actor type.
  */
 import { assign, sendTo, setup } from 'xstate'
-import { activity, defineMachine, ref } from '#runtime/index.js'
+import { activity, defineMachine, ref } from '#runtime/index.ts'
 
 const parcel = setup({ types: { events: {} as { type: 'SHIP' } } }).createMachine({
   id: 'parcel',

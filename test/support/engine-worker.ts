@@ -1,6 +1,6 @@
 /** An actor that runs one activity and stores its result or error. For tests of activities. */
 import { assign, setup } from 'xstate'
-import { type ActivityArguments, type ActivityOptions, activity, defineMachine } from '#machines/index.js'
+import { type ActivityArguments, type ActivityOptions, activity, defineMachine } from '#machines/index.ts'
 
 type Run = (call: ActivityArguments<unknown, { type: string }>) => Promise<unknown>
 

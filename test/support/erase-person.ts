@@ -1,6 +1,6 @@
 /** The manual's recipe for erasing a person, loaded from its page. */
-import type { AnyDefinition, Client, Mentions } from 'perdure'
-import { importPage } from './import-page.js'
+import type { AnyDefinition, Client, Mentions } from '#runtime/index.ts'
+import { importPage } from './import-page.ts'
 
 interface Recipe {
   erasePerson(

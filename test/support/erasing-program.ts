@@ -5,8 +5,8 @@
  */
 import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
-import { createRuntime } from '#runtime/index.js'
-import { person } from './note-taker.js'
+import { createRuntime } from '#runtime/index.ts'
+import { person } from './note-taker.ts'
 
 const [path, name, when] = process.argv.slice(2) as [string, 'renameSync', string]
 const runtime = await createRuntime({ actors: [person], path, limits: { compactInPlaceBytesMax: 1 } })

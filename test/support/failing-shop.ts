@@ -1,6 +1,6 @@
 /** Actors that retry, fail and make dead letters while `shop.isDown`, for the tests of problems. */
 import { assign, setup } from 'xstate'
-import { activity, defineMachine, defineWorkflow } from '#runtime/index.js'
+import { activity, defineMachine, defineWorkflow } from '#runtime/index.ts'
 
 export const shop = { isDown: true, shipped: [] as string[] }
 

@@ -6,9 +6,9 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { assign, setup } from 'xstate'
-import { activity, defineMachine } from '#runtime/index.js'
-import { workerOf } from './engine-worker.js'
-import { doomed, fickleDice, mortalCounter } from './faulty-machines.js'
+import { activity, defineMachine } from '#runtime/index.ts'
+import { workerOf } from './engine-worker.ts'
+import { doomed, fickleDice, mortalCounter } from './faulty-machines.ts'
 
 export const counter = defineMachine({
   machine: mortalCounter(() => process.env.FAULT_FIXED === 'yes'),

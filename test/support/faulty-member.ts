@@ -1,6 +1,6 @@
 /** A member that hosts the actors of faulty-actors.ts until SIGTERM. Argument: the runtime's options as JSON. */
-import { createRuntime } from '#runtime/index.js'
-import { archive, counter, dice, ticker, unborn, worker } from './faulty-actors.js'
+import { createRuntime } from '#runtime/index.ts'
+import { archive, counter, dice, ticker, unborn, worker } from './faulty-actors.ts'
 
 const runtime = await createRuntime({
   actors: [archive, counter, dice, ticker, unborn, worker],

@@ -5,24 +5,24 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { Kvm } from '@nats-io/kv'
-import { type Limits, limitsWith } from '#actors/limits/limits.js'
-import { namesOf } from '#cluster/connection/names.js'
-import { type ClusterApi, clusterApi } from '#runtime/api/nats/cluster-api.js'
-import { type ClusterAccess, openCluster } from '#runtime/api/nats/connect-cluster.js'
-import { mintCommandId } from '#runtime/core/util/command-id.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
-import { type Client, connect } from '#runtime/index.js'
+import { type Limits, limitsWith } from '#actors/limits/limits.ts'
+import { namesOf } from '#cluster/connection/names.ts'
+import { type ClusterApi, clusterApi } from '#runtime/api/nats/cluster-api.ts'
+import { type ClusterAccess, openCluster } from '#runtime/api/nats/connect-cluster.ts'
+import { mintCommandId } from '#runtime/core/util/command-id.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import { type Client, connect } from '#runtime/index.ts'
 import {
   type NatsServer,
   type ServerOptions,
   startNatsServer,
-} from '#runtime/tools/testing/nats-server/start-server.js'
-import { ChildProgram } from './child-program.js'
-import { archive, counter, dice, ticker, unborn, worker } from './faulty-actors.js'
-import { connectionTo, jetstreamOf } from './nats/nats-fixture.js'
-import { memberLimits, shortLease, testLimits } from './timeouts.js'
+} from '#runtime/tools/testing/nats-server/start-server.ts'
+import { ChildProgram } from './child-program.ts'
+import { archive, counter, dice, ticker, unborn, worker } from './faulty-actors.ts'
+import { connectionTo, jetstreamOf } from './nats/nats-fixture.ts'
+import { memberLimits, shortLease, testLimits } from './timeouts.ts'
 
-const PROGRAM = new URL('./faulty-member.js', import.meta.url)
+const PROGRAM = new URL('./faulty-member.ts', import.meta.url)
 
 /** A short lease, so that tests do not wait long for a failover. */
 const SHORT = { ...testLimits, ...shortLease(1_200), leaseMarginMs: 150 }

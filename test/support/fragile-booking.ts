@@ -1,5 +1,5 @@
 import { assign, createMachine } from 'xstate'
-import { defineMachine } from '#runtime/index.js'
+import { defineMachine } from '#runtime/index.ts'
 
 /**
  * A booking that a bug suspends soon after `PAY`. Once the bug is fixed, it goes on to `paid`, which ignores `CANCEL`.

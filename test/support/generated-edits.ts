@@ -1,7 +1,7 @@
 /** Machines and stores whose parts a seed draws, and edits that draw one or two of the parts anew. */
 import { type AnyStateMachine, assign, createMachine, forwardTo, fromPromise, raise } from 'xstate'
-import { Random } from '#test/simulation/random.js'
-import { HOUR_MS } from './edited-code.js'
+import { Random } from '#test/simulation/random.ts'
+import { HOUR_MS } from './edited-code.ts'
 
 const SHAPES = ['flat', 'nested', 'parallel', 'child', 'store'] as const
 /** `remind` is an `after` and `notify` an `invoke` that end without leaving their state. `slow` invokes a child for hours. */

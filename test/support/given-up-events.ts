@@ -1,8 +1,8 @@
 /** A consumer group that has copies of an actor's events in every place where it keeps any. All texts of that actor begin with `secret-`. */
 import assert from 'node:assert/strict'
-import type { Client } from '#runtime/index.js'
-import { person } from './note-taker.js'
-import { untilEqual } from './until.js'
+import type { Client } from '#runtime/index.ts'
+import { person } from './note-taker.ts'
+import { untilEqual } from './until.ts'
 
 export const SECRET_KEY = 'secret-key'
 

@@ -1,5 +1,5 @@
 /** The example's goal service in a process of its own. */
-import { ChildProgram } from './child-program.js'
+import { ChildProgram } from './child-program.ts'
 
 interface GoalReply {
   readonly code: number
@@ -11,7 +11,7 @@ interface GoalReply {
   readonly history?: readonly { readonly at: string; readonly step?: unknown }[]
 }
 
-const PROGRAM = new URL('../../examples/agents/goal-service/main.js', import.meta.url)
+const PROGRAM = new URL('../../examples/agents/goal-service/main.ts', import.meta.url)
 
 export class GoalService implements AsyncDisposable {
   readonly #args: readonly string[]

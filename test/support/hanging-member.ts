@@ -2,8 +2,8 @@
  * A member whose `charge` activities hang. It prints each attempt that begins, and runs until it is killed. Argument:
  * the runtime's options as JSON.
  */
-import { createRuntime } from '#runtime/index.js'
-import { ledger, watchedOrder } from './engine-watched.js'
+import { createRuntime } from '#runtime/index.ts'
+import { ledger, watchedOrder } from './engine-watched.ts'
 
 const order = watchedOrder(async attempt => {
   process.stdout.write(`charging ${attempt}\n`)

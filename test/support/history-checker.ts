@@ -3,13 +3,13 @@
  * stream, without any member or journal.
  */
 import assert from 'node:assert/strict'
-import type { JournalEntry } from '#actors/model/commit.js'
-import { shardOf } from '#cluster/connection/names.js'
-import { followCommits, type ReaderDeps } from '#cluster/log/commit-reader.js'
-import { HEADER } from '#cluster/log/log-message.js'
-import type { Run } from './faults/till.js'
-import type { Acknowledged, ObservedSnapshot } from './faults/till-load.js'
-import { until } from './until.js'
+import type { JournalEntry } from '#actors/model/commit.ts'
+import { shardOf } from '#cluster/connection/names.ts'
+import { followCommits, type ReaderDeps } from '#cluster/log/commit-reader.ts'
+import { HEADER } from '#cluster/log/log-message.ts'
+import type { Run } from './faults/till.ts'
+import type { Acknowledged, ObservedSnapshot } from './faults/till-load.ts'
+import { until } from './until.ts'
 
 /** An entry, with the shard, member and epoch that committed it. */
 interface Placed {

@@ -4,8 +4,9 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { transformSync } from 'esbuild'
 import type { AnyStateMachine } from 'xstate'
-import type { ActorDefinition, WorkflowLogic } from '#runtime/index.js'
-import { blocksOf, readPage, root } from './manual.js'
+import type { ActorDefinition, WorkflowLogic } from '#runtime/index.ts'
+import { blocksOf, readPage } from './manual.ts'
+import { root } from './root.ts'
 
 export type PageWorkflow = ActorDefinition<
   WorkflowLogic<unknown, unknown, { type: string }, object, { type: string }>

@@ -1,11 +1,11 @@
 /**
- * A child process on a journal, for tests that kill it: `node journal-child.js <path> hold|append [thread]`. `hold`
+ * A child process on a journal, for tests that kill it: `node journal-child.ts <path> hold|append [thread]`. `hold`
  * prints `held` and keeps the journal open; `append` appends commits forever and prints each position once it is
  * acknowledged.
  */
 import { writeSync } from 'node:fs'
-import { openJournal } from '#journal/index.js'
-import { CommitMaker } from './journal-commits.js'
+import { openJournal } from '#journal/index.ts'
+import { CommitMaker } from './journal-commits.ts'
 
 const [path = '', job = '', writer = ''] = process.argv.slice(2)
 const journal = openJournal({

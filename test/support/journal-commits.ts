@@ -1,8 +1,8 @@
 /** Builds commits for journal tests, with consistent seqs and positions. */
 
 import { createHash } from 'node:crypto'
-import type { Address } from '#actors/model/address.js'
-import type { Command } from '#actors/model/command.js'
+import type { Address } from '#actors/model/address.ts'
+import type { Command } from '#actors/model/command.ts'
 import type {
   Commit,
   JournalEntry,
@@ -12,9 +12,9 @@ import type {
   RecordIndex,
   Removals,
   ResolvedLetter,
-} from '#actors/model/commit.js'
-import type { ActorRecord } from '#actors/model/record.js'
-import type { Journal } from '#actors/ports/journal.js'
+} from '#actors/model/commit.ts'
+import type { ActorRecord } from '#actors/model/record.ts'
+import type { Journal } from '#actors/ports/journal.ts'
 
 export const T0 = Date.UTC(2026, 0, 1)
 

@@ -1,15 +1,15 @@
 /** Compares a journal with a model: the same contents must give the same answers. */
 
 import assert from 'node:assert/strict'
-import { joined } from '#actors/codec/split-bytes.js'
-import type { Address } from '#actors/model/address.js'
-import { positionOf } from '#actors/model/list.js'
-import { familyOf, messageGroupOf, readMemberPosition } from '#actors/model/problem.js'
-import { plainRecord } from '#actors/model/record.js'
-import type { Journal, ListFilter } from '#actors/ports/journal.js'
-import { runToCompletion } from '#journal/index.js'
-import { T0 } from './journal-commits.js'
-import { pendingWorkPages } from './pending-work-pages.js'
+import { joined } from '#actors/codec/split-bytes.ts'
+import type { Address } from '#actors/model/address.ts'
+import { positionOf } from '#actors/model/list.ts'
+import { familyOf, messageGroupOf, readMemberPosition } from '#actors/model/problem.ts'
+import { plainRecord } from '#actors/model/record.ts'
+import type { Journal, ListFilter } from '#actors/ports/journal.ts'
+import { runToCompletion } from '#journal/index.ts'
+import { T0 } from './journal-commits.ts'
+import { pendingWorkPages } from './pending-work-pages.ts'
 
 /** For deep comparisons, which do not see into shared lists and states. */
 export function plainRead(journal: Journal, address: Address): ReturnType<Journal['read']> {

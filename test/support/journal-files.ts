@@ -12,8 +12,8 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { Holder, SqliteJournal, WriterOptions } from '#journal/index.js'
-import { JournalThread, openJournal } from '#journal/index.js'
+import type { Holder, SqliteJournal, WriterOptions } from '#journal/index.ts'
+import { JournalThread, openJournal } from '#journal/index.ts'
 
 export const testHolder: Holder = { pid: process.pid, host: 'here', since: 0, program: 'a test' }
 

@@ -1,8 +1,8 @@
 /** The fixture of a test of a journal on disk: a directory, an in-memory model journal, and a maker of commits for both. */
 
-import { CommitMaker } from './journal-commits.js'
-import { temporaryDirectory } from './journal-files.js'
-import { MemoryJournal } from './memory-journal.js'
+import { CommitMaker } from './journal-commits.ts'
+import { temporaryDirectory } from './journal-files.ts'
+import { MemoryJournal } from './memory-journal.ts'
 
 export interface JournalFixture {
   readonly path: string

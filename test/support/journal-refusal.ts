@@ -1,6 +1,6 @@
 /** Matches the `SetupError` with which a journal is expected to refuse an operation. */
 import assert from 'node:assert/strict'
-import { SetupError, type SetupErrorCode } from '#actors/errors/errors.js'
+import { SetupError, type SetupErrorCode } from '#actors/errors/errors.ts'
 
 /** For `assert.throws` and `assert.rejects`. */
 export function refusal(code: SetupErrorCode, message: RegExp, details: Record<string, unknown> = {}) {

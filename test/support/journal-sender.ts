@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
-import { limits } from '#actors/limits/limits.js'
-import { namesOf } from '#cluster/connection/names.js'
-import { type FetchDeps, JournalTransfers } from '#runtime/hosts/member/api/journal-transfer.js'
-import { shardDirectory } from '#runtime/hosts/member/shards/shard-directory.js'
-import { VirtualClock } from '#runtime/tools/testing/virtual-clock.js'
-import { CommitMaker } from './journal-commits.js'
-import { openForTest, temporaryDirectory } from './journal-files.js'
+import { limits } from '#actors/limits/limits.ts'
+import { namesOf } from '#cluster/connection/names.ts'
+import { type FetchDeps, JournalTransfers } from '#runtime/hosts/member/api/journal-transfer.ts'
+import { shardDirectory } from '#runtime/hosts/member/shards/shard-directory.ts'
+import { VirtualClock } from '#runtime/tools/testing/virtual-clock.ts'
+import { CommitMaker } from './journal-commits.ts'
+import { openForTest, temporaryDirectory } from './journal-files.ts'
 
 /** Writes a journal of shard 0 into a member's directory, with one entry for each address. */
 export async function writeShard(path: string, addresses: readonly string[]): Promise<void> {

@@ -4,9 +4,9 @@ import { spawnSync } from 'node:child_process'
 import { statSync, utimesSync } from 'node:fs'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
-import type { WriterOptions } from '#journal/index.js'
-import { CommitMaker } from './journal-commits.js'
-import { copyJournal, openForTest, temporaryDirectory } from './journal-files.js'
+import type { WriterOptions } from '#journal/index.ts'
+import { CommitMaker } from './journal-commits.ts'
+import { copyJournal, openForTest, temporaryDirectory } from './journal-files.ts'
 
 const urlOf = (path: string) => JSON.stringify(new URL(path, import.meta.url).href)
 
@@ -14,8 +14,8 @@ const urlOf = (path: string) => JSON.stringify(new URL(path, import.meta.url).hr
 export function elsewhere(path: string, code: string): string {
   const program = `
     import { createRequire } from 'node:module'
-    import { CommitMaker } from ${urlOf('./journal-commits.js')}
-    import { openForTest } from ${urlOf('./journal-files.js')}
+    import { CommitMaker } from ${urlOf('./journal-commits.ts')}
+    import { openForTest } from ${urlOf('./journal-files.ts')}
     const Database = createRequire(${urlOf('.')})('better-sqlite3')
     const path = process.argv[1]
     const holder = { pid: process.pid, host: 'here', since: 1, program: 'another' }

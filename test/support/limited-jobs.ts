@@ -1,7 +1,7 @@
 /** Jobs whose calls hang until their runtime stops, and the same jobs after a deploy that changes their limits. */
 import { once } from 'node:events'
 import { setTimeout as delay } from 'node:timers/promises'
-import { type ActivityOptions, activity, defineWorkflow } from '#runtime/index.js'
+import { type ActivityOptions, activity, defineWorkflow } from '#runtime/index.ts'
 
 export const JOBS = Array.from({ length: 20 }, (_, index) => `j-${index}`)
 

@@ -22,8 +22,8 @@ function say(): void {
   process.stdout.write(`${JSON.stringify({ all: loaded.size, found })}\n`)
 }
 
-const { connect, createRuntime } = await import('#runtime/index.js')
-const { strict } = await import('./http-fixture.js')
+const { connect, createRuntime } = await import('#runtime/index.ts')
+const { strict } = await import('./http-fixture.ts')
 const path = mkdtempSync(join(tmpdir(), 'perdure-embedded-'))
 const runtime = await createRuntime({ actors: [strict], path })
 await runtime.actor(strict, 's-1').send({ type: 'ADD', n: 1 })

@@ -3,7 +3,7 @@
  * milliseconds and, first thing after a freeze, whether its lease is valid.
  */
 import { writeSync } from 'node:fs'
-import { type OwnerSetting, ShardOwner } from './cluster-member.js'
+import { type OwnerSetting, ShardOwner } from './cluster-member.ts'
 
 const setting = JSON.parse(process.argv[2] ?? '{}') as OwnerSetting
 const owner = await ShardOwner.join(setting)

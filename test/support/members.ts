@@ -11,15 +11,15 @@
  *   so its cluster has a long lease too.
  * - `leaseMs` of a worker or a consumer: the test counts deliveries. For a user a longer stall means a repetition under the same idempotency key.
  */
-import { limitsWith } from '#actors/limits/limits.js'
-import { thisProcess } from '#runtime/compose.js'
-import { mintCommandId } from '#runtime/core/util/command-id.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
-import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
-import { createMember, type MemberParts } from '#runtime/hosts/member/compose-cluster.js'
-import { createRuntime, type Runtime, type RuntimeOptions } from '#runtime/index.js'
-import { TIMEOUT_MS, testLimits } from './timeouts.js'
-import { until } from './until.js'
+import { limitsWith } from '#actors/limits/limits.ts'
+import { thisProcess } from '#runtime/compose.ts'
+import { mintCommandId } from '#runtime/core/util/command-id.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
+import { createMember, type MemberParts } from '#runtime/hosts/member/compose-cluster.ts'
+import { createRuntime, type Runtime, type RuntimeOptions } from '#runtime/index.ts'
+import { TIMEOUT_MS, testLimits } from './timeouts.ts'
+import { until } from './until.ts'
 
 export const UNTIL_DRAINED = { leaveMsMax: TIMEOUT_MS }
 

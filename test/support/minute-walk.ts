@@ -2,7 +2,7 @@
  * The reference model of ticks: it reads a zone's clock at every minute of a year and compares it with sets of values. It has no
  * parser and no arithmetic of offsets, and shares no code with the product.
  */
-import { isSoak } from './effort.js'
+import { isSoak } from './effort.ts'
 
 export const MINUTE = 60_000
 

@@ -1,8 +1,8 @@
 /** A member with an outbox and a source: `PATH SERVERS CLUSTER SHARDS`. */
 import pg from 'pg'
-import { postgresOutbox } from '#runtime/addons/outbox/postgres/index.js'
-import { createRuntime } from '#runtime/index.js'
-import { JOB_OPTIONS, listSource } from './moved-jobs.js'
+import { postgresOutbox } from '#runtime/addons/outbox/postgres/index.ts'
+import { createRuntime } from '#runtime/index.ts'
+import { JOB_OPTIONS, listSource } from './moved-jobs.ts'
 
 const [path, servers = '', name, shards] = process.argv.slice(2)
 await createRuntime({

@@ -1,7 +1,7 @@
 /** The actors of the tests of moves. */
-import { streamSource } from '#runtime/addons/source/index.js'
-import { type ActivityArguments, activity, defineWorkflow } from '#runtime/index.js'
-import { add, list, OWNER } from './outbox-actors.js'
+import { streamSource } from '#runtime/addons/source/index.ts'
+import { type ActivityArguments, activity, defineWorkflow } from '#runtime/index.ts'
+import { add, list, OWNER } from './outbox-actors.ts'
 
 /** The idempotency key of each attempt that has run in this process, by job. */
 export const printed = new Map<string, string[]>()

@@ -6,12 +6,12 @@ import { type AddressInfo, connect, createServer } from 'node:net'
 import { setTimeout as delay } from 'node:timers/promises'
 import { Kvm } from '@nats-io/kv'
 import type { NatsConnection } from '@nats-io/transport-node'
-import { perdure } from '#test/scenarios/cli/in-process.js'
-import { Running } from '#test/scenarios/cli/terminal.js'
-import { isSoak } from './effort.js'
-import { freeze, thaw } from './faults/processes.js'
-import { stopwatch } from './timeouts.js'
-import { until, untilCostly } from './until.js'
+import { perdure } from '#test/scenarios/cli/in-process.ts'
+import { Running } from '#test/scenarios/cli/terminal.ts'
+import { isSoak } from './effort.ts'
+import { freeze, thaw } from './faults/processes.ts'
+import { stopwatch } from './timeouts.ts'
+import { until, untilCostly } from './until.ts'
 
 /** Returns what the command has printed. */
 export async function succeed(...args: string[]): Promise<string> {

@@ -1,6 +1,6 @@
 /** An actor that emits the events listed in each PUBLISH. */
 import { enqueueActions, setup } from 'xstate'
-import { type Client, defineMachine } from '#runtime/index.js'
+import { type Client, defineMachine } from '#runtime/index.ts'
 
 export type News = { type: 'story'; n: number; text?: string } | { type: 'rumour' }
 

@@ -1,6 +1,6 @@
 /** A store of blobs for fixtures whose actors have none. */
 import assert from 'node:assert/strict'
-import type { BlobReferences, BlobStore } from '#actors/ports/blobs.js'
+import type { BlobReferences, BlobStore } from '#actors/ports/blobs.ts'
 
 const unexpected = () => assert.fail('this fixture stores no blobs')
 

@@ -1,6 +1,6 @@
 /** An actor that stores the text it receives in every part of a journal. */
 import { assign, emit, forwardTo, setup } from 'xstate'
-import { defineMachine } from '#runtime/index.js'
+import { defineMachine } from '#runtime/index.ts'
 
 type Note = { type: 'NOTE'; text: string }
 

@@ -2,7 +2,7 @@
 import { chmodSync, lstatSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
-import { temporaryDirectory } from './journal-files.js'
+import { temporaryDirectory } from './journal-files.ts'
 
 export function openDirectory(t: TestContext): string {
   const { path, remove } = temporaryDirectory()

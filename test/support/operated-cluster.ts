@@ -3,28 +3,28 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
-import { type Limits, limitsWith } from '#actors/limits/limits.js'
-import { type ClusterAccess, openCluster } from '#runtime/api/nats/connect-cluster.js'
-import { mintCommandId } from '#runtime/core/util/command-id.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
-import type { ClusterSettings } from '#runtime/hosts/member/compose-cluster.js'
-import { clusterFindings } from '#runtime/hosts/member/doctor/cluster-findings.js'
+import { type Limits, limitsWith } from '#actors/limits/limits.ts'
+import { type ClusterAccess, openCluster } from '#runtime/api/nats/connect-cluster.ts'
+import { mintCommandId } from '#runtime/core/util/command-id.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import type { ClusterSettings } from '#runtime/hosts/member/compose-cluster.ts'
+import { clusterFindings } from '#runtime/hosts/member/doctor/cluster-findings.ts'
 import {
   type AnyDefinition,
   type Client,
   connect,
   type Runtime,
   type RuntimeOptions,
-} from '#runtime/index.js'
+} from '#runtime/index.ts'
 import {
   type NatsServer,
   type ServerOptions,
   startNatsServer,
-} from '#runtime/tools/testing/nats-server/start-server.js'
-import { between, type Link } from './faults/link.js'
-import { joinMember } from './members.js'
-import { inspectionLimits, memberLimits } from './timeouts.js'
-import { until, untilCostly } from './until.js'
+} from '#runtime/tools/testing/nats-server/start-server.ts'
+import { between, type Link } from './faults/link.ts'
+import { joinMember } from './members.ts'
+import { inspectionLimits, memberLimits } from './timeouts.ts'
+import { until, untilCostly } from './until.ts'
 
 const LIMITS = { ...memberLimits, leaveMsMax: 100, shardRetryMs: 50, streamsCheckMs: 200 }
 

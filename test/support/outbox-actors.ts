@@ -1,6 +1,6 @@
 /** The actor of the outbox's tests: it lists what it has received. */
 import { z } from 'zod'
-import { type Client, defineWorkflow } from '#runtime/index.js'
+import { type Client, defineWorkflow } from '#runtime/index.ts'
 
 export const list = defineWorkflow({
   type: 'list',

@@ -3,9 +3,9 @@
  * transactions. A writer logs each event in the same transaction, with the events of its actor that it could see before it was written.
  */
 import pg from 'pg'
-import { postgresOutbox } from '#runtime/addons/outbox/postgres/index.js'
-import { createRuntime } from '#runtime/index.js'
-import { add, list, OWNER } from './outbox-actors.js'
+import { postgresOutbox } from '#runtime/addons/outbox/postgres/index.ts'
+import { createRuntime } from '#runtime/index.ts'
+import { add, list, OWNER } from './outbox-actors.ts'
 
 const KEYS = 20
 const WRITERS = 3

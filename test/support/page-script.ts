@@ -9,7 +9,7 @@ export async function pageScript(
   const stdin = {
     contents,
     loader: 'tsx',
-    resolveDir: fileURLToPath(new URL('../../../', import.meta.url)),
+    resolveDir: fileURLToPath(new URL('../../', import.meta.url)),
   } as const
   const { outputFiles } = await build({
     ...options,

@@ -1,5 +1,5 @@
 /** A workflow whose steps are lists outside of its `run`, so that all its variants have the same text. */
-import { activity, defineWorkflow, type Runtime } from '#runtime/index.js'
+import { activity, defineWorkflow, type Runtime } from '#runtime/index.ts'
 
 type StepName = 'charge' | 'mail'
 

@@ -1,6 +1,6 @@
 /** A parent that spawns and stops children on command. */
 import { assign, enqueueActions, setup, spawnChild, stopChild } from 'xstate'
-import { defineMachine } from '#runtime/index.js'
+import { defineMachine } from '#runtime/index.ts'
 
 const child = setup({}).createMachine({
   id: 'child',

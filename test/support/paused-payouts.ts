@@ -1,6 +1,6 @@
 /** A workflow whose call is paused after its first attempt, on the real clock too. */
-import { type Client, defineWorkflow, step } from '#runtime/index.js'
-import { until } from './until.js'
+import { type Client, defineWorkflow, step } from '#runtime/index.ts'
+import { until } from './until.ts'
 
 export const payout = defineWorkflow({
   type: 'payout',

@@ -1,5 +1,5 @@
 /** Accounts that take no credit while they wait for their own payment, so two that pay each other wait forever. */
-import { calls, defineWorkflow } from '#runtime/index.js'
+import { calls, defineWorkflow } from '#runtime/index.ts'
 
 export const account = defineWorkflow({
   type: 'account',

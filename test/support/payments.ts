@@ -1,5 +1,5 @@
 /** A workflow that fails if an attempt counts as lost. The charge of a payment whose name begins with `slow` waits for `respond`. */
-import { activity, defineWorkflow } from '#runtime/index.js'
+import { activity, defineWorkflow } from '#runtime/index.ts'
 
 type Options = Parameters<typeof activity<void, string>>[1]
 

@@ -1,5 +1,5 @@
 /** Reads all records with pending work from a journal, in pages of the given size. */
-import type { Journal, StoredRecord } from '#actors/ports/journal.js'
+import type { Journal, StoredRecord } from '#actors/ports/journal.ts'
 
 export function pendingWorkPages(journal: Pick<Journal, 'pendingWork'>, size = 100): StoredRecord[][] {
   const cursor = journal.pendingWork()

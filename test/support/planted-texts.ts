@@ -10,8 +10,8 @@ import {
   defineStore,
   defineWorkflow,
   type Mentions,
-} from '#runtime/index.js'
-import { until, untilCostly } from './until.js'
+} from '#runtime/index.ts'
+import { until, untilCostly } from './until.ts'
 
 export const emailOf = (name: string) => `at-${name}-x@example.com`
 /** An event with these fields lets an actor compute an address that no event has. */

@@ -1,7 +1,7 @@
 /** A member with a local consumer that prints each story, and dies of one with a text. Arguments: server, directory. */
 import { writeSync } from 'node:fs'
-import { startRuntime } from './members.js'
-import { newsroom } from './newsroom.js'
+import { startRuntime } from './members.ts'
+import { newsroom } from './newsroom.ts'
 
 const [servers = '', path = ''] = process.argv.slice(2)
 const logger = { warn() {}, error() {} }

@@ -3,9 +3,9 @@
  * outcome of each as a line of JSON. With the task `redrive` it redrives the first dead letter instead, with `fixed`
  * it does so with a fixed machine, and with `look` it does nothing; each then prints the remaining dead letters.
  */
-import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
-import { createRuntime, defineMachine, PerdureError } from '#runtime/index.js'
-import { mortalCounter } from './faulty-machines.js'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
+import { createRuntime, defineMachine, PerdureError } from '#runtime/index.ts'
+import { mortalCounter } from './faulty-machines.ts'
 
 const [path = '', run = '', task = ''] = process.argv.slice(2)
 const counter = defineMachine({

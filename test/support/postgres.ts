@@ -8,8 +8,8 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { promisify } from 'node:util'
 import pg from 'pg'
-import { mintLastingId } from '#runtime/core/util/command-id.js'
-import { findPostgres } from './programs.js'
+import { mintLastingId } from '#runtime/core/util/command-id.ts'
+import { findPostgres } from './programs.ts'
 
 /** PostgreSQL does not run as root, so root runs it as `nobody`. */
 const USER = process.getuid?.() === 0 ? { uid: 65_534, gid: 65_534 } : undefined

@@ -1,9 +1,9 @@
 /** A member whose activities run until the test ends them (press.ts). Argument: a `PressProgram` as JSON. */
 import { join } from 'node:path'
-import type { Limits } from '#actors/limits/limits.js'
-import { createRuntime } from '#runtime/index.js'
-import { pressOf } from './press.js'
-import { testLimits } from './timeouts.js'
+import type { Limits } from '#actors/limits/limits.ts'
+import { createRuntime } from '#runtime/index.ts'
+import { pressOf } from './press.ts'
+import { testLimits } from './timeouts.ts'
 
 export interface PressProgram {
   /** A directory that all members share, where their side effects are recorded. */

@@ -6,7 +6,7 @@ import { appendFileSync, existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { assign, setup } from 'xstate'
-import { activity, defineMachine } from '#runtime/index.js'
+import { activity, defineMachine } from '#runtime/index.ts'
 
 /** An attempt that has begun. */
 export interface PressRun {

@@ -3,8 +3,8 @@ import { hash } from 'node:crypto'
 import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { delimiter, dirname, join } from 'node:path'
-import { findInstalledServer, userCache } from '#runtime/tools/testing/nats-server/find-server.js'
-import { root } from './manual.js'
+import { findInstalledServer, userCache } from '#runtime/tools/testing/nats-server/find-server.ts'
+import { root } from './root.ts'
 
 /** The programs that test/install-programs.mjs installs, each with another way to get it. */
 export const PROGRAMS: Readonly<Record<string, { find(): unknown; advice: string }>> = {

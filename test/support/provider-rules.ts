@@ -1,6 +1,6 @@
 /** How providers refuse requests, for a stand-in behind their real packages. The rules come from public reports. */
-import { type Answer, type ChatRequest, status } from '#examples/agents/model-server.js'
-import { FORMATS, type Item } from './provider-formats.js'
+import { type Answer, type ChatRequest, status } from '#examples/agents/model-server.ts'
+import { FORMATS, type Item } from './provider-formats.ts'
 
 interface ClaudeMessage {
   role: string

@@ -1,16 +1,16 @@
 /** Serves a runtime's API over the public NATS protocol on a real server. No cluster is needed: the protocol is the same. */
 import type { TestContext } from 'node:test'
 import { headers, type MsgHdrs, type NatsConnection } from '@nats-io/transport-node'
-import { type Limits, limitsWith } from '#actors/limits/limits.js'
-import { connectCluster } from '#cluster/connection/connection.js'
-import { HEADER_RESERVE_BYTES } from '#cluster/connection/connection-settings.js'
-import { namesOf } from '#cluster/connection/names.js'
-import { PublicService } from '#cluster/service/public-service.js'
-import { throughVerbs } from '#runtime/api/remote/transport.js'
-import { mintCommandId } from '#runtime/core/util/command-id.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
-import { WireService, type WireServiceDeps } from '#runtime/hosts/member/api/wire-service.js'
-import { TIMEOUT_MS, testLimits } from './timeouts.js'
+import { type Limits, limitsWith } from '#actors/limits/limits.ts'
+import { connectCluster } from '#cluster/connection/connection.ts'
+import { HEADER_RESERVE_BYTES } from '#cluster/connection/connection-settings.ts'
+import { namesOf } from '#cluster/connection/names.ts'
+import { PublicService } from '#cluster/service/public-service.ts'
+import { throughVerbs } from '#runtime/api/remote/transport.ts'
+import { mintCommandId } from '#runtime/core/util/command-id.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import { WireService, type WireServiceDeps } from '#runtime/hosts/member/api/wire-service.ts'
+import { TIMEOUT_MS, testLimits } from './timeouts.ts'
 
 export interface WireOptions {
   readonly name: string

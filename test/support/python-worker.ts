@@ -2,9 +2,8 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
-import { sourceRoot } from './source-root.js'
+import { join } from 'node:path'
+import { root } from './root.ts'
 
 /** Ends the worker when its parent has gone. */
 const LEAVE_WITH_PARENT =
@@ -12,10 +11,7 @@ const LEAVE_WITH_PARENT =
 
 /** Returns a function that kills it. */
 export function startPythonWorker(url: string): () => Promise<void> {
-  const page = readFileSync(
-    join(sourceRoot(dirname(fileURLToPath(import.meta.url))), 'docs/guides/queues.md'),
-    'utf8',
-  )
+  const page = readFileSync(join(root, 'docs/guides/queues.md'), 'utf8')
   const program = /```python worker\.py\n(.*?)```/s.exec(page)![1]
   // -I -S: nothing but the standard library can be imported.
   const child = spawn('python3', ['-I', '-S', '-c', `${LEAVE_WITH_PARENT}\n${program}`, url], {

@@ -5,7 +5,7 @@ import {
   activity,
   type Client,
   defineWorkflow,
-} from '#runtime/index.js'
+} from '#runtime/index.ts'
 
 export type Work = (call: ActivityArguments<unknown>) => Promise<unknown>
 

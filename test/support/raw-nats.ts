@@ -4,7 +4,7 @@
  */
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
-import { TIMEOUT_MS } from './timeouts.js'
+import { TIMEOUT_MS } from './timeouts.ts'
 
 export interface RawMessage {
   readonly subject: string

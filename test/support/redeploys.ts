@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
-import type { AnyDefinition, Runtime } from '#runtime/index.js'
-import { createRuntime } from './runtime-here.js'
+import type { AnyDefinition, Runtime } from '#runtime/index.ts'
+import { createRuntime } from './runtime-here.ts'
 
 export interface Deployed {
   readonly runtime: Runtime

@@ -1,11 +1,11 @@
 /** A chat whose provider has the rules of provider-rules.ts, and a filter that refuses the word POISON. */
 import { tool } from 'ai'
 import { z } from 'zod'
-import { type Answer, type ChatRequest, callsTools, says, status } from '#examples/agents/model-server.js'
-import type { AgentData } from '#machines/agent/state.js'
-import { agentFixture, type TestSettings } from './agent-fixture.js'
-import { FORMATS } from './provider-formats.js'
-import { claudeRefuses, claudeSends, FILTERED, formProblem } from './provider-rules.js'
+import { type Answer, type ChatRequest, callsTools, says, status } from '#examples/agents/model-server.ts'
+import type { AgentData } from '#machines/agent/state.ts'
+import { agentFixture, type TestSettings } from './agent-fixture.ts'
+import { FORMATS } from './provider-formats.ts'
+import { claudeRefuses, claudeSends, FILTERED, formProblem } from './provider-rules.ts'
 
 type Provider = Parameters<typeof formProblem>[0]
 

@@ -1,6 +1,6 @@
 /** A subscription that waits for its renewal, in the versions between which the tests of upgraded timers move it. */
 import { type AnyStateMachine, assign, setup } from 'xstate'
-import { type ActorDefinition, type AnyDefinition, activity, defineMachine } from '#runtime/index.js'
+import { type ActorDefinition, type AnyDefinition, activity, defineMachine } from '#runtime/index.ts'
 
 export const DAY = 86_400_000
 

@@ -6,19 +6,19 @@ import { cp, mkdtemp, readdir, rename, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
-import { type Limits, limitsWith } from '#actors/limits/limits.js'
-import { thisProcess } from '#runtime/compose.js'
-import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
-import type { ClusterSettings } from '#runtime/hosts/member/compose-cluster.js'
-import type { AnyDefinition } from '#runtime/index.js'
+import { type Limits, limitsWith } from '#actors/limits/limits.ts'
+import { thisProcess } from '#runtime/compose.ts'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
+import type { ClusterSettings } from '#runtime/hosts/member/compose-cluster.ts'
+import type { AnyDefinition } from '#runtime/index.ts'
 import {
   type NatsServer,
   type ServerOptions,
   startNatsServer,
-} from '#runtime/tools/testing/nats-server/start-server.js'
-import { parcel, strict } from './http-fixture.js'
-import { joinWithParts } from './members.js'
-import { memberLimits, shortLease } from './timeouts.js'
+} from '#runtime/tools/testing/nats-server/start-server.ts'
+import { parcel, strict } from './http-fixture.ts'
+import { joinWithParts } from './members.ts'
+import { memberLimits, shortLease } from './timeouts.ts'
 
 /** A single shard, so that a fault in it affects every actor. */
 const SHARDS = 1

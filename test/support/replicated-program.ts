@@ -3,9 +3,9 @@
  * Arguments: the data directory, and further options as JSON.
  */
 import { setTimeout as delay } from 'node:timers/promises'
-import { createRuntime } from '#runtime/index.js'
-import { isSoak } from './effort.js'
-import { person } from './note-taker.js'
+import { createRuntime } from '#runtime/index.ts'
+import { isSoak } from './effort.ts'
+import { person } from './note-taker.ts'
 
 const [path, options = '{}'] = process.argv.slice(2)
 const runtime = await createRuntime({ actors: [person], path, ...JSON.parse(options) })

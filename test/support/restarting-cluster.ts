@@ -6,22 +6,22 @@ import assert from 'node:assert/strict'
 import { cpSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, type TestContext } from 'node:test'
-import type { Limits } from '#actors/limits/limits.js'
-import { LogFloors } from '#cluster/checkpoints/log-floor.js'
-import type { ClusterConnection } from '#cluster/connection/connection.js'
-import { namesOf, shardOf } from '#cluster/connection/names.js'
-import { assign } from '#cluster/members/assignment.js'
-import { shardsIn } from '#runtime/core/shard/directory-mode.js'
-import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
-import { defineWorkflow, step } from '#runtime/index.js'
-import { ChildProgram } from './child-program.js'
-import { connectionFor } from './cluster-log.js'
-import { strict } from './http-fixture.js'
-import { temporaryDirectory } from './journal-files.js'
-import { isSettled, UNTIL_DRAINED } from './members.js'
-import { add, RepairFixture } from './repair-fixture.js'
-import { NEVER_MS } from './timeouts.js'
-import { until, untilEqual } from './until.js'
+import type { Limits } from '#actors/limits/limits.ts'
+import { LogFloors } from '#cluster/checkpoints/log-floor.ts'
+import type { ClusterConnection } from '#cluster/connection/connection.ts'
+import { namesOf, shardOf } from '#cluster/connection/names.ts'
+import { assign } from '#cluster/members/assignment.ts'
+import { shardsIn } from '#runtime/core/shard/directory-mode.ts'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
+import { defineWorkflow, step } from '#runtime/index.ts'
+import { ChildProgram } from './child-program.ts'
+import { connectionFor } from './cluster-log.ts'
+import { strict } from './http-fixture.ts'
+import { temporaryDirectory } from './journal-files.ts'
+import { isSettled, UNTIL_DRAINED } from './members.ts'
+import { add, RepairFixture } from './repair-fixture.ts'
+import { NEVER_MS } from './timeouts.ts'
+import { until, untilEqual } from './until.ts'
 
 export const SHARDS = [0, 1, 2, 3, 4, 5]
 export const CHECKPOINTS_OFTEN = {
@@ -216,7 +216,7 @@ export class RestartingCluster {
   async #startChild(id: string): Promise<void> {
     const cluster = { servers: this.fixture.server.url, shards: SHARDS.length, zone: id, member: id }
     const options = { path: this.fixture.path(id), cluster, limits: this.#limits }
-    this.child = await ChildProgram.start(new URL('./strict-member.js', import.meta.url), [
+    this.child = await ChildProgram.start(new URL('./strict-member.ts', import.meta.url), [
       JSON.stringify(options),
     ])
   }

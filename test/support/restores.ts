@@ -1,11 +1,11 @@
 /** Restores for tests that go on to run the copy. A restored copy is paused until an operator resumes it. */
 import { parseArgs } from 'node:util'
-import { limits } from '#actors/limits/limits.js'
-import { namesOf } from '#cluster/connection/names.js'
-import { connectCluster, OperatorSettings, writeClusterPause } from '#cluster/index.js'
-import { writePause } from '#runtime/core/shard/pause-file.js'
-import { report } from './bank.js'
-import { testLimits } from './timeouts.js'
+import { limits } from '#actors/limits/limits.ts'
+import { namesOf } from '#cluster/connection/names.ts'
+import { connectCluster, OperatorSettings, writeClusterPause } from '#cluster/index.ts'
+import { writePause } from '#runtime/core/shard/pause-file.ts'
+import { report } from './bank.ts'
+import { testLimits } from './timeouts.ts'
 
 /** Runs `perdure restore`, which must succeed, and ends the copy's pause. Returns the command's report. */
 export async function restoreAndResume(...args: string[]) {

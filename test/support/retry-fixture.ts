@@ -1,9 +1,9 @@
 /** A shop whose services can be down, behind a gateway that deduplicates by idempotency key, and an operator who retries. */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
-import { type ActivityArguments, activity, type Runtime } from '#runtime/index.js'
-import { type TestRuntimeOptions, VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { verifyJournal } from '#runtime/core/engine/verify/verify.ts'
+import { type ActivityArguments, activity, type Runtime } from '#runtime/index.ts'
+import { type TestRuntimeOptions, VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
 
 export class Outside {
   /** The inputs for which a call fails before it takes effect. */

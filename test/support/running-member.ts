@@ -4,11 +4,11 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
-import type { QueueSettings } from '#actors/contract/queues.js'
-import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
-import type { ClusterSettings, MemberParts } from '#runtime/hosts/member/compose-cluster.js'
-import type { AnyDefinition } from '#runtime/index.js'
-import { joinWithParts, untilSettled } from './members.js'
+import type { QueueSettings } from '#actors/contract/queues.ts'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
+import type { ClusterSettings, MemberParts } from '#runtime/hosts/member/compose-cluster.ts'
+import type { AnyDefinition } from '#runtime/index.ts'
+import { joinWithParts, untilSettled } from './members.ts'
 
 /** Resolves once the shards of its cluster have settled. */
 export async function runningMember(

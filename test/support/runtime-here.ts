@@ -3,10 +3,10 @@
  * thread, as in production. With short effort it does not, since starting a thread takes longer than most of these tests.
  * Its HTTP API is open.
  */
-import * as compose from '#runtime/compose.js'
-import type { EventTimeEmbedded } from '#runtime/hosts/embedded/event-time.js'
-import type { Runtime } from '#runtime/index.js'
-import { isFull } from './effort.js'
+import * as compose from '#runtime/compose.ts'
+import type { EventTimeEmbedded } from '#runtime/hosts/embedded/event-time.ts'
+import type { Runtime } from '#runtime/index.ts'
+import { isFull } from './effort.ts'
 
 const DISK = { ownThread: isFull }
 

@@ -8,10 +8,10 @@ import {
   step,
   undo,
   type WorkflowSteps,
-} from '#runtime/index.js'
-import type { TestRuntimeOptions } from '#runtime/tools/testing/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { getJson } from './retry-fixture.js'
+} from '#runtime/index.ts'
+import type { TestRuntimeOptions } from '#runtime/tools/testing/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { getJson } from './retry-fixture.ts'
 
 type Order = { type: 'ORDER'; item: string }
 

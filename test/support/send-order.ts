@@ -1,7 +1,7 @@
 /** A workflow whose asynchronous schemas a test holds up, and the checks of order that every kind of client must pass. */
 import assert from 'node:assert/strict'
 import { z } from 'zod'
-import { type Client, defineWorkflow } from '#runtime/index.js'
+import { type Client, defineWorkflow } from '#runtime/index.ts'
 
 const held = new Map<string, Promise<boolean>>()
 

@@ -1,7 +1,7 @@
 /** A machine that sends with `ref.send()` from every place where XState allows it. */
 import { EventEmitter } from 'node:events'
 import { type AnyActorRef, assign, enqueueActions, setup } from 'xstate'
-import { defineMachine, ref } from '#runtime/index.js'
+import { defineMachine, ref } from '#runtime/index.ts'
 
 export const outside = new EventEmitter()
 

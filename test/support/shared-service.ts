@@ -1,5 +1,5 @@
 /**
- * A web service on a shared data directory: `shared-service.js PATH IF_HELD VERSION [WORKERS]`. With workers it is a `node:cluster`, in which
+ * A web service on a shared data directory: `shared-service.ts PATH IF_HELD VERSION [WORKERS]`. With workers it is a `node:cluster`, in which
  * each has a port of its own. Prints the ports as one line.
  */
 import cluster from 'node:cluster'
@@ -13,9 +13,9 @@ import {
   createRuntime,
   defineMachine,
   defineWorkflow,
-} from '#runtime/index.js'
-import { counterMachine } from './engine-counter.js'
-import { testLimits } from './timeouts.js'
+} from '#runtime/index.ts'
+import { counterMachine } from './engine-counter.ts'
+import { testLimits } from './timeouts.ts'
 
 const [path, ifHeld, version, workers] = process.argv.slice(2) as [string, 'take' | 'share', string, string?]
 

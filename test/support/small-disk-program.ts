@@ -1,14 +1,14 @@
 /**
- * Fills a small disk, frees as much as the error asks for, and then continues or erases: `node small-disk-program.js GOAL`.
+ * Fills a small disk, frees as much as the error asks for, and then continues or erases: `node small-disk-program.ts GOAL`.
  * The preloaded library limits the directory DATA to the bytes in the file QUOTA.
  */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
-import { directoryBytes } from '#journal/files/directory.js'
-import { createRuntime } from '#runtime/index.js'
-import { noise } from './journal-commits.js'
-import { person } from './note-taker.js'
-import { until } from './until.js'
+import { directoryBytes } from '#journal/files/directory.ts'
+import { createRuntime } from '#runtime/index.ts'
+import { noise } from './journal-commits.ts'
+import { person } from './note-taker.ts'
+import { until } from './until.ts'
 
 const { DATA: path, QUOTA: quota } = process.env as { DATA: string; QUOTA: string }
 const runtime = await createRuntime({

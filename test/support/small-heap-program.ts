@@ -1,7 +1,7 @@
 /** Starts, wakes and ends workflows. Arguments: the data directory, their number, and the kilobytes of each input. */
 import assert from 'node:assert/strict'
 import { z } from 'zod'
-import { createRuntime, defineWorkflow } from '#runtime/index.js'
+import { createRuntime, defineWorkflow } from '#runtime/index.ts'
 
 const AT_ONCE = 50
 const [path, count, kilobytes] = [process.argv[2], Number(process.argv[3]), Number(process.argv[4])]

@@ -4,9 +4,9 @@
  */
 import { existsSync, writeFileSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
-import { sourceOptions, streamSource } from '#runtime/addons/source/definition.js'
-import { createRuntime } from '#runtime/index.js'
-import { ordersSource, tally } from './source-orders.js'
+import { sourceOptions, streamSource } from '#runtime/addons/source/definition.ts'
+import { createRuntime } from '#runtime/index.ts'
+import { ordersSource, tally } from './source-orders.ts'
 
 const options = JSON.parse(process.argv[2]!)
 const orders = ordersSource(process.argv[3])[sourceOptions]

@@ -1,11 +1,11 @@
 /** A stream of a team, with the plain NATS client that publishes to it, for tests of sources. */
 import type { TestContext } from 'node:test'
 import type { StreamConfig } from '@nats-io/jetstream'
-import type { Api } from '#actors/contract/contract.js'
-import type { SourceView } from '#actors/contract/system.js'
-import type { Client } from '#runtime/index.js'
-import { connectionTo, jetstreamOf, managerOf } from './nats/nats-fixture.js'
-import { untilCostly } from './until.js'
+import type { Api } from '#actors/contract/contract.ts'
+import type { SourceView } from '#actors/contract/system.ts'
+import type { Client } from '#runtime/index.ts'
+import { connectionTo, jetstreamOf, managerOf } from './nats/nats-fixture.ts'
+import { untilCostly } from './until.ts'
 
 export async function rawStream(
   t: Pick<TestContext, 'after'>,

@@ -1,6 +1,6 @@
 /** Routes the records of orders to two actors each. These remember only their last id, so that ids cannot hide a repeated delivery. */
-import { type StreamSource, streamSource } from '#runtime/addons/source/index.js'
-import { defineStore } from '#runtime/index.js'
+import { type StreamSource, streamSource } from '#runtime/addons/source/index.ts'
+import { defineStore } from '#runtime/index.ts'
 
 export const tally = defineStore({
   type: 'tally',

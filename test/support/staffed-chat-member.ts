@@ -3,10 +3,10 @@
  */
 import { appendFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { defineSupport } from '#examples/agents/chat/actors.js'
-import { modelAt } from '#examples/agents/model-server.js'
-import { createRuntime } from '#runtime/index.js'
-import { testLimits } from './timeouts.js'
+import { defineSupport } from '#examples/agents/chat/actors.ts'
+import { modelAt } from '#examples/agents/model-server.ts'
+import { createRuntime } from '#runtime/index.ts'
+import { testLimits } from './timeouts.ts'
 
 const { directory, cluster, modelUrl } = JSON.parse(process.argv[2]!)
 const support = defineSupport(modelAt(modelUrl, cluster.member), order => {

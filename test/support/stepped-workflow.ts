@@ -1,6 +1,6 @@
 /** A workflow without an engine, whose code and format a test may change between steps. Its body is replayed for every step. */
-import { behavior } from '#actors/model/definition.js'
-import { CURRENT_FORMAT, FORMAT_OF } from '#actors/model/formats.js'
+import { behavior } from '#actors/model/definition.ts'
+import { CURRENT_FORMAT, FORMAT_OF } from '#actors/model/formats.ts'
 import type {
   ActorLogic,
   ActorSnapshot,
@@ -8,8 +8,8 @@ import type {
   Step,
   StepContext,
   Stimulus,
-} from '#actors/model/logic.js'
-import type { AnyDefinition } from '#runtime/index.js'
+} from '#actors/model/logic.ts'
+import type { AnyDefinition } from '#runtime/index.ts'
 
 const SELF = 'w/1'
 

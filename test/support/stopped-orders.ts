@@ -1,7 +1,7 @@
 /** Runs one order against a service whose calls a test can hold up, so that a stop meets a chosen step. */
 import type { TestContext } from 'node:test'
-import { defineWorkflow, NonRetryableError, type Step, step, type WorkflowSteps } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { defineWorkflow, NonRetryableError, type Step, step, type WorkflowSteps } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
 
 type Incoming = { type: 'GO' } | { type: 'PAID'; cents: number }
 

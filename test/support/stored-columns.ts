@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import Database from 'better-sqlite3'
-import { decompressed } from '#journal/segment/compression.js'
+import { decompressed } from '#journal/segment/compression.ts'
 
 /**
  * - `searched`: journal/sqlite/query/stored-data.ts reads it.

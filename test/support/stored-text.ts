@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { brotliDecompressSync, constants } from 'node:zlib'
 import Database from 'better-sqlite3'
-import { COMPRESSED_HEAD_BYTES, COMPRESSED_MARKER, decompressed } from '#journal/segment/compression.js'
+import { COMPRESSED_HEAD_BYTES, COMPRESSED_MARKER, decompressed } from '#journal/segment/compression.ts'
 
 const PAGE_BYTES = 8192
 const COMPRESSED_VALUES = `SELECT bytes FROM segment_entries UNION ALL SELECT record FROM actor

@@ -1,6 +1,6 @@
 /** A member that hosts the actors of http-fixture.ts, until SIGTERM or a kill. Argument: the runtime's options as JSON. */
-import { createRuntime } from '#runtime/index.js'
-import { parcel, strict } from './http-fixture.js'
+import { createRuntime } from '#runtime/index.ts'
+import { parcel, strict } from './http-fixture.ts'
 
 const runtime = await createRuntime({
   actors: [parcel, strict],

@@ -1,7 +1,7 @@
 /** The example's support agent with OpenAI's package. Its model and its shop's refunds are paths of a test's server. */
 import { createOpenAI } from '@ai-sdk/openai'
-import { defineSupport } from '#examples/agents/support/machine.js'
-import { createRuntime } from '#runtime/index.js'
+import { defineSupport } from '#examples/agents/support/machine.ts'
+import { createRuntime } from '#runtime/index.ts'
 
 export const COMPLAINT = { type: 'MESSAGE', text: 'Where are o-1 and o-2?' } as const
 export const THANKS = { type: 'MESSAGE', text: 'Thank you!' } as const

@@ -1,6 +1,6 @@
 /** An actor that emits a given number of texts of a given size, or sends them to `talker/t-0`, `t-1`, … */
 import { assign, emit, enqueueActions, setup } from 'xstate'
-import { defineMachine, ref } from '#runtime/index.js'
+import { defineMachine, ref } from '#runtime/index.ts'
 
 type Order = { readonly times: number; readonly bytes: number }
 type TalkerEvent = ({ type: 'SEND' } & Order) | ({ type: 'EMIT' } & Order) | { type: 'TEXT'; text: string }

@@ -3,7 +3,7 @@
  * should exceed `TIMEOUT_MS`. No test asserts that something is fast; the benches measure that.
  */
 
-import { limits } from '#actors/limits/limits.js'
+import { limits } from '#actors/limits/limits.ts'
 
 export const TIMEOUT_MS = 240_000
 

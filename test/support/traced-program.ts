@@ -6,8 +6,8 @@ import { context, type Span, trace } from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
 import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-http'
 import { SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace'
-import { createRuntime } from '#runtime/index.js'
-import { ledger, watchedOrder } from './engine-watched.js'
+import { createRuntime } from '#runtime/index.ts'
+import { ledger, watchedOrder } from './engine-watched.ts'
 
 const [path = '', url = '', life = ''] = process.argv.slice(2)
 

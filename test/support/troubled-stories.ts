@@ -12,7 +12,7 @@ import {
   fromPromise,
   setup,
 } from 'xstate'
-import type { Random } from '#test/simulation/random.js'
+import type { Random } from '#test/simulation/random.ts'
 
 export type StoryEvent = {
   readonly type: string

@@ -5,7 +5,7 @@
 import { clearTimeout, setTimeout } from 'node:timers'
 import { setTimeout as delay } from 'node:timers/promises'
 import { inspect, isDeepStrictEqual } from 'node:util'
-import { TIMEOUT_MS } from './timeouts.js'
+import { TIMEOUT_MS } from './timeouts.ts'
 
 /** The polling interval backs off, to leave CPU for the work that is awaited. */
 const LOOK_MS = { first: 2, last: 40, factor: 1.2 }

@@ -1,7 +1,7 @@
 /** Two versions of an order, for tests of upgrade, reset and fork. Version 2 renames both states and adds a reminder. */
 import { assign, setup } from 'xstate'
-import { activity, defineMachine } from '#runtime/index.js'
-import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { activity, defineMachine } from '#runtime/index.ts'
+import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
 
 export const HOUR = 3_600_000
 

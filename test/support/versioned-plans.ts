@@ -1,5 +1,5 @@
 /** Workflows in two versions: a plan that `migrate` would charge again, and a trial without `migrate`. */
-import { type ActivityArguments, activity, defineWorkflow, type Runtime } from '#runtime/index.js'
+import { type ActivityArguments, activity, defineWorkflow, type Runtime } from '#runtime/index.ts'
 
 export const charged: string[] = []
 

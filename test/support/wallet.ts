@@ -1,5 +1,5 @@
 /** Workflows that show the idempotency keys and tokens of their activities. */
-import { type ActivityArguments, activity, type Client, defineWorkflow, each } from '#runtime/index.js'
+import { type ActivityArguments, activity, type Client, defineWorkflow, each } from '#runtime/index.ts'
 
 export const pay = activity(async ({ idempotencyKey }: ActivityArguments<unknown>) => idempotencyKey)
 

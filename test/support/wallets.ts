@@ -1,9 +1,9 @@
 /** A store of money, and a runtime in virtual time, for the tests of messages between actors. */
 import type { TestContext } from 'node:test'
-import type { Limits } from '#actors/limits/limits.js'
-import { type AnyDefinition, defineStore } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { listeningLogger } from './engine-fixture.js'
+import type { Limits } from '#actors/limits/limits.ts'
+import { type AnyDefinition, defineStore } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { listeningLogger } from './engine-fixture.ts'
 
 export const wallet = defineStore({
   type: 'wallet',

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { restoreJournal } from '#journal/index.js'
-import { connect, createRuntime, defineWorkflow, queryJournal } from '#runtime/index.js'
-import { noise } from './journal-commits.js'
+import { restoreJournal } from '#journal/index.ts'
+import { connect, createRuntime, defineWorkflow, queryJournal } from '#runtime/index.ts'
+import { noise } from './journal-commits.ts'
 
 const note = defineWorkflow({
   type: 'note',

@@ -1,7 +1,7 @@
 /** Formats the result of the demo on a cluster, as text and as JSON. */
-import { byState, count, ordersTable } from '../report.js'
-import { type ClusterDemoResult, isClusterFaultless } from './cluster-demo.js'
-import type { Owners } from './takeovers.js'
+import { byState, count, ordersTable } from '../report.ts'
+import { type ClusterDemoResult, isClusterFaultless } from './cluster-demo.ts'
+import type { Owners } from './takeovers.ts'
 
 /** The object that `--json` prints. */
 export function clusterDemoJson(result: ClusterDemoResult) {

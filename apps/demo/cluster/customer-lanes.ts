@@ -5,10 +5,10 @@
  */
 
 import type { Client } from 'perdure'
-import { order } from '../../orders/actors/definitions.js'
-import type { OrderEvent } from '../../orders/actors/order/events.js'
-import type { OrderCommand } from '../order-record.js'
-import type { OrderSource } from '../order-source.js'
+import { order } from '../../orders/actors/definitions.ts'
+import type { OrderEvent } from '../../orders/actors/order/events.ts'
+import type { OrderCommand } from '../order-record.ts'
+import type { OrderSource } from '../order-source.ts'
 
 /** One customer's commands, in order of time. */
 export type Lane = readonly OrderCommand[]

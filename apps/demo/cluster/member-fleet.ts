@@ -3,10 +3,10 @@
  */
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { Child } from '../child.js'
-import { deferred } from '../deferred.js'
-import { logFile } from '../demo-directory.js'
-import { ProcessError } from '../errors.js'
+import { Child } from '../child.ts'
+import { deferred } from '../deferred.ts'
+import { logFile } from '../demo-directory.ts'
+import { ProcessError } from '../errors.ts'
 
 /** The message of a member's process when it has joined. Any other message is an error. */
 export const READY = 'ready'
@@ -43,7 +43,7 @@ export class MemberProcess {
   async start(): Promise<void> {
     const ready = deferred<void>()
     const child = await Child.start<string, object>(
-      new URL('./member-process.js', import.meta.url),
+      new URL('./member-process.ts', import.meta.url),
       [JSON.stringify(this.#program)],
       this.#log,
       message => (message === READY ? ready.resolve() : ready.reject(new ProcessError(message))),

@@ -6,10 +6,10 @@
  */
 import { join } from 'node:path'
 import { createRuntime } from 'perdure'
-import { afterSale, order, riskProfile } from '../definitions.js'
-import { openExternalServices } from '../external-services.js'
-import { reviewAnswer, reviewAnswerId } from '../reviewer.js'
-import { type MemberProgram, READY } from './member-fleet.js'
+import { afterSale, order, riskProfile } from '../definitions.ts'
+import { openExternalServices } from '../external-services.ts'
+import { reviewAnswer, reviewAnswerId } from '../reviewer.ts'
+import { type MemberProgram, READY } from './member-fleet.ts'
 
 const minuteMs = 60_000
 

@@ -3,8 +3,8 @@
  * this key, so the same orders get the same faults in any order.
  */
 import { hash } from 'node:crypto'
-import type { GatewayFaults } from './faults.js'
-import type { AnswerKind } from './ledger.js'
+import type { GatewayFaults } from './faults.ts'
+import type { AnswerKind } from './ledger.ts'
 
 export interface Fate {
   /** Whether the gateway carries out the request. */

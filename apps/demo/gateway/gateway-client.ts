@@ -2,7 +2,7 @@
  * The HTTP client of the gateway, with persistent connections and a time limit for answers.
  */
 import { Agent, type ClientRequest, request } from 'node:http'
-import type { Charge, Refund } from './gateway.js'
+import type { Charge, Refund } from './gateway.ts'
 
 const host = '127.0.0.1'
 

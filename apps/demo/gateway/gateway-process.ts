@@ -10,10 +10,10 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { setTimeout as delay } from 'node:timers/promises'
-import { fateOf } from './fate.js'
-import { answerMsMax, faultsWith, noFaults, parseFaults } from './faults.js'
-import { type Charge, Gateway, type GatewayAnswer, type Refund } from './gateway.js'
-import { LedgerFile } from './ledger.js'
+import { fateOf } from './fate.ts'
+import { answerMsMax, faultsWith, noFaults, parseFaults } from './faults.ts'
+import { type Charge, Gateway, type GatewayAnswer, type Refund } from './gateway.ts'
+import { LedgerFile } from './ledger.ts'
 
 const bodyBytesMax = 10_000
 

@@ -5,7 +5,7 @@
  * for the ledger, since the gateway cannot know whether an answer arrives.
  */
 import { hash } from 'node:crypto'
-import type { AnswerKind, LedgerLine } from './ledger.js'
+import type { AnswerKind, LedgerLine } from './ledger.ts'
 
 export interface Charge {
   readonly key: string

@@ -2,10 +2,10 @@
  * Starts a gateway in a separate process.
  */
 
-import { Child } from '../child.js'
-import { deferred } from '../deferred.js'
-import { ProcessError } from '../errors.js'
-import { answerMsMax, faultsWith, type GatewayFaults, noFaults } from './faults.js'
+import { Child } from '../child.ts'
+import { deferred } from '../deferred.ts'
+import { ProcessError } from '../errors.ts'
+import { answerMsMax, faultsWith, type GatewayFaults, noFaults } from './faults.ts'
 
 export interface RunningGateway {
   readonly port: number
@@ -28,7 +28,7 @@ export async function startGateway({ ledger, log, faults = {} }: GatewayOptions)
   const written = Object.entries(behaviour).map(pair => pair.join('='))
   const listening = deferred<number>()
   const child = await Child.start<{ port: number }, never>(
-    new URL('./gateway-process.js', import.meta.url),
+    new URL('./gateway-process.ts', import.meta.url),
     [ledger, written.join()],
     log,
     message => listening.resolve(message.port),

@@ -1,9 +1,9 @@
 /** What the staff is told about a case, where that depends on more than its kind. */
-import { owedByPlatform } from './after-sale/case-causes.js'
-import type { AfterSale, GatewayNotice } from './after-sale/context.js'
-import { caseIdOf, hasPurchase } from './after-sale/gateway-notices.js'
-import { amountHeld } from './after-sale/money.js'
-import { type Case, caseKinds } from './common/cases.js'
+import { owedByPlatform } from './after-sale/case-causes.ts'
+import type { AfterSale, GatewayNotice } from './after-sale/context.ts'
+import { caseIdOf, hasPurchase } from './after-sale/gateway-notices.ts'
+import { amountHeld } from './after-sale/money.ts'
+import { type Case, caseKinds } from './common/cases.ts'
 
 export interface CaseDetails
   extends Partial<Pick<GatewayNotice, 'reference' | 'amount' | 'currency' | 'dueAt'>> {

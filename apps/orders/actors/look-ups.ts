@@ -1,13 +1,13 @@
 /** Lets the order and its after-sale actor read each other's state. Unlike an ask, a read creates no actor. */
 import type { Client } from 'perdure'
-import { isChargedBack } from './after-sale/context.js'
-import { allocateExternalRefunds, countedParts } from './after-sale/money.js'
-import type { LookUps, OrderFollowUp } from './common/messages.js'
-import { sumAmounts } from './common/money.js'
-import { afterSale, order } from './definitions.js'
-import { feed, releasesFeed } from './feed.js'
-import { planFollowUp, readEnd } from './order/follow-up.js'
-import { saleOf } from './order/sale.js'
+import { isChargedBack } from './after-sale/context.ts'
+import { allocateExternalRefunds, countedParts } from './after-sale/money.ts'
+import type { LookUps, OrderFollowUp } from './common/messages.ts'
+import { sumAmounts } from './common/money.ts'
+import { afterSale, order } from './definitions.ts'
+import { feed, releasesFeed } from './feed.ts'
+import { planFollowUp, readEnd } from './order/follow-up.ts'
+import { saleOf } from './order/sale.ts'
 
 /**
  * Creates the service `lookUps`. It takes the runtime as a function, since the services are made before the runtime.

@@ -1,10 +1,10 @@
 /** Converts the rows of a file into records of order events, in one form. */
 import { isDeepStrictEqual } from 'node:util'
-import { createScaleFinder } from './currencies.js'
-import { eventTypes, namesEvent, typeIn } from './event-types.js'
-import { InputError } from './input-error.js'
-import type { Row } from './input-rows.js'
-import { isGuest } from './placeholders.js'
+import { createScaleFinder } from './currencies.ts'
+import { eventTypes, namesEvent, typeIn } from './event-types.ts'
+import { InputError } from './input-error.ts'
+import type { Row } from './input-rows.ts'
+import { isGuest } from './placeholders.ts'
 import {
   currencyIn,
   hasUnrelatedType,
@@ -13,10 +13,10 @@ import {
   type PlainOrder,
   plainOrderIn,
   withoutFurtherItems,
-} from './plain-orders.js'
-import { isRounded, withoutZeroFraction } from './rounded-numbers.js'
-import { learnAmount, learnTime, numberIn, type Spelling, timeIn } from './spellings.js'
-import { isAbandoned } from './statuses.js'
+} from './plain-orders.ts'
+import { isRounded, withoutZeroFraction } from './rounded-numbers.ts'
+import { learnAmount, learnTime, numberIn, type Spelling, timeIn } from './spellings.ts'
+import { isAbandoned } from './statuses.ts'
 
 /** One row of the input. `ts` is in UTC, `YYYY-MM-DD hh:mm:ss`. */
 export interface OrderRecord {

@@ -2,7 +2,7 @@
  * Finds the long numbers that a spreadsheet has rounded when it saved a file, such as the phone number `4.47701E+11`.
  * Strangers share such a value, so the readers of files leave it out.
  */
-import { textIn } from './placeholders.js'
+import { textIn } from './placeholders.ts'
 
 /** Only exponents from 10 count, since R writes the exact id 100000 as `1e+05`. */
 export const isRounded = (cell: unknown): boolean => /^\d([.,]\d+)?E\+0?[1-9]\d$/i.test(textIn(cell))

@@ -1,6 +1,6 @@
 /** What the status in an export of a shop or gateway says about a row's money. An unknown one says nothing. */
-import type { Row } from './input-rows.js'
-import { isThere, NAMES, plainOrderIn } from './plain-orders.js'
+import type { Row } from './input-rows.ts'
+import { isThere, NAMES, plainOrderIn } from './plain-orders.ts'
 
 const statusColumns = ['financial_status', 'payment_status', 'transaction_status', 'order_status', 'status']
 

@@ -16,13 +16,13 @@ import {
 } from 'perdure'
 import { defineAgent } from 'perdure/agents'
 import { z } from 'zod'
-import { isRule } from '../actors/fraud/rules.js'
-import type { Reason } from '../actors/fraud/scoring.js'
-import type { OrderServices, ReviewRequest } from '../actors/order/activities.js'
-import { order } from './definitions.js'
-import type { Settings } from './settings.js'
+import { isRule } from '../actors/fraud/rules.ts'
+import type { Reason } from '../actors/fraud/scoring.ts'
+import type { OrderServices, ReviewRequest } from '../actors/order/activities.ts'
+import { order } from './definitions.ts'
+import type { Settings } from './settings.ts'
 
-export { afterSale, feed, historyImport, order, riskProfile, signalProfile } from './definitions.js'
+export { afterSale, feed, historyImport, order, riskProfile, signalProfile } from './definitions.ts'
 
 declare module 'perdure' {
   interface Services {

@@ -7,9 +7,9 @@
  * period.
  */
 import type { Client } from 'perdure'
-import type { markAttributes } from '../actors/fraud/marks.js'
-import { feed, signalProfile } from './definitions.js'
-import { fingerprintKey } from './intake/signals.js'
+import type { markAttributes } from '../actors/fraud/marks.ts'
+import { feed, signalProfile } from './definitions.ts'
+import { fingerprintKey } from './intake/signals.ts'
 
 interface KeyPeriod {
   readonly number: number

@@ -1,13 +1,13 @@
 /**
  * Writes the advice at the end of a training: the settings to deploy, and the reviews that the shop will get with them.
  */
-import { formatCondition } from '../actors/fraud/conditions.js'
-import { scoreCurves } from '../actors/fraud/curves.js'
-import { stricter } from '../actors/fraud/scoring.js'
-import { type Example, lastWeekOf, type Score } from './examples.js'
-import { count } from './report.js'
-import { applySettings, conditionsOf } from './rules.js'
-import type { Training } from './training.js'
+import { formatCondition } from '../actors/fraud/conditions.ts'
+import { scoreCurves } from '../actors/fraud/curves.ts'
+import { stricter } from '../actors/fraud/scoring.ts'
+import { type Example, lastWeekOf, type Score } from './examples.ts'
+import { count } from './report.ts'
+import { applySettings, conditionsOf } from './rules.ts'
+import type { Training } from './training.ts'
 
 /**
  * The bundled model breaks the budget of reviews if it adds more than this share of the budget, and the total exceeds

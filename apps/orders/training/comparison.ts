@@ -1,7 +1,7 @@
 /** How models do on the test part. Each figure has a 95 % interval, from a bootstrap over the customers. */
 import { hash } from 'node:crypto'
-import { rankingOf } from './evaluation.js'
-import { daysOf, type Example, type Score } from './examples.js'
+import { rankingOf } from './evaluation.ts'
+import { daysOf, type Example, type Score } from './examples.ts'
 
 const drawCount = 200
 

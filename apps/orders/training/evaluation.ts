@@ -1,5 +1,5 @@
 /** Measures scores against labels, and chooses a model's thresholds. */
-import { rounded } from '../actors/fraud/fading-count.js'
+import { rounded } from '../actors/fraud/fading-count.ts'
 
 /**
  * Average precision, and the area under the ROC curve. Orders with equal probabilities count as one step.

@@ -1,12 +1,12 @@
 /** Tests a new model, and collects what a person should know before deploying it. */
-import { scoreCurves, shopPrefix, type TrainedModel, weighInputs } from '../actors/fraud/curves.js'
-import { stricter } from '../actors/fraud/scoring.js'
-import { adviseDeploy } from './advice.js'
-import { compare, type Result } from './comparison.js'
-import { rankingOf } from './evaluation.js'
-import { daysOf, type Example, labeled, lastWeekOf, type Score } from './examples.js'
-import { count, describeGain, describePart, describeSignals } from './report.js'
-import type { Training } from './training.js'
+import { scoreCurves, shopPrefix, type TrainedModel, weighInputs } from '../actors/fraud/curves.ts'
+import { stricter } from '../actors/fraud/scoring.ts'
+import { adviseDeploy } from './advice.ts'
+import { compare, type Result } from './comparison.ts'
+import { rankingOf } from './evaluation.ts'
+import { daysOf, type Example, labeled, lastWeekOf, type Score } from './examples.ts'
+import { count, describeGain, describePart, describeSignals } from './report.ts'
+import type { Training } from './training.ts'
 
 /** With fewer frauds, a comparison would be chance. */
 const testFraudsMin = 10

@@ -4,8 +4,8 @@
  * All weights are in one array: first the bias, then the knots of each curve, then the categories. A "place" of a
  * weight is its index in that array.
  */
-import { type Inputs, placeAmong, shopPrefix, type TrainedModel } from '../actors/fraud/curves.js'
-import { rounded } from '../actors/fraud/fading-count.js'
+import { type Inputs, placeAmong, shopPrefix, type TrainedModel } from '../actors/fraud/curves.ts'
+import { rounded } from '../actors/fraud/fading-count.ts'
 
 export interface Sample {
   readonly inputs: Inputs

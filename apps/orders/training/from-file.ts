@@ -1,8 +1,8 @@
 /** Reads past orders from a file, and computes their features as the service would have: in the order of time. */
 
-import { dayMs } from '../actors/common/time.js'
-import { unitOf } from '../actors/fraud/risk-features.js'
-import { afterPurchase, afterReport, emptyProfile, type RiskProfile } from '../actors/fraud/risk-profile.js'
+import { dayMs } from '../actors/common/time.ts'
+import { unitOf } from '../actors/fraud/risk-features.ts'
+import { afterPurchase, afterReport, emptyProfile, type RiskProfile } from '../actors/fraud/risk-profile.ts'
 import {
   afterUse,
   emptySignal,
@@ -11,12 +11,12 @@ import {
   signalFeatures,
   useBy,
   withSignals,
-} from '../actors/fraud/signal-features.js'
-import { purchaseOf } from '../actors/order/facts.js'
-import type { PastOrder } from './examples.js'
-import { type FiledOrder, readOrders } from './filed-orders.js'
-import type { Options } from './options.js'
-import type { Progress } from './progress.js'
+} from '../actors/fraud/signal-features.ts'
+import { purchaseOf } from '../actors/order/facts.ts'
+import type { PastOrder } from './examples.ts'
+import { type FiledOrder, readOrders } from './filed-orders.ts'
+import type { Options } from './options.ts'
+import type { Progress } from './progress.ts'
 
 /** @param warn gets a warning about anything that would make the new model look better than it is */
 export async function* ordersOfFile(

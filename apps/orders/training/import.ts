@@ -1,7 +1,7 @@
 /** `npm run import`: loads the history in a file of orders into the profiles of a running service. */
-import { importHistory } from './import/history.js'
-import { readImportOptions, usage } from './import/options.js'
-import { printable } from './progress.js'
+import { importHistory } from './import/history.ts'
+import { readImportOptions, usage } from './import/options.ts'
+import { printable } from './progress.ts'
 
 try {
   const options = readImportOptions(process.argv.slice(2), process.env)

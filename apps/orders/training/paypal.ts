@@ -1,8 +1,8 @@
 /** Tells the sales in PayPal's exports by their types. PayPal lists every change of the balance, and every invoice. */
-import type { Row } from '../input/input-rows.js'
-import { textIn } from '../input/placeholders.js'
-import type { Columns } from './columns.js'
-import { printable } from './progress.js'
+import type { Row } from '../input/input-rows.ts'
+import { textIn } from '../input/placeholders.ts'
+import type { Columns } from './columns.ts'
+import { printable } from './progress.ts'
 
 /** The types of the rows in which a buyer pays. Older exports add `Received` to a type. */
 const saleTypes = new Set([

@@ -1,10 +1,10 @@
 /** `--report`: the findings as one page with charts. It has no scripts, and `html` escapes every value. */
 import { html, raw } from 'hono/html'
-import type { Categories, Curve, TrainedModel } from '../actors/fraud/curves.js'
-import { reasonInWords } from '../actors/fraud/reasons.js'
-import type { Result } from './comparison.js'
-import type { Findings } from './findings.js'
-import { count, formatFigure } from './report.js'
+import type { Categories, Curve, TrainedModel } from '../actors/fraud/curves.ts'
+import { reasonInWords } from '../actors/fraud/reasons.ts'
+import type { Result } from './comparison.ts'
+import type { Findings } from './findings.ts'
+import { count, formatFigure } from './report.ts'
 
 type Html = ReturnType<typeof html>
 type Point = readonly [x: number, y: number]

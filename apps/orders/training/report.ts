@@ -1,7 +1,7 @@
 /** What the command prints: the parts of the data, and how each model does on the test part. */
-import { shopPrefix, type TrainedModel } from '../actors/fraud/curves.js'
-import type { Estimate, Figure, Result } from './comparison.js'
-import { type Example, labeled } from './examples.js'
+import { shopPrefix, type TrainedModel } from '../actors/fraud/curves.ts'
+import type { Estimate, Figure, Result } from './comparison.ts'
+import { type Example, labeled } from './examples.ts'
 
 export const count = (value: number, digits = 0): string =>
   value.toLocaleString('en-US', { minimumFractionDigits: digits, maximumFractionDigits: digits })

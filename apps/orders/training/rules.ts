@@ -1,10 +1,10 @@
 /** What the shop's settings REVIEW_FROM_AMOUNT and REVIEW_IF would have made of a model's decision on a past order. */
-import type { Condition } from '../actors/common/purchase.js'
-import { conditionHolds } from '../actors/fraud/conditions.js'
-import { convertAmount } from '../input/currencies.js'
-import { convertCondition } from '../service/intake/currency.js'
-import type { Example, Score } from './examples.js'
-import type { Training } from './training.js'
+import type { Condition } from '../actors/common/purchase.ts'
+import { conditionHolds } from '../actors/fraud/conditions.ts'
+import { convertAmount } from '../input/currencies.ts'
+import { convertCondition } from '../service/intake/currency.ts'
+import type { Example, Score } from './examples.ts'
+import type { Training } from './training.ts'
 
 type Source = Pick<Training, 'options' | 'examples'>
 

@@ -2,11 +2,11 @@
  * Converts the local times of a file to UTC. PayPal and Square export a local time in three columns: `Date`, `Time` and
  * its zone.
  */
-import type { Row } from '../input/input-rows.js'
-import { textIn } from '../input/placeholders.js'
-import { offsetMs } from '../input/spellings.js'
-import type { Columns } from './columns.js'
-import { printable } from './progress.js'
+import type { Row } from '../input/input-rows.ts'
+import { textIn } from '../input/placeholders.ts'
+import { offsetMs } from '../input/spellings.ts'
+import type { Columns } from './columns.ts'
+import { printable } from './progress.ts'
 
 /** Gives the milliseconds by which a zone is ahead of UTC at a time. */
 type Zone = (at: number) => number

@@ -1,7 +1,7 @@
 /** A new model, with what it was made from. */
-import type { TrainedModel } from '../actors/fraud/curves.js'
-import type { Example, Examples } from './examples.js'
-import type { Options } from './options.js'
+import type { TrainedModel } from '../actors/fraud/curves.ts'
+import type { Example, Examples } from './examples.ts'
+import type { Options } from './options.ts'
 
 export interface Training {
   readonly options: Options

@@ -2,14 +2,14 @@
  * How the present model and the conditions of REVIEW_IF have done on all orders. Unlike the comparison, this needs no
  * training and no labels.
  */
-import type { Condition } from '../actors/common/purchase.js'
-import { formatCondition } from '../actors/fraud/conditions.js'
-import { scoreCurves, shopPrefix } from '../actors/fraud/curves.js'
-import { stricter } from '../actors/fraud/scoring.js'
-import { daysOf, type Example, type Score } from './examples.js'
-import { count } from './report.js'
-import { applySettings, conditionsOf, type Ruling } from './rules.js'
-import type { Training } from './training.js'
+import type { Condition } from '../actors/common/purchase.ts'
+import { formatCondition } from '../actors/fraud/conditions.ts'
+import { scoreCurves, shopPrefix } from '../actors/fraud/curves.ts'
+import { stricter } from '../actors/fraud/scoring.ts'
+import { daysOf, type Example, type Score } from './examples.ts'
+import { count } from './report.ts'
+import { applySettings, conditionsOf, type Ruling } from './rules.ts'
+import type { Training } from './training.ts'
 
 type Source = Pick<Training, 'options' | 'examples' | 'present'>
 

@@ -2,8 +2,8 @@
 import { convertFileListToFileUIParts, type FileUIPart, type UIMessage } from 'ai'
 import { useEffect, useRef, useState } from 'react'
 import { createRoot } from 'react-dom/client'
-import { Attachment, Button, Message, staffNameOf, textOf } from './parts.js'
-import { useConversation } from './use-conversation.js'
+import { Attachment, Button, Message, staffNameOf, textOf } from './parts.tsx'
+import { useConversation } from './use-conversation.tsx'
 
 type Chat = ReturnType<typeof useConversation>
 /** With `messageId`, it replaces that message. */

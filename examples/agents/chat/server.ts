@@ -13,10 +13,10 @@ import { Hono } from 'hono'
 import { streamSSE } from 'hono/streaming'
 import { createRuntime } from 'perdure'
 import { chatResponse } from 'perdure/agents'
-import { setup } from '../setup.js'
-import { defineSupport, handover, PUBLIC_TOOLS, type Stamp } from './actors.js'
-import { staffRoutes } from './staff-routes.js'
-import { refundsIn, scripted } from './stand-ins.js'
+import { setup } from '../setup.ts'
+import { defineSupport, handover, PUBLIC_TOOLS, type Stamp } from './actors.ts'
+import { staffRoutes } from './staff-routes.ts'
+import { refundsIn, scripted } from './stand-ins.ts'
 
 const { model, path, port } = await setup(scripted)
 const support = defineSupport(model, refundsIn(join(path, 'refunds.json')))

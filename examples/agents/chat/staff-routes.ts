@@ -4,7 +4,7 @@ import { csrf } from 'hono/csrf'
 import type { Runtime } from 'perdure'
 import { chatMessages } from 'perdure/agents'
 import { z } from 'zod'
-import { type defineSupport, handover, type Stamp } from './actors.js'
+import { type defineSupport, handover, type Stamp } from './actors.ts'
 
 /** A real server takes the name from the login. */
 const STAFF_NAME = 'Ann'

@@ -2,7 +2,7 @@
 import type { UIMessage } from 'ai'
 import { useEffect, useState } from 'react'
 import { createRoot } from 'react-dom/client'
-import { Button, fieldsOf, Message, textOf, titleOf } from './parts.js'
+import { Button, fieldsOf, Message, textOf, titleOf } from './parts.tsx'
 
 interface WaitingCall {
   toolCallId: string

@@ -1,8 +1,8 @@
 /** What stands in for a model and for a payment provider, so that the example needs no key. */
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Answer, type ChatRequest, callsTools, reasons, says } from '../model-server.js'
-import { ORDER_TOTAL, type Refund } from './actors.js'
+import { type Answer, type ChatRequest, callsTools, reasons, says } from '../model-server.ts'
+import { ORDER_TOTAL, type Refund } from './actors.ts'
 
 type Payments = Record<string, { order: string; amount: number }>
 

@@ -3,8 +3,8 @@ import { Script } from 'node:vm'
 import { type LanguageModel, type ToolSet, tool } from 'ai'
 import { defineAgent } from 'perdure/agents'
 import { z } from 'zod'
-import type { Search } from '../manual-index.js'
-import { sectionsOf } from '../manual-pages.js'
+import type { Search } from '../manual-index.ts'
+import { sectionsOf } from '../manual-pages.ts'
 
 export const AGENT_TYPES = ['research', 'code', 'analysis', 'document'] as const
 type AgentType = (typeof AGENT_TYPES)[number]

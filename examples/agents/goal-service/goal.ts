@@ -3,7 +3,7 @@ import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type ActorDefinition, activity, defineWorkflow, type WorkflowLogic } from 'perdure'
 import { z } from 'zod'
-import { AGENT_TYPES, type GoalAgents } from './agents.js'
+import { AGENT_TYPES, type GoalAgents } from './agents.ts'
 
 export const GoalRequest = z.object({
   // It becomes the name of a folder.

@@ -2,11 +2,11 @@
 import { once } from 'node:events'
 import { join } from 'node:path'
 import { createRuntime } from 'perdure'
-import { indexManual } from '../manual-index.js'
-import { setup } from '../setup.js'
-import { goalAgents } from './agents.js'
-import { goalWorkflow } from './goal.js'
-import { goalRoutes } from './routes.js'
+import { indexManual } from '../manual-index.ts'
+import { setup } from '../setup.ts'
+import { goalAgents } from './agents.ts'
+import { goalWorkflow } from './goal.ts'
+import { goalRoutes } from './routes.ts'
 
 await using example = await setup()
 const { model, path, port } = example

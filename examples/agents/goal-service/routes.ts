@@ -2,8 +2,8 @@
 import Fastify, { type FastifyInstance } from 'fastify'
 import { type Client, type HistoryEntry, PerdureError } from 'perdure'
 import { ZodError, z } from 'zod'
-import type { GoalAgents } from './agents.js'
-import { type Goal, GoalRequest } from './goal.js'
+import type { GoalAgents } from './agents.ts'
+import { type Goal, GoalRequest } from './goal.ts'
 
 type ById = { Params: { id: string } }
 

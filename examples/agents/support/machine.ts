@@ -13,7 +13,7 @@ import {
   refundableOrders,
   type Shop,
   tools,
-} from './conversation.js'
+} from './conversation.ts'
 
 /** Calls of the model for one message. */
 const TURNS_MAX = 5

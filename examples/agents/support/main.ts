@@ -3,8 +3,8 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { createRuntime } from 'perdure'
-import { setup } from '../setup.js'
-import { defineSupport } from './machine.js'
+import { setup } from '../setup.ts'
+import { defineSupport } from './machine.ts'
 
 const ORDERS = [
   { id: 'o-1', customer: 'ann', cents: 8_000, status: 'lost' },

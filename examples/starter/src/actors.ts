@@ -1,6 +1,6 @@
 /** All definitions of this service. Add yours to the list. */
-import { order } from './order.js'
-import { stock } from './stock.js'
+import { order } from './order.ts'
+import { stock } from './stock.ts'
 
 export const actors = [order, stock]
 

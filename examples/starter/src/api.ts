@@ -1,8 +1,8 @@
 /** The service's HTTP routes. */
 import Fastify, { type FastifyInstance } from 'fastify'
 import { httpStatusOf, PerdureError, type Runtime } from 'perdure'
-import { authorize } from './access.js'
-import { type OrderInput, order } from './order.js'
+import { authorize } from './access.ts'
+import { type OrderInput, order } from './order.ts'
 
 type OrderRoute<Body = unknown> = { Params: { id: string }; Body: Body }
 

@@ -1,6 +1,6 @@
 /** Places and approves an order over NATS, with Perdure's client. */
 import { connect } from 'perdure'
-import { order } from './order.js'
+import { order } from './order.ts'
 
 const servers = process.env.NATS_URL ?? 'nats://127.0.0.1:4222'
 const key = process.argv[2] ?? `o-${Date.now()}`

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createTestRuntime } from 'perdure/testing'
-import { actors } from '../src/actors.js'
-import { createApi } from '../src/api.js'
+import { actors } from '../src/actors.ts'
+import { createApi } from '../src/api.ts'
 
 test('the API answers each refusal with its status', async () => {
   await using runtime = await createTestRuntime({ actors })

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createTestRuntime, explore } from 'perdure/testing'
-import { actors } from '../src/actors.js'
-import { order } from '../src/order.js'
-import { stock } from '../src/stock.js'
+import { actors } from '../src/actors.ts'
+import { order } from '../src/order.ts'
+import { stock } from '../src/stock.ts'
 
 const tea = { product: 'tea', cents: 900 }
 

@@ -1,9 +1,9 @@
 /** Finds which actors a commit names blobs for, from its bytes: in entries, records and dead letters. */
-import { blobHashesIn } from '#actors/codec/blob.js'
-import { encode } from '#actors/codec/codec.js'
-import type { Address } from '#actors/model/address.js'
-import { letterId } from '../../common/query.js'
-import { entryHead, recordHead } from '../../segment/heads.js'
+import { blobHashesIn } from '#actors/codec/blob.ts'
+import { encode } from '#actors/codec/codec.ts'
+import type { Address } from '#actors/model/address.ts'
+import { letterId } from '../../common/query.ts'
+import { entryHead, recordHead } from '../../segment/heads.ts'
 import {
   baseAt,
   entryBytesAt,
@@ -12,7 +12,7 @@ import {
   recordsIn,
   removalsIn,
   tailOf,
-} from '../../segment/segment.js'
+} from '../../segment/segment.ts'
 
 export interface BlobReference {
   readonly address: Address

@@ -3,13 +3,13 @@
  * There is no work per actor. The rest of the hash chain is verified when it is read.
  */
 import { crc32 } from 'node:zlib'
-import { SetupError } from '#actors/errors/errors.js'
-import type { Connection } from '../../files/database.js'
-import type { JournalFiles } from '../../files/directory.js'
-import { type HighWaterMark, readHighWater } from '../../files/high-water.js'
-import { chainStart, type Segment, type SegmentHeader } from '../../segment/segment.js'
-import { FACT } from '../tables/facts.js'
-import type { SegmentTable } from '../tables/segment-table.js'
+import { SetupError } from '#actors/errors/errors.ts'
+import type { Connection } from '../../files/database.ts'
+import type { JournalFiles } from '../../files/directory.ts'
+import { type HighWaterMark, readHighWater } from '../../files/high-water.ts'
+import { chainStart, type Segment, type SegmentHeader } from '../../segment/segment.ts'
+import { FACT } from '../tables/facts.ts'
+import type { SegmentTable } from '../tables/segment-table.ts'
 
 export function endOf(newest: SegmentHeader | undefined): HighWaterMark {
   if (newest === undefined) return { number: 0, position: 0, hash: chainStart }

@@ -7,14 +7,14 @@
  */
 
 import TinyQueue from 'tinyqueue'
-import type { Address } from '#actors/model/address.js'
-import type { StoredAuditRecord } from '#actors/model/audit.js'
-import type { IndexedId } from '#actors/model/command-id.js'
-import type { DueActor, JournalBacklog, StoredLetter } from '#actors/ports/journal.js'
-import { keptSnapshots } from '../../common/snapshots.js'
-import type { PackedSegment, SegmentContents } from '../../segment/segment.js'
-import type { ActorTable } from '../tables/actor-table.js'
-import { type BlobReference, blobReferencesIn } from './blob-references.js'
+import type { Address } from '#actors/model/address.ts'
+import type { StoredAuditRecord } from '#actors/model/audit.ts'
+import type { IndexedId } from '#actors/model/command-id.ts'
+import type { DueActor, JournalBacklog, StoredLetter } from '#actors/ports/journal.ts'
+import { keptSnapshots } from '../../common/snapshots.ts'
+import type { PackedSegment, SegmentContents } from '../../segment/segment.ts'
+import type { ActorTable } from '../tables/actor-table.ts'
+import { type BlobReference, blobReferencesIn } from './blob-references.ts'
 import {
   type EntryLocation,
   type KeptRecord,
@@ -22,7 +22,7 @@ import {
   MemTable,
   type MemTableActor,
   type StatesBefore,
-} from './memtable.js'
+} from './memtable.ts'
 
 export type DueKind = 'timer' | 'retry'
 

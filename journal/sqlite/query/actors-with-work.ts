@@ -3,12 +3,12 @@
  * when it was created. Neither source is scanned twice, however many rows are shadowed.
  */
 
-import { SetupError } from '#actors/errors/errors.js'
-import type { Address } from '#actors/model/address.js'
-import type { StoredRecord } from '#actors/ports/journal.js'
-import type { MemTables } from '../memtable/memtables.js'
-import type { ActorTable, PendingWorkRow } from '../tables/actor-table.js'
-import type { Records } from './records.js'
+import { SetupError } from '#actors/errors/errors.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { StoredRecord } from '#actors/ports/journal.ts'
+import type { MemTables } from '../memtable/memtables.ts'
+import type { ActorTable, PendingWorkRow } from '../tables/actor-table.ts'
+import type { Records } from './records.ts'
 
 export class ActorsWithWork {
   readonly #table: ActorTable

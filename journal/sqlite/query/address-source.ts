@@ -1,9 +1,9 @@
 /** Reads addresses in order, a page at a time. An index that is in another order is read completely for each page. */
 
-import type { Address } from '#actors/model/address.js'
-import type { SortKey } from '#actors/model/list.js'
-import type { TimeSliced } from '#actors/ports/journal.js'
-import type { Connection } from '../../files/database.js'
+import type { Address } from '#actors/model/address.ts'
+import type { SortKey } from '#actors/model/list.ts'
+import type { TimeSliced } from '#actors/ports/journal.ts'
+import type { Connection } from '../../files/database.ts'
 
 export interface AddressPage {
   readonly addresses: readonly Address[]

@@ -4,17 +4,17 @@
  * list shows the same before and after materialization.
  */
 
-import type { Address } from '#actors/model/address.js'
-import type { JournalEntry } from '#actors/model/commit.js'
-import { type CausedOccurrence, isInProblem, type Occurrence } from '#actors/model/problem.js'
-import type { ActorTimes } from '#actors/ports/journal.js'
-import { failedOccurrences, type Past, runningOccurrences } from '../../common/occurrences.js'
-import type { Connection } from '../../files/database.js'
-import { changesValue, entryTime, incarnationIn, isDismissed, recordWithError } from '../../segment/heads.js'
-import { entryAt, entryBytesAt } from '../../segment/segment.js'
-import type { EntryLocation, MemTableActor } from '../memtable/memtable.js'
-import { type CauseRow, causeIn } from '../tables/problem-rows.js'
-import type { SegmentTable } from '../tables/segment-table.js'
+import type { Address } from '#actors/model/address.ts'
+import type { JournalEntry } from '#actors/model/commit.ts'
+import { type CausedOccurrence, isInProblem, type Occurrence } from '#actors/model/problem.ts'
+import type { ActorTimes } from '#actors/ports/journal.ts'
+import { failedOccurrences, type Past, runningOccurrences } from '../../common/occurrences.ts'
+import type { Connection } from '../../files/database.ts'
+import { changesValue, entryTime, incarnationIn, isDismissed, recordWithError } from '../../segment/heads.ts'
+import { entryAt, entryBytesAt } from '../../segment/segment.ts'
+import type { EntryLocation, MemTableActor } from '../memtable/memtable.ts'
+import { type CauseRow, causeIn } from '../tables/problem-rows.ts'
+import type { SegmentTable } from '../tables/segment-table.ts'
 
 /**
  * How many of the newest stored entries are searched for an actor's times, which the history pages have, and for its

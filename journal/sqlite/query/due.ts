@@ -1,9 +1,9 @@
 /** Due actors as of the last commit, merged from the memtables and the table. */
 
-import type { Address } from '#actors/model/address.js'
-import type { DueActor } from '#actors/ports/journal.js'
-import type { Connection } from '../../files/database.js'
-import { type DueKind, isBefore, type MemTables } from '../memtable/memtables.js'
+import type { Address } from '#actors/model/address.ts'
+import type { DueActor } from '#actors/ports/journal.ts'
+import type { Connection } from '../../files/database.ts'
+import { type DueKind, isBefore, type MemTables } from '../memtable/memtables.ts'
 
 export class Due {
   readonly #memTables: () => MemTables

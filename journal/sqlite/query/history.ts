@@ -3,16 +3,16 @@
  * are decoded from the segments. Entries from the memtables follow.
  */
 
-import { encodedLength } from '#actors/codec/codec.js'
-import type { Address } from '#actors/model/address.js'
-import type { JournalEntry, PublishedEvent } from '#actors/model/commit.js'
-import type { EntryEvents } from '#actors/ports/journal.js'
-import { EntryPage } from '../../common/query.js'
-import type { Connection } from '../../files/database.js'
-import { entryAt, entrySizeAt, tailOf } from '../../segment/segment.js'
-import type { MemTables } from '../memtable/memtables.js'
-import { rowNumberOf } from '../tables/actor-table.js'
-import type { SegmentTable } from '../tables/segment-table.js'
+import { encodedLength } from '#actors/codec/codec.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { JournalEntry, PublishedEvent } from '#actors/model/commit.ts'
+import type { EntryEvents } from '#actors/ports/journal.ts'
+import { EntryPage } from '../../common/query.ts'
+import type { Connection } from '../../files/database.ts'
+import { entryAt, entrySizeAt, tailOf } from '../../segment/segment.ts'
+import type { MemTables } from '../memtable/memtables.ts'
+import { rowNumberOf } from '../tables/actor-table.ts'
+import type { SegmentTable } from '../tables/segment-table.ts'
 
 /** Consecutive entries of one actor. */
 export interface PageRow {

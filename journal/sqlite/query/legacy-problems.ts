@@ -3,17 +3,17 @@
  * that table, a query scans all actors and dead letters.
  */
 
-import type { Address } from '#actors/model/address.js'
-import type { CausedOccurrence } from '#actors/model/problem.js'
-import { STORED_NAME } from '#actors/model/stored-names.js'
-import type { TimeSliced } from '#actors/ports/journal.js'
-import { letterOccurrences } from '../../common/occurrences.js'
-import type { Connection } from '../../files/database.js'
-import type { MemTableActor } from '../memtable/memtable.js'
-import type { MemTables } from '../memtable/memtables.js'
-import { recordIn, type StoredRow, withChunks } from '../tables/actor-table.js'
-import { type Derived, type Head, problemsOf } from './derived.js'
-import type { Letters } from './letters.js'
+import type { Address } from '#actors/model/address.ts'
+import type { CausedOccurrence } from '#actors/model/problem.ts'
+import { STORED_NAME } from '#actors/model/stored-names.ts'
+import type { TimeSliced } from '#actors/ports/journal.ts'
+import { letterOccurrences } from '../../common/occurrences.ts'
+import type { Connection } from '../../files/database.ts'
+import type { MemTableActor } from '../memtable/memtable.ts'
+import type { MemTables } from '../memtable/memtables.ts'
+import { recordIn, type StoredRow, withChunks } from '../tables/actor-table.ts'
+import { type Derived, type Head, problemsOf } from './derived.ts'
+import type { Letters } from './letters.ts'
 
 /** What one time slice reads. */
 const SLICE_ROWS = 1_024

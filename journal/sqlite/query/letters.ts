@@ -3,22 +3,22 @@
  * has a row, keyed by commit and ordinal, until a commit removes it.
  */
 
-import { decode, encode, toJson } from '#actors/codec/codec.js'
-import { type Address, rootOf } from '#actors/model/address.js'
+import { decode, encode, toJson } from '#actors/codec/codec.ts'
+import { type Address, rootOf } from '#actors/model/address.ts'
 import type {
   LetterFilter,
   StoredCallInDoubt,
   StoredDeadLetter,
   StoredLetter,
   StoredWaitingCommand,
-} from '#actors/ports/journal.js'
-import { required } from '#actors/util/invariant.js'
-import { type DeadLetterLocation, deadLetterLocation, letterId } from '../../common/query.js'
-import type { Connection } from '../../files/database.js'
-import { deadLetterRow } from '../../segment/rows.js'
-import type { MemTables } from '../memtable/memtables.js'
-import { inFamilies } from '../tables/actor-table.js'
-import { IS_RARE_LETTER } from '../tables/schema.js'
+} from '#actors/ports/journal.ts'
+import { required } from '#actors/util/invariant.ts'
+import { type DeadLetterLocation, deadLetterLocation, letterId } from '../../common/query.ts'
+import type { Connection } from '../../files/database.ts'
+import { deadLetterRow } from '../../segment/rows.ts'
+import type { MemTables } from '../memtable/memtables.ts'
+import { inFamilies } from '../tables/actor-table.ts'
+import { IS_RARE_LETTER } from '../tables/schema.ts'
 
 /**
  * Reads letters: first those in the table, then those in the memtables. The writer may already have written rows

@@ -8,13 +8,13 @@
 
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { SetupError } from '#actors/errors/errors.js'
-import { limitConcurrency } from '#actors/util/concurrency-limit.js'
-import { journalFiles } from '../../files/directory.js'
-import { inChildProcess } from '../../threads/child-process.js'
-import { queryByThread } from '../../threads/reading-threads.js'
-import { inWorker } from '../../threads/start-thread.js'
-import type { SqlJob, SqlResult } from './sql-job.js'
+import { SetupError } from '#actors/errors/errors.ts'
+import { limitConcurrency } from '#actors/util/concurrency-limit.ts'
+import { journalFiles } from '../../files/directory.ts'
+import { inChildProcess } from '../../threads/child-process.ts'
+import { queryByThread } from '../../threads/reading-threads.ts'
+import { inWorker } from '../../threads/start-thread.ts'
+import type { SqlJob, SqlResult } from './sql-job.ts'
 
 /** The most queries that run at once. Each takes about 60 MB, and a service may query once for each request. */
 const RUNNING_MAX = 4

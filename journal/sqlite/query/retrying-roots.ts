@@ -3,8 +3,8 @@
  * would not do: it shows only the root's own attempts, and only while they wait.
  */
 
-import { type Address, rootOf } from '#actors/model/address.js'
-import type { AddressPage, AddressSource } from './address-source.js'
+import { type Address, rootOf } from '#actors/model/address.ts'
+import type { AddressPage, AddressSource } from './address-source.ts'
 
 export interface RetryingRoots {
   /** The retrying roots that are known from the memtables. */

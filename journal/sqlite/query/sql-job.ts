@@ -1,8 +1,8 @@
 /** The part of `queryJournal` that runs in a child process or, failing that, in a thread of the caller's process. */
 import { closeSync, existsSync, openSync, readSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'
-import { type Connection, connect, inodeOf } from '../../files/database.js'
-import { IS_WINDOWS, journalFiles } from '../../files/directory.js'
+import { type Connection, connect, inodeOf } from '../../files/database.ts'
+import { IS_WINDOWS, journalFiles } from '../../files/directory.ts'
 
 export interface SqlJob {
   readonly kind: 'sql'

@@ -7,20 +7,20 @@
  * parts follow each other in that order, and the scan ends with the commits that were written since it began.
  */
 
-import { decode } from '#actors/codec/codec.js'
-import { InvalidEventError, SetupError } from '#actors/errors/errors.js'
-import type { Address } from '#actors/model/address.js'
-import type { Command } from '#actors/model/command.js'
-import type { JournalEntry, Letter } from '#actors/model/commit.js'
-import { plainRecord } from '#actors/model/record.js'
-import { isOfRemovedIds } from '#actors/model/removed-ids.js'
-import type { Scanned, StoredValue } from '#actors/ports/stored-data.js'
-import { type DeadLetterLocation, deadLetterLocation, letterId } from '../../common/query.js'
-import { unpackRecord } from '../../segment/rows.js'
-import { entryAt, keptIndexes, tailOf } from '../../segment/segment.js'
-import type { IdRow } from '../tables/id-table.js'
-import { hasSchema13 } from '../tables/legacy-schemas.js'
-import type { Readers } from './readers.js'
+import { decode } from '#actors/codec/codec.ts'
+import { InvalidEventError, SetupError } from '#actors/errors/errors.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { Command } from '#actors/model/command.ts'
+import type { JournalEntry, Letter } from '#actors/model/commit.ts'
+import { plainRecord } from '#actors/model/record.ts'
+import { isOfRemovedIds } from '#actors/model/removed-ids.ts'
+import type { Scanned, StoredValue } from '#actors/ports/stored-data.ts'
+import { type DeadLetterLocation, deadLetterLocation, letterId } from '../../common/query.ts'
+import { unpackRecord } from '../../segment/rows.ts'
+import { entryAt, keptIndexes, tailOf } from '../../segment/segment.ts'
+import type { IdRow } from '../tables/id-table.ts'
+import { hasSchema13 } from '../tables/legacy-schemas.ts'
+import type { Readers } from './readers.ts'
 
 export interface ScannedJournal {
   /** Runs a query. A scan must not keep the readers, since a compaction replaces them. */

@@ -1,11 +1,11 @@
 /** Completes keys, attribute names and attribute values. Each result costs one search in an index, however many actors share it. */
 
-import { type Address, encodeToken, idOf, parentOf } from '#actors/model/address.js'
-import { type Attributes, type Comparable, comparable } from '#actors/model/attributes.js'
-import { joinedSuggestions, type Suggested, type SuggestionQuery } from '#actors/model/summaries.js'
-import type { Connection } from '../../files/database.js'
-import type { MemTables } from '../memtable/memtables.js'
-import type { ActorTable } from '../tables/actor-table.js'
+import { type Address, encodeToken, idOf, parentOf } from '#actors/model/address.ts'
+import { type Attributes, type Comparable, comparable } from '#actors/model/attributes.ts'
+import { joinedSuggestions, type Suggested, type SuggestionQuery } from '#actors/model/summaries.ts'
+import type { Connection } from '../../files/database.ts'
+import type { MemTables } from '../memtable/memtables.ts'
+import type { ActorTable } from '../tables/actor-table.ts'
 
 /** The highest character. `prefix + LAST` is an upper bound for the strings that begin with the prefix. */
 const LAST = '\u{10ffff}'

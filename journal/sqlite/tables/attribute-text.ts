@@ -1,5 +1,5 @@
 /** Encoding of the `attributes` column: a JSON object, with dates as `{"$date":"2026-01-01T00:00:00.000Z"}`. */
-import type { Attributes } from '#actors/model/attributes.js'
+import type { Attributes } from '#actors/model/attributes.ts'
 
 export function writeAttributes(attributes: Attributes): string {
   return JSON.stringify(

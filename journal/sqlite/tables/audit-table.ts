@@ -3,9 +3,9 @@
  * filter has an index. The newest records are still in memtables, and `page` merges them with the rows.
  */
 
-import { decode, encode } from '#actors/codec/codec.js'
-import { type AuditQuery, afterErasure, auditIdAt, type StoredAuditRecord } from '#actors/model/audit.js'
-import type { Connection } from '../../files/database.js'
+import { decode, encode } from '#actors/codec/codec.ts'
+import { type AuditQuery, afterErasure, auditIdAt, type StoredAuditRecord } from '#actors/model/audit.ts'
+import type { Connection } from '../../files/database.ts'
 
 /** Expired rows that one materialization deletes, besides as many as it writes. */
 const EXPIRED_ROWS_MAX = 2_000

@@ -3,14 +3,14 @@
  * version of a type was first run, and all other values of `Journal.putMetadataOnce`.
  */
 
-import type { Address } from '#actors/model/address.js'
-import { STORED_NAME } from '#actors/model/stored-names.js'
-import type { AttributeIndexProgress } from '#actors/ports/journal.js'
-import { emptyMetadata, type JournalMetadata } from '../../common/commits.js'
-import type { Connection } from '../../files/database.js'
-import { userVersionOf } from './legacy-schemas.js'
-import { raiseSchema } from './migrate.js'
-import { formatOfSchema, schemaOfFormat } from './schema.js'
+import type { Address } from '#actors/model/address.ts'
+import { STORED_NAME } from '#actors/model/stored-names.ts'
+import type { AttributeIndexProgress } from '#actors/ports/journal.ts'
+import { emptyMetadata, type JournalMetadata } from '../../common/commits.ts'
+import type { Connection } from '../../files/database.ts'
+import { userVersionOf } from './legacy-schemas.ts'
+import { raiseSchema } from './migrate.ts'
+import { formatOfSchema, schemaOfFormat } from './schema.ts'
 
 /** The stored names of facts. */
 export const FACT = {

@@ -1,5 +1,5 @@
 /** The tables that Litestream adds to a database that it replicates. */
-import type { Connection } from '../../files/database.js'
+import type { Connection } from '../../files/database.ts'
 
 export function dropLitestreamTables(db: Connection): void {
   db.exec('DROP TABLE IF EXISTS _litestream_seq; DROP TABLE IF EXISTS _litestream_lock')

@@ -6,7 +6,7 @@
  * other groups. Its JSON has the id of the message's group.
  */
 
-import { type Cause, isDetailed, messageGroupOf } from '#actors/model/problem.js'
+import { type Cause, isDetailed, messageGroupOf } from '#actors/model/problem.ts'
 
 export const DETAILED = '+'
 

@@ -7,8 +7,8 @@
  */
 
 import { hash } from 'node:crypto'
-import type { Connection } from '../../files/database.js'
-import { CHUNKED_MARKER, chunksNamedIn, isChunkedIn } from './schema.js'
+import type { Connection } from '../../files/database.ts'
+import { CHUNKED_MARKER, chunksNamedIn, isChunkedIn } from './schema.ts'
 
 export const CHUNKED_BYTES_MIN = 64 * 1024
 const CHUNK_BYTES_MIN = 4 * 1024

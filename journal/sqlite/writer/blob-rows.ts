@@ -11,11 +11,11 @@
  * From its `expires_at` on, a blob is a candidate, which blob-table.ts deletes if nothing refers to it. 0 makes it a
  * candidate at once.
  */
-import { blobHashesIn } from '#actors/codec/blob.js'
-import type { Connection } from '../../files/database.js'
-import { blobReferencesIn } from '../memtable/blob-references.js'
-import type { MemTable } from '../memtable/memtable.js'
-import { IN_FAMILY } from '../tables/actor-table.js'
+import { blobHashesIn } from '#actors/codec/blob.ts'
+import type { Connection } from '../../files/database.ts'
+import { blobReferencesIn } from '../memtable/blob-references.ts'
+import type { MemTable } from '../memtable/memtable.ts'
+import { IN_FAMILY } from '../tables/actor-table.ts'
 
 export type BlobJob =
   | { readonly op: 'chunk'; readonly hash: string; readonly number: number; readonly bytes: Uint8Array }

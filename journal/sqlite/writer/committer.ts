@@ -10,21 +10,21 @@
  * `synchronous = full`. The mark is never ahead of the disk.
  */
 
-import type { JournalMetadata } from '../../common/commits.js'
-import type { Durability } from '../../files/database.js'
-import { syncFile } from '../../files/directory.js'
-import type { FileGuard } from '../../files/file-guard.js'
-import { HighWaterFile, type HighWaterMark } from '../../files/high-water.js'
-import { type PackedSegment, type Segment, sealSegment } from '../../segment/segment.js'
-import { haltIfTerminating } from '../../threads/termination.js'
-import { endOf } from '../memtable/load.js'
-import { clearErasureMark, writeMetadata } from '../tables/facts.js'
-import { litestreamWrites } from '../tables/litestream-tables.js'
-import { RecordPatches, SegmentTable } from '../tables/segment-table.js'
-import type { JournalLimits, Report } from './journal-writer.js'
-import { type CopierJob, WalCopier } from './wal-copier.js'
-import { WriteAheadLog } from './write-ahead-log.js'
-import { WriteLock, type WriteLockDeps } from './write-lock.js'
+import type { JournalMetadata } from '../../common/commits.ts'
+import type { Durability } from '../../files/database.ts'
+import { syncFile } from '../../files/directory.ts'
+import type { FileGuard } from '../../files/file-guard.ts'
+import { HighWaterFile, type HighWaterMark } from '../../files/high-water.ts'
+import { type PackedSegment, type Segment, sealSegment } from '../../segment/segment.ts'
+import { haltIfTerminating } from '../../threads/termination.ts'
+import { endOf } from '../memtable/load.ts'
+import { clearErasureMark, writeMetadata } from '../tables/facts.ts'
+import { litestreamWrites } from '../tables/litestream-tables.ts'
+import { RecordPatches, SegmentTable } from '../tables/segment-table.ts'
+import type { JournalLimits, Report } from './journal-writer.ts'
+import { type CopierJob, WalCopier } from './wal-copier.ts'
+import { WriteAheadLog } from './write-ahead-log.ts'
+import { WriteLock, type WriteLockDeps } from './write-lock.ts'
 
 export interface CommitterDeps extends WriteLockDeps {
   readonly journal: string

@@ -4,12 +4,12 @@
  *
  * The buffer is bounded in commits, bytes and time. So is the lag of the file; beyond that, `append` waits.
  */
-import { isJournalFull } from '#actors/errors/errors.js'
-import { required } from '#actors/util/invariant.js'
-import type { JournalMetadata } from '../../common/commits.js'
-import type { PackedSegment } from '../../segment/segment.js'
-import type { CommitMode, JournalLimits, Report, WriterRequest } from './journal-writer.js'
-import { type JournalThread, ThreadWriter, type WriterSetup } from './thread-writer.js'
+import { isJournalFull } from '#actors/errors/errors.ts'
+import { required } from '#actors/util/invariant.ts'
+import type { JournalMetadata } from '../../common/commits.ts'
+import type { PackedSegment } from '../../segment/segment.ts'
+import type { CommitMode, JournalLimits, Report, WriterRequest } from './journal-writer.ts'
+import { type JournalThread, ThreadWriter, type WriterSetup } from './thread-writer.ts'
 
 /** An idle journal writes its buffer once no further commit has come for this long. */
 const IDLE_FLUSH_MS = 100

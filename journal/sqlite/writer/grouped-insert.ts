@@ -2,7 +2,7 @@
  * Inserts rows with few statements. Each statement costs as much as a row or two: SQLite opens its cursors, and copies
  * every page that it changes in case it has to be undone.
  */
-import type { Connection, Statement } from '../../files/database.js'
+import type { Connection, Statement } from '../../files/database.ts'
 
 export const GROUP_ROWS_MAX = 32
 /**

@@ -5,9 +5,9 @@
  * Invariants: every cached kind is in the database, so a rollback must clear the cache. There are at most
  * `KINDS_MAX` kinds, plus catch-all kinds that match any state, per type, version and status.
  */
-import type { Address } from '#actors/model/address.js'
-import { required } from '#actors/util/invariant.js'
-import type { Connection } from '../../files/database.js'
+import type { Address } from '#actors/model/address.ts'
+import { required } from '#actors/util/invariant.ts'
+import type { Connection } from '../../files/database.ts'
 
 /** Bounded because every query reads all kinds. */
 const KINDS_MAX = 4_096

@@ -7,19 +7,19 @@
  * when it entered its state. Times and problems together are the "summaries".
  */
 
-import { type Address, parentOf } from '#actors/model/address.js'
-import { isRetrying } from '#actors/model/record.js'
-import { STORED_NAME } from '#actors/model/stored-names.js'
-import type { StoredLetter } from '#actors/ports/journal.js'
-import type { Connection } from '../../files/database.js'
-import { unpackRecord } from '../../segment/rows.js'
-import { storedProblems } from '../query/legacy-problems.js'
-import { lettersBetween } from '../query/letters.js'
-import { FACT, readFact, writeFact } from '../tables/facts.js'
-import type { Committer } from './committer.js'
-import type { KindOf } from './kind-rows.js'
-import type { Materializer } from './materializer.js'
-import type { ActorRow } from './summary-rows.js'
+import { type Address, parentOf } from '#actors/model/address.ts'
+import { isRetrying } from '#actors/model/record.ts'
+import { STORED_NAME } from '#actors/model/stored-names.ts'
+import type { StoredLetter } from '#actors/ports/journal.ts'
+import type { Connection } from '../../files/database.ts'
+import { unpackRecord } from '../../segment/rows.ts'
+import { storedProblems } from '../query/legacy-problems.ts'
+import { lettersBetween } from '../query/letters.ts'
+import { FACT, readFact, writeFact } from '../tables/facts.ts'
+import type { Committer } from './committer.ts'
+import type { KindOf } from './kind-rows.ts'
+import type { Materializer } from './materializer.ts'
+import type { ActorRow } from './summary-rows.ts'
 
 /** The work of one slice takes 1–2 ms, which a concurrent commit has to wait: rows that get kinds, entries read, or dead letters. */
 const SLICE_ROWS = 64

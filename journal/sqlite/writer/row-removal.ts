@@ -5,12 +5,12 @@
  * Invariant: repeating a memtable from its start, as after a crash, leaves the same rows.
  */
 import { crc32 } from 'node:zlib'
-import type { Address } from '#actors/model/address.js'
-import type { Connection } from '../../files/database.js'
-import type { KeptRecord, MemTable, MemTableActor } from '../memtable/memtable.js'
-import type { PageEntry, PageRow } from '../query/history.js'
-import { IN_FAMILY, inFamilies, rowNumberOf } from '../tables/actor-table.js'
-import { takeDetachedEvents } from '../tables/facts.js'
+import type { Address } from '#actors/model/address.ts'
+import type { Connection } from '../../files/database.ts'
+import type { KeptRecord, MemTable, MemTableActor } from '../memtable/memtable.ts'
+import type { PageEntry, PageRow } from '../query/history.ts'
+import { IN_FAMILY, inFamilies, rowNumberOf } from '../tables/actor-table.ts'
+import { takeDetachedEvents } from '../tables/facts.ts'
 
 /** Limits of one call. */
 const ROOTS_MAX = 32

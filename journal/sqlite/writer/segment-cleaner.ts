@@ -9,13 +9,13 @@
  *
  * Invariant: a damaged segment gets no new hash; it is reported and left unchanged.
  */
-import { SetupError } from '#actors/errors/errors.js'
-import type { Connection } from '../../files/database.js'
-import { entryHead } from '../../segment/heads.js'
-import { entryBytesAt, keptIndexes, type SegmentHeader, withEntriesAt } from '../../segment/segment.js'
-import type { SegmentTable } from '../tables/segment-table.js'
-import type { Committer } from './committer.js'
-import type { Report } from './journal-writer.js'
+import { SetupError } from '#actors/errors/errors.ts'
+import type { Connection } from '../../files/database.ts'
+import { entryHead } from '../../segment/heads.ts'
+import { entryBytesAt, keptIndexes, type SegmentHeader, withEntriesAt } from '../../segment/segment.ts'
+import type { SegmentTable } from '../tables/segment-table.ts'
+import type { Committer } from './committer.ts'
+import type { Report } from './journal-writer.ts'
 
 /** Limits of one slice, for which a commit may have to wait. */
 const SLICE_SEGMENTS_MAX = 12

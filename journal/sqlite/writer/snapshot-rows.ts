@@ -1,11 +1,11 @@
 /** Writes an actor's new snapshots, and deletes the rows of those that are no longer kept (common/snapshots.ts). */
 
 import { crc32 } from 'node:zlib'
-import { keptSnapshots, type SnapshotHead } from '../../common/snapshots.js'
-import type { Connection } from '../../files/database.js'
-import { recordHead } from '../../segment/heads.js'
-import type { KeptSnapshot } from '../memtable/memtable.js'
-import { recordIn, type StoredRow } from '../tables/actor-table.js'
+import { keptSnapshots, type SnapshotHead } from '../../common/snapshots.ts'
+import type { Connection } from '../../files/database.ts'
+import { recordHead } from '../../segment/heads.ts'
+import type { KeptSnapshot } from '../memtable/memtable.ts'
+import { recordIn, type StoredRow } from '../tables/actor-table.ts'
 
 /** @param no the number of the actor's row */
 export function writeSnapshots(db: Connection, no: number, added: readonly KeptSnapshot[]): void {

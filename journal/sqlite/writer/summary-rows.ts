@@ -5,17 +5,17 @@
  * Invariant: writing an actor or a dead letter again, as after a crash, leaves the same rows.
  */
 
-import type { Address } from '#actors/model/address.js'
-import { type CausedOccurrence, familyOf, messageGroupOf } from '#actors/model/problem.js'
-import type { ActorTimes, StoredLetter } from '#actors/ports/journal.js'
-import { required } from '#actors/util/invariant.js'
-import { letterOccurrences } from '../../common/occurrences.js'
-import type { Connection } from '../../files/database.js'
-import type { MemTableActor } from '../memtable/memtable.js'
-import { Derived } from '../query/derived.js'
-import { causeRow } from '../tables/problem-rows.js'
-import type { SegmentTable } from '../tables/segment-table.js'
-import { GroupedInsert } from './grouped-insert.js'
+import type { Address } from '#actors/model/address.ts'
+import { type CausedOccurrence, familyOf, messageGroupOf } from '#actors/model/problem.ts'
+import type { ActorTimes, StoredLetter } from '#actors/ports/journal.ts'
+import { required } from '#actors/util/invariant.ts'
+import { letterOccurrences } from '../../common/occurrences.ts'
+import type { Connection } from '../../files/database.ts'
+import type { MemTableActor } from '../memtable/memtable.ts'
+import { Derived } from '../query/derived.ts'
+import { causeRow } from '../tables/problem-rows.ts'
+import type { SegmentTable } from '../tables/segment-table.ts'
+import { GroupedInsert } from './grouped-insert.ts'
 
 export interface ActorRow {
   readonly no: number

@@ -5,7 +5,7 @@
  *
  * The two threads share one number, the state. The copier has a connection only while the state is `COPYING`.
  */
-import { type Connection, isDiskFull, openDatabase } from '../../files/database.js'
+import { type Connection, isDiskFull, openDatabase } from '../../files/database.ts'
 
 /**
  * The writer moves the state from `ABSENT` (no thread) to `STARTING`, and the new thread moves it to `READY`. For each

@@ -5,7 +5,7 @@
  * grown during a long read, such as a backup, shrinks in steps, since freeing it at once would hold up commits. Under
  * load another thread does most of the copying (wal-copier.ts).
  */
-import type { Limits } from '#actors/limits/limits.js'
+import type { Limits } from '#actors/limits/limits.ts'
 import {
   type Connection,
   checkpointWal,
@@ -13,8 +13,8 @@ import {
   isDiskFull,
   isLocked,
   type Statement,
-} from '../../files/database.js'
-import type { WalCopier } from './wal-copier.js'
+} from '../../files/database.ts'
+import type { WalCopier } from './wal-copier.ts'
 
 const SHRINK_BYTES = 4 * 1024 * 1024
 /** See sqlite.org/fileformat.html, 4.1. */

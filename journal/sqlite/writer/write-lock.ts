@@ -3,8 +3,8 @@
  *
  * Where the writer must not wait, the write is refused as on a full disk: nothing was written, and its callers try again later.
  */
-import { SetupError } from '#actors/errors/errors.js'
-import { type Connection, isLocked, withBusyTimeout } from '../../files/database.js'
+import { SetupError } from '#actors/errors/errors.ts'
+import { type Connection, isLocked, withBusyTimeout } from '../../files/database.ts'
 
 /**
  * The timeout of later tries for the lock. The first try has the connection's own timeout. Later ones are short, since

@@ -1,6 +1,6 @@
 /** Makes the writer thread wait between two transactions, so that another process has the journal to itself. */
 import { setTimeout as delay } from 'node:timers/promises'
-import type { JournalWriter } from './journal-writer.js'
+import type { JournalWriter } from './journal-writer.ts'
 
 const [CLOSING, CLOSED, OPEN] = [0, 1, 2]
 

@@ -3,9 +3,9 @@
  * with its `spawn`.
  */
 
-import { childIn } from '../interpreter/stored-state.js'
-import type { AnyStateMachine } from '../interpreter/types.js'
-import type { ActionArgs, Op, RunningStep, SpawnedChild, SpawnedChildOptions } from './running-step.js'
+import { childIn } from '../interpreter/stored-state.ts'
+import type { AnyStateMachine } from '../interpreter/types.ts'
+import type { ActionArgs, Op, RunningStep, SpawnedChild, SpawnedChildOptions } from './running-step.ts'
 
 export interface SpawnChild {
   readonly id?: string | ((args: ActionArgs) => string) | undefined

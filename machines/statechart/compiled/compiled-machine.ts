@@ -5,16 +5,16 @@
  * a configuration, and a **plan** lists the actions and the next configuration that result from taking them.
  */
 
-import { limits } from '#actors/limits/limits.js'
-import { BoundedMap } from '#actors/util/bounded-map.js'
-import { assertLegalConfiguration } from '../interpreter/configuration.js'
-import { microstepsMax } from '../interpreter/inert-machine.js'
-import { type HistoryValue, initialStates, withDescendants } from '../interpreter/state-tree.js'
-import type { AnyStateMachine, AnyStateNode } from '../interpreter/types.js'
-import { type CompiledStates, compileStates } from './compiled-states.js'
-import { Configuration, type MicrostepPlan } from './configuration.js'
-import type { GuardScope } from './guards.js'
-import { initialMicrostep, microstep, type Planner } from './microstep-plan.js'
+import { limits } from '#actors/limits/limits.ts'
+import { BoundedMap } from '#actors/util/bounded-map.ts'
+import { assertLegalConfiguration } from '../interpreter/configuration.ts'
+import { microstepsMax } from '../interpreter/inert-machine.ts'
+import { type HistoryValue, initialStates, withDescendants } from '../interpreter/state-tree.ts'
+import type { AnyStateMachine, AnyStateNode } from '../interpreter/types.ts'
+import { type CompiledStates, compileStates } from './compiled-states.ts'
+import { Configuration, type MicrostepPlan } from './configuration.ts'
+import type { GuardScope } from './guards.ts'
+import { initialMicrostep, microstep, type Planner } from './microstep-plan.ts'
 import {
   candidates,
   eventlessOf,
@@ -22,8 +22,8 @@ import {
   selectorFor,
   selectTransitions,
   unhandled,
-} from './select-transitions.js'
-import type { Transition } from './transition.js'
+} from './select-transitions.ts'
+import type { Transition } from './transition.ts'
 
 export class CompiledMachine implements Planner {
   readonly machine: AnyStateMachine

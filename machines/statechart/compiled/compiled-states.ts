@@ -8,13 +8,13 @@ import {
   nameOf,
   type ResolvedTransition,
   transitionsOn,
-} from '../interpreter/state-tree.js'
-import type { AnyStateMachine, AnyStateNode } from '../interpreter/types.js'
-import { compileAction } from './actions.js'
-import { type SpawnChild, spawnChildOp, stopChildOp } from './child-actions.js'
-import { compileGuard } from './guards.js'
-import type { Op } from './running-step.js'
-import type { Transition } from './transition.js'
+} from '../interpreter/state-tree.ts'
+import type { AnyStateMachine, AnyStateNode } from '../interpreter/types.ts'
+import { compileAction } from './actions.ts'
+import { type SpawnChild, spawnChildOp, stopChildOp } from './child-actions.ts'
+import { compileGuard } from './guards.ts'
+import type { Op } from './running-step.ts'
+import type { Transition } from './transition.ts'
 
 export interface CompiledState {
   /** Transitions by event descriptor, as in XState, including those of `after` and `onDone`. */

@@ -5,12 +5,12 @@
  * Within a macrostep, the states are in the order in which they became active, since XState takes simultaneous transitions
  * in that order. Between macrosteps they are in document order; only this normalized form is stored.
  */
-import { BoundedMap } from '#actors/util/bounded-map.js'
-import type { ActiveStates, HistoryValue } from '../interpreter/state-tree.js'
-import type { AnyStateNode } from '../interpreter/types.js'
-import type { Op } from './running-step.js'
-import { type Selector, type StateValue, stateValueOf } from './select-transitions.js'
-import type { Transition } from './transition.js'
+import { BoundedMap } from '#actors/util/bounded-map.ts'
+import type { ActiveStates, HistoryValue } from '../interpreter/state-tree.ts'
+import type { AnyStateNode } from '../interpreter/types.ts'
+import type { Op } from './running-step.ts'
+import { type Selector, type StateValue, stateValueOf } from './select-transitions.ts'
+import type { Transition } from './transition.ts'
 
 /** Microstep plans cached for one configuration. */
 const CACHED_PLANS_MAX = 512

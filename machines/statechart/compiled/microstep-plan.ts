@@ -18,13 +18,13 @@ import {
   isHistory,
   isInFinalState,
   regionsOf,
-} from '../interpreter/state-tree.js'
-import { childIn } from '../interpreter/stored-state.js'
-import type { AnyStateNode } from '../interpreter/types.js'
-import type { CompiledStates } from './compiled-states.js'
-import type { Configuration, MicrostepPlan } from './configuration.js'
-import type { Op, RunningStep } from './running-step.js'
-import { getEffectiveTargetStates, type Transition, type TransitionEdge } from './transition.js'
+} from '../interpreter/state-tree.ts'
+import { childIn } from '../interpreter/stored-state.ts'
+import type { AnyStateNode } from '../interpreter/types.ts'
+import type { CompiledStates } from './compiled-states.ts'
+import type { Configuration, MicrostepPlan } from './configuration.ts'
+import type { Op, RunningStep } from './running-step.ts'
+import { getEffectiveTargetStates, type Transition, type TransitionEdge } from './transition.ts'
 
 /** The input for planning: the states of a machine, and its configurations. */
 export interface Planner {

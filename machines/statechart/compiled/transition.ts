@@ -2,10 +2,10 @@
  * A transition in the form that the executor uses: targets are states, guard and actions are functions.
  */
 
-import { type HistoryValue, historyDefault, isHistory } from '../interpreter/state-tree.js'
-import type { AnyStateNode } from '../interpreter/types.js'
-import type { Guard } from './guards.js'
-import type { Op } from './running-step.js'
+import { type HistoryValue, historyDefault, isHistory } from '../interpreter/state-tree.ts'
+import type { AnyStateNode } from '../interpreter/types.ts'
+import type { Guard } from './guards.ts'
+import type { Op } from './running-step.ts'
 
 /** The part of a transition that determines which states are left and entered. */
 export interface TransitionEdge {

@@ -1,10 +1,10 @@
 /** Converts a machine to the chart of the verb `definition`, from its code or from the outline that a journal has stored. */
 import { createMachine } from 'xstate'
-import type { ChartState } from '#actors/contract/definition.js'
-import type { Outline } from '#actors/model/definition.js'
-import { defined } from '#actors/util/defined.js'
-import type { AnyStateMachine } from '../interpreter/types.js'
-import { type GraphState, graphView } from './graph-view.js'
+import type { ChartState } from '#actors/contract/definition.ts'
+import type { Outline } from '#actors/model/definition.ts'
+import { defined } from '#actors/util/defined.ts'
+import type { AnyStateMachine } from '../interpreter/types.ts'
+import { type GraphState, graphView } from './graph-view.ts'
 
 export function chartOf(machine: AnyStateMachine): ChartState {
   const root = graphView(machine)

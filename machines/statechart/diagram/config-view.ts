@@ -6,9 +6,9 @@
  * Invariant: `createMachine(configView(machine))` has the same states and transitions as `machine`.
  */
 
-import { defined } from '#actors/util/defined.js'
-import type { AnyStateMachine, AnyStateNode } from '../interpreter/types.js'
-import { listOf, type Named, namedAction, namedGuard, plain } from './names.js'
+import { defined } from '#actors/util/defined.ts'
+import type { AnyStateMachine, AnyStateNode } from '../interpreter/types.ts'
+import { listOf, type Named, namedAction, namedGuard, plain } from './names.ts'
 
 /** A state's config in JSON, as XState reads it. */
 export interface ConfigView {

@@ -7,11 +7,11 @@
  */
 
 import type { AnyStateMachine } from 'xstate'
-import { SetupError } from '#actors/errors/errors.js'
-import { behavior, type Definition } from '#actors/model/definition.js'
-import { machineOf } from '../machine-of.js'
-import { configView } from './config-view.js'
-import { type GraphState, type GraphTransition, graphView } from './graph-view.js'
+import { SetupError } from '#actors/errors/errors.ts'
+import { behavior, type Definition } from '#actors/model/definition.ts'
+import { machineOf } from '../machine-of.ts'
+import { configView } from './config-view.ts'
+import { type GraphState, type GraphTransition, graphView } from './graph-view.ts'
 
 /** @throws SetupError `InvalidDefinition` for a store, which has no states. */
 export function toMermaid(definition: Definition): string {

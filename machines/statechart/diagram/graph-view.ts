@@ -8,9 +8,9 @@ import {
   historyDefault,
   type ResolvedTransition,
   transitionsOn,
-} from '../interpreter/state-tree.js'
-import type { AnyStateMachine, AnyStateNode } from '../interpreter/types.js'
-import { guardLabel, listOf, namedAction } from './names.js'
+} from '../interpreter/state-tree.ts'
+import type { AnyStateMachine, AnyStateNode } from '../interpreter/types.ts'
+import { guardLabel, listOf, namedAction } from './names.ts'
 
 export interface GraphState {
   /** Unique within the machine. */

@@ -3,7 +3,7 @@
  * XState's own are described by their data; a user's function has its own name. The names are for display: two different
  * inline functions may have the same one.
  */
-import { defined } from '#actors/util/defined.js'
+import { defined } from '#actors/util/defined.ts'
 
 /** An action or a guard by name, as a config in JSON has it. */
 export interface Named {

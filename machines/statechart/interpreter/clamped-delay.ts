@@ -7,11 +7,11 @@
  * which shows the date. The timer is then treated like one with a negative delay.
  */
 
-import { FORMAT_OF, OVERDUE_WAIT } from '#actors/model/formats.js'
-import type { StepContext } from '#actors/model/logic.js'
-import { runDeterministically } from '../../common/deterministic-window.js'
-import { isReservedType } from '../../common/schemas.js'
-import type { AnyStateMachine, ListedAction, OpenSnapshot } from './types.js'
+import { FORMAT_OF, OVERDUE_WAIT } from '#actors/model/formats.ts'
+import type { StepContext } from '#actors/model/logic.ts'
+import { runDeterministically } from '../../common/deterministic-window.ts'
+import { isReservedType } from '../../common/schemas.ts'
+import type { AnyStateMachine, ListedAction, OpenSnapshot } from './types.ts'
 
 /** The search goes back in doubling steps, from the first of these times to the second. */
 const BACK_MS_MIN = 1_000

@@ -6,8 +6,8 @@
  * reach an illegal set of states (a parallel state's history child, first entered from inside that state; a history state
  * that is another's target). Such a set is refused instead of stored.
  */
-import { childrenOf, isAtomic, regionsOf } from './state-tree.js'
-import type { AnyStateNode, OpenSnapshot } from './types.js'
+import { childrenOf, isAtomic, regionsOf } from './state-tree.ts'
+import type { AnyStateNode, OpenSnapshot } from './types.ts'
 
 /**
  * Sorts the nodes of a fresh snapshot and updates its value and tags, in place.

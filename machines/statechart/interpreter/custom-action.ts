@@ -5,14 +5,14 @@
  */
 
 import { types } from 'node:util'
-import { encode, ownCopy } from '#actors/codec/codec.js'
-import { Reference, type Sender, senders } from '#actors/model/address.js'
-import { once } from '../../common/once.js'
-import { withSnapshotMethods } from './child-snapshot.js'
-import { replaceReferences } from './references.js'
-import type { Release } from './spawned-children.js'
-import type { SelfReference } from './system.js'
-import type { ListedAction, OpenSnapshot } from './types.js'
+import { encode, ownCopy } from '#actors/codec/codec.ts'
+import { Reference, type Sender, senders } from '#actors/model/address.ts'
+import { once } from '../../common/once.ts'
+import { withSnapshotMethods } from './child-snapshot.ts'
+import { replaceReferences } from './references.ts'
+import type { Release } from './spawned-children.ts'
+import type { SelfReference } from './system.ts'
+import type { ListedAction, OpenSnapshot } from './types.ts'
 
 /**
  * @param release replaces the children that the step has spawned by references

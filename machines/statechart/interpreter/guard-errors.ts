@@ -1,10 +1,10 @@
 /** XState replaces what a guard throws with a plain error. Only the original tells whether that is a bug. */
 
 import { type AnyMachineSnapshot, and } from 'xstate'
-import { inPlaceOf } from '#actors/errors/bugs.js'
-import type { ActorEvent } from '#actors/model/command.js'
-import { matchesEvent } from './state-tree.js'
-import type { AnyStateNode } from './types.js'
+import { inPlaceOf } from '#actors/errors/bugs.ts'
+import type { ActorEvent } from '#actors/model/command.ts'
+import { matchesEvent } from './state-tree.ts'
+import type { AnyStateNode } from './types.ts'
 
 // XState does not export its function that evaluates a guard. The `check` of `and` does the same for a list of one.
 const { check } = and([]) as unknown as {

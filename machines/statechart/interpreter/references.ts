@@ -3,7 +3,7 @@
  * A reference is an address without a running actor, and is stored as a plain `Reference`.
  */
 
-import { limits } from '#actors/limits/limits.js'
+import { limits } from '#actors/limits/limits.ts'
 import {
   type Address,
   childAddress,
@@ -11,9 +11,9 @@ import {
   type InstanceId,
   parentOf,
   Reference,
-} from '#actors/model/address.js'
-import { BoundedMap } from '#actors/util/bounded-map.js'
-import { prototypeHere } from '#actors/util/objects.js'
+} from '#actors/model/address.ts'
+import { BoundedMap } from '#actors/util/bounded-map.ts'
+import { prototypeHere } from '#actors/util/objects.ts'
 
 /** Entries of a cache of strings derived from the ids of children and invocations. */
 export const CACHED_CHILD_IDS_MAX = 4_096

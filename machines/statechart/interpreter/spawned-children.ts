@@ -6,14 +6,14 @@
  * same id.
  */
 
-import type { Address, InstanceId } from '#actors/model/address.js'
-import { FORMAT_OF, tryRecordFormat } from '#actors/model/formats.js'
-import type { StepContext } from '#actors/model/logic.js'
-import { childInstance } from '#actors/model/record.js'
-import { setOwn } from '#actors/util/objects.js'
-import { ChildReference, replaceReferences } from './references.js'
-import type { Recorded, SpawnList } from './system.js'
-import type { OpenSnapshot, SpawnedActor } from './types.js'
+import type { Address, InstanceId } from '#actors/model/address.ts'
+import { FORMAT_OF, tryRecordFormat } from '#actors/model/formats.ts'
+import type { StepContext } from '#actors/model/logic.ts'
+import { childInstance } from '#actors/model/record.ts'
+import { setOwn } from '#actors/util/objects.ts'
+import { ChildReference, replaceReferences } from './references.ts'
+import type { Recorded, SpawnList } from './system.ts'
+import type { OpenSnapshot, SpawnedActor } from './types.ts'
 
 export class SpawnEpochs {
   readonly #spawns: SpawnList

@@ -1,7 +1,7 @@
 /**
  * Functions on the tree of states, for checks, plans and diagrams. None is used while a plan runs.
  */
-import type { AnyStateNode } from './types.js'
+import type { AnyStateNode } from './types.ts'
 
 /** The active states in the order in which they became active, and their state value. */
 export interface ActiveStates {

@@ -1,8 +1,8 @@
 /** Names states and their invokes so that they can be recognized after an edit, and finds those that an import leaves waiting. */
 
-import type { Step } from '#actors/model/logic.js'
-import { stateName, type WorkMark } from '#actors/model/work-mark.js'
-import type { AnyStateNode, OpenSnapshot } from './types.js'
+import type { Step } from '#actors/model/logic.ts'
+import { stateName, type WorkMark } from '#actors/model/work-mark.ts'
+import type { AnyStateNode, OpenSnapshot } from './types.ts'
 
 export type StateWork = Pick<WorkMark, 'id' | 'state' | 'name'>
 

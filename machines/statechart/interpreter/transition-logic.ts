@@ -3,14 +3,14 @@
  * events are published.
  */
 
-import * as codec from '#actors/codec/codec.js'
-import { normalize } from '#actors/codec/codec.js'
-import { Reference } from '#actors/model/address.js'
-import type { ActorEvent } from '#actors/model/command.js'
-import type { ActorLogic, ActorSnapshot, Effect, StepContext } from '#actors/model/logic.js'
-import { runDeterministically } from '../../common/deterministic-window.js'
-import { isReservedType } from '../../common/schemas.js'
-import type { LogicShape } from '../../invoke/logic-kind.js'
+import * as codec from '#actors/codec/codec.ts'
+import { normalize } from '#actors/codec/codec.ts'
+import { Reference } from '#actors/model/address.ts'
+import type { ActorEvent } from '#actors/model/command.ts'
+import type { ActorLogic, ActorSnapshot, Effect, StepContext } from '#actors/model/logic.ts'
+import { runDeterministically } from '../../common/deterministic-window.ts'
+import { isReservedType } from '../../common/schemas.ts'
+import type { LogicShape } from '../../invoke/logic-kind.ts'
 
 interface ReducerState {
   readonly context: unknown

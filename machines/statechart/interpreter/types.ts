@@ -3,8 +3,8 @@
  * test/machines/statechart/interpreter-facts.test.ts. xstate-internals.ts checks that an untested release has them.
  */
 import type { AnyMachineSnapshot, AnyStateMachine, AnyStateNode } from 'xstate'
-import type { Reference } from '#actors/model/address.js'
-import type { ActorEvent } from '#actors/model/command.js'
+import type { Reference } from '#actors/model/address.ts'
+import type { ActorEvent } from '#actors/model/command.ts'
 
 export type { AnyStateMachine, AnyStateNode }
 

@@ -17,10 +17,10 @@ import {
   stateIn,
   stopChild,
 } from 'xstate'
-import { SetupError } from '#actors/errors/errors.js'
-import { isTestedXState, NEWEST_TESTED, xstateVersion } from '../../common/xstate-version.js'
-import { kindOf } from '../../invoke/logic-kind.js'
-import type { AnyStateMachine, ListedAction } from './types.js'
+import { SetupError } from '#actors/errors/errors.ts'
+import { isTestedXState, NEWEST_TESTED, xstateVersion } from '../../common/xstate-version.ts'
+import { kindOf } from '../../invoke/logic-kind.ts'
+import type { AnyStateMachine, ListedAction } from './types.ts'
 
 /** Makes an object of XState, and lists the fields that it must have. */
 type Probe = readonly [make: () => unknown, ...fields: string[]]

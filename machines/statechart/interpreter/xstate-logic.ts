@@ -8,14 +8,14 @@
  * undefined }` or `{}`) is not handled; an event that a wildcard matches is.
  */
 
-import type { ActorEvent } from '#actors/model/command.js'
-import type { Step, StepContext } from '#actors/model/logic.js'
-import { closeWindow, openWindow } from '../../common/deterministic-window.js'
-import { normalizeConfiguration } from './configuration.js'
-import { Executor } from './executor.js'
-import { decodeSnapshot } from './stored-state.js'
-import type { SelfReference, StepSystem } from './system.js'
-import type { ListedAction, OpenSnapshot } from './types.js'
+import type { ActorEvent } from '#actors/model/command.ts'
+import type { Step, StepContext } from '#actors/model/logic.ts'
+import { closeWindow, openWindow } from '../../common/deterministic-window.ts'
+import { normalizeConfiguration } from './configuration.ts'
+import { Executor } from './executor.ts'
+import { decodeSnapshot } from './stored-state.ts'
+import type { SelfReference, StepSystem } from './system.ts'
+import type { ListedAction, OpenSnapshot } from './types.ts'
 
 export class ReferenceLogic extends Executor<OpenSnapshot> {
   readonly #scope = scopeOver(this.system)

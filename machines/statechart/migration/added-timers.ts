@@ -1,11 +1,11 @@
 /** Decides which `after` that an edit has added to an active state begins without an operator. */
 
-import type { PlainRecord } from '#actors/model/record.js'
-import type { AddedTimer } from '#actors/model/work-mark.js'
-import { invokesOf, pathOf } from '../interpreter/state-work.js'
-import { readStored, storedNodes } from '../interpreter/stored-state.js'
-import { type AnyStateMachine, type AnyStateNode, statesById } from '../interpreter/types.js'
-import { type Delay, delaysOf, matchDelays } from './pairing.js'
+import type { PlainRecord } from '#actors/model/record.ts'
+import type { AddedTimer } from '#actors/model/work-mark.ts'
+import { invokesOf, pathOf } from '../interpreter/state-work.ts'
+import { readStored, storedNodes } from '../interpreter/stored-state.ts'
+import { type AnyStateMachine, type AnyStateNode, statesById } from '../interpreter/types.ts'
+import { type Delay, delaysOf, matchDelays } from './pairing.ts'
 
 type Parts = Pick<PlainRecord, 'state' | 'invocations' | 'children' | 'marks'>
 

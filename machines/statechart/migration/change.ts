@@ -1,8 +1,8 @@
 /** The data of one upgrade of a machine, which the modules that carry it out share. */
 
-import type { OldActor } from '#actors/model/definition.js'
-import type { ActorLogic, StepContext } from '#actors/model/logic.js'
-import type { AnyStateNode } from '../interpreter/types.js'
+import type { OldActor } from '#actors/model/definition.ts'
+import type { ActorLogic, StepContext } from '#actors/model/logic.ts'
+import type { AnyStateNode } from '../interpreter/types.ts'
 
 /** The active states of one version. */
 export interface Side {

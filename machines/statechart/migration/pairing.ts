@@ -1,8 +1,8 @@
 /** Finds the `after` or `invoke` of a changed machine that takes the place of one in the old machine. */
 
-import type { Timer } from '#actors/model/record.js'
-import { pathOf, type StateWork } from '../interpreter/state-work.js'
-import type { AnyStateNode } from '../interpreter/types.js'
+import type { Timer } from '#actors/model/record.ts'
+import { pathOf, type StateWork } from '../interpreter/state-work.ts'
+import type { AnyStateNode } from '../interpreter/types.ts'
 
 export interface Pairs<Item> {
   readonly successors: ReadonlyMap<Item, Item>

@@ -1,9 +1,9 @@
 /** Rewrites the references in a machine's stored state, for a copy at another address or with restarted children. */
 
-import { encode } from '#actors/codec/codec.js'
-import { type Address, childAddress, type InstanceId, Reference } from '#actors/model/address.js'
-import { replaceReferences } from '../interpreter/references.js'
-import { readStored } from '../interpreter/stored-state.js'
+import { encode } from '#actors/codec/codec.ts'
+import { type Address, childAddress, type InstanceId, Reference } from '#actors/model/address.ts'
+import { replaceReferences } from '../interpreter/references.ts'
+import { readStored } from '../interpreter/stored-state.ts'
 
 export interface Relocation {
   readonly from: Address

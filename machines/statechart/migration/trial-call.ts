@@ -1,9 +1,9 @@
 /** Calls a delay, an `input` or another function of a machine during an upgrade, outside of any transition. */
 
-import { copyKnown } from '#actors/codec/codec.js'
-import { Reference } from '#actors/model/address.js'
-import type { StepContext } from '#actors/model/logic.js'
-import { runDeterministically } from '../../common/deterministic-window.js'
+import { copyKnown } from '#actors/codec/codec.ts'
+import { Reference } from '#actors/model/address.ts'
+import type { StepContext } from '#actors/model/logic.ts'
+import { runDeterministically } from '../../common/deterministic-window.ts'
 
 /** The event that `input` functions, delays and eventless transitions see. */
 export const UPGRADE = { type: 'xstate.upgrade' }

@@ -6,19 +6,19 @@
  * the new function with the new context. If the old code is not registered, the new function stands in for it.
  */
 
-import { digest } from '#actors/codec/digest.js'
-import type { NoteSources } from '#actors/model/definition.js'
-import type { StepContext } from '#actors/model/logic.js'
-import type { Child, Invocation, Timer } from '#actors/model/record.js'
-import { timeText, type UpgradeNote } from '#actors/model/upgrade-note.js'
-import { stateName } from '#actors/model/work-mark.js'
-import { listsEvent, nameOf } from '../interpreter/state-tree.js'
-import { type AnyStateMachine, type AnyStateNode, statesById } from '../interpreter/types.js'
-import { knowsEvent, machineOf } from '../machine-of.js'
-import type { Change } from './change.js'
-import type { Delay } from './pairing.js'
-import { trialCall } from './trial-call.js'
-import { type ContinuedTimer, delayIn, isComputed, type UpgradedTimers } from './upgraded-timers.js'
+import { digest } from '#actors/codec/digest.ts'
+import type { NoteSources } from '#actors/model/definition.ts'
+import type { StepContext } from '#actors/model/logic.ts'
+import type { Child, Invocation, Timer } from '#actors/model/record.ts'
+import { timeText, type UpgradeNote } from '#actors/model/upgrade-note.ts'
+import { stateName } from '#actors/model/work-mark.ts'
+import { listsEvent, nameOf } from '../interpreter/state-tree.ts'
+import { type AnyStateMachine, type AnyStateNode, statesById } from '../interpreter/types.ts'
+import { knowsEvent, machineOf } from '../machine-of.ts'
+import type { Change } from './change.ts'
+import type { Delay } from './pairing.ts'
+import { trialCall } from './trial-call.ts'
+import { type ContinuedTimer, delayIn, isComputed, type UpgradedTimers } from './upgraded-timers.ts'
 
 /** A running invocation or child that the new version takes over. */
 export interface ContinuedWork {

@@ -5,16 +5,16 @@
  * Invariant: what may have run since its state was entered is never marked as `unbegun`.
  */
 
-import { copyKnown, encode } from '#actors/codec/codec.js'
-import { Reference } from '#actors/model/address.js'
-import type { ActorLogic, Effect, Step, StepContext } from '#actors/model/logic.js'
-import { childInstance, type PlainRecord } from '#actors/model/record.js'
-import type { WorkMark } from '#actors/model/work-mark.js'
-import { runDeterministically } from '../../common/deterministic-window.js'
-import { type StateWork, workMarkOf } from '../interpreter/state-work.js'
-import { readStored, storedNodes } from '../interpreter/stored-state.js'
-import { machineOf } from '../machine-of.js'
-import { delaysOf, type Pairs } from './pairing.js'
+import { copyKnown, encode } from '#actors/codec/codec.ts'
+import { Reference } from '#actors/model/address.ts'
+import type { ActorLogic, Effect, Step, StepContext } from '#actors/model/logic.ts'
+import { childInstance, type PlainRecord } from '#actors/model/record.ts'
+import type { WorkMark } from '#actors/model/work-mark.ts'
+import { runDeterministically } from '../../common/deterministic-window.ts'
+import { type StateWork, workMarkOf } from '../interpreter/state-work.ts'
+import { readStored, storedNodes } from '../interpreter/stored-state.ts'
+import { machineOf } from '../machine-of.ts'
+import { delaysOf, type Pairs } from './pairing.ts'
 
 /** XState takes only eventless transitions for this event, and no wildcard. */
 export const INIT = { type: 'xstate.init' }

@@ -4,8 +4,8 @@
  * also shown as an actor under its own name.
  */
 import type { AnyStateMachine } from 'xstate'
-import { configView } from '#machines/statechart/diagram/config-view.js'
-import { drawnAs } from '#machines/statechart/machine-of.js'
+import { configView } from '#machines/statechart/diagram/config-view.ts'
+import { drawnAs } from '#machines/statechart/machine-of.ts'
 
 const INLINE = 'step'
 /** The state of a workflow or an agent that was canceled, which its own chart lacks. */

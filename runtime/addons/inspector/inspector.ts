@@ -7,8 +7,8 @@
  * 3. Everything that is sent has passed the redactor.
  */
 import { WebSocket } from 'ws'
-import { toErrorValue } from '#actors/codec/codec.js'
-import type { Address } from '#actors/model/address.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import type { Address } from '#actors/model/address.ts'
 import {
   type ActorInstance,
   type Bindings,
@@ -16,13 +16,13 @@ import {
   type FollowedStep,
   instanceAfter,
   instanceAt,
-} from '#runtime/core/engine/index.js'
-import type { HostDeps } from '#runtime/core/util/host-deps.js'
-import type { Inspection, InspectSource } from '#runtime/hosts/inspector-options.js'
-import { currentStateMessages, type InspectedStep, leavingMessages, messagesOf } from './messages.js'
-import { isMessage, type Message } from './protocol.js'
-import { Redactor } from './redactor.js'
-import { isSelected, VisibleActors } from './visible-actors.js'
+} from '#runtime/core/engine/index.ts'
+import type { HostDeps } from '#runtime/core/util/host-deps.ts'
+import type { Inspection, InspectSource } from '#runtime/hosts/inspector-options.ts'
+import { currentStateMessages, type InspectedStep, leavingMessages, messagesOf } from './messages.ts'
+import { isMessage, type Message } from './protocol.ts'
+import { Redactor } from './redactor.ts'
+import { isSelected, VisibleActors } from './visible-actors.ts'
 
 /** Messages of other programs that are kept for new viewers. */
 const RELAYED_MESSAGES_MAX = 200

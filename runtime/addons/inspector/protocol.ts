@@ -5,11 +5,11 @@
  * Ours have an additional field `perdure`, which other viewers ignore.
  */
 
-import type { ErrorValue } from '#actors/errors/errors.js'
-import { type Address, rootOf } from '#actors/model/address.js'
-import type { ActorEvent } from '#actors/model/command.js'
-import type { JournalEntry } from '#actors/model/commit.js'
-import type { ActorStatus } from '#actors/model/logic.js'
+import type { ErrorValue } from '#actors/errors/errors.ts'
+import { type Address, rootOf } from '#actors/model/address.ts'
+import type { ActorEvent } from '#actors/model/command.ts'
+import type { JournalEntry } from '#actors/model/commit.ts'
+import type { ActorStatus } from '#actors/model/logic.ts'
 
 /** Version of the package that defines the messages. */
 const PROTOCOL = '0.7.2'

@@ -4,13 +4,13 @@
  * Invariant: if a sanitizer fails, less is shown, never more.
  */
 
-import { toErrorValue, toJson } from '#actors/codec/codec.js'
-import { type Address, Reference } from '#actors/model/address.js'
-import type { ActorEvent } from '#actors/model/command.js'
-import type { HostLogger } from '#runtime/core/util/default-logger.js'
-import { redacted } from '#runtime/core/util/redacted-value.js'
-import type { Inspection } from '#runtime/hosts/inspector-options.js'
-import { MESSAGE_BYTES_MAX, type Message } from './protocol.js'
+import { toErrorValue, toJson } from '#actors/codec/codec.ts'
+import { type Address, Reference } from '#actors/model/address.ts'
+import type { ActorEvent } from '#actors/model/command.ts'
+import type { HostLogger } from '#runtime/core/util/default-logger.ts'
+import { redacted } from '#runtime/core/util/redacted-value.ts'
+import type { Inspection } from '#runtime/hosts/inspector-options.ts'
+import { MESSAGE_BYTES_MAX, type Message } from './protocol.ts'
 
 export class Redactor {
   readonly #inspection: Inspection

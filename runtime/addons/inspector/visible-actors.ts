@@ -5,11 +5,11 @@
  *
  * Children are shown with their root and need no slot.
  */
-import { type Address, childAddress, idOf, rootOf } from '#actors/model/address.js'
-import { itemsOf } from '#actors/util/shared-list.js'
-import { statePaths } from '#journal/common/query.js'
-import { type ActorInstance, type FollowedStep, snapshotOf } from '#runtime/core/engine/index.js'
-import type { Inspection, InspectQuery, InspectSource } from '#runtime/hosts/inspector-options.js'
+import { type Address, childAddress, idOf, rootOf } from '#actors/model/address.ts'
+import { itemsOf } from '#actors/util/shared-list.ts'
+import { statePaths } from '#journal/common/query.ts'
+import { type ActorInstance, type FollowedStep, snapshotOf } from '#runtime/core/engine/index.ts'
+import type { Inspection, InspectQuery, InspectSource } from '#runtime/hosts/inspector-options.ts'
 
 /**
  * What a step changes for viewers. Usually that is given by the actor as it was `before` the step. If the step makes an

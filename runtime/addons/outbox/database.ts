@@ -3,7 +3,7 @@
  * directory or the cluster to which the rows are delivered.
  */
 
-import type { Address } from '#actors/model/address.js'
+import type { Address } from '#actors/model/address.ts'
 
 /**
  * The key under which an outbox has its database. It is a registered symbol, because the command line and a program may

@@ -4,15 +4,15 @@
  */
 
 import { hash } from 'node:crypto'
-import { asLoaded, asStored, storedHashOf, withBlobs } from '#actors/codec/blob.js'
-import { copyKnown, decodeReceived, encode } from '#actors/codec/codec.js'
-import { endRequestIn } from '#actors/contract/command-verbs.js'
-import { TooLargeError } from '#actors/errors/errors.js'
-import type { Limits } from '#actors/limits/limits.js'
-import type { Command } from '#actors/model/command.js'
-import { required } from '#actors/util/invariant.js'
-import { blobsIn, SPLIT_THE_BLOB } from '#runtime/core/util/blobs.js'
-import type { EncodedCommand, OutboxRow } from './database.js'
+import { asLoaded, asStored, storedHashOf, withBlobs } from '#actors/codec/blob.ts'
+import { copyKnown, decodeReceived, encode } from '#actors/codec/codec.ts'
+import { endRequestIn } from '#actors/contract/command-verbs.ts'
+import { TooLargeError } from '#actors/errors/errors.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { Command } from '#actors/model/command.ts'
+import { required } from '#actors/util/invariant.ts'
+import { blobsIn, SPLIT_THE_BLOB } from '#runtime/core/util/blobs.ts'
+import type { EncodedCommand, OutboxRow } from './database.ts'
 
 const BLOB_BYTES_MAX = 16 * 1024 * 1024
 

@@ -7,8 +7,8 @@
  * was refused while that owner delivered.
  */
 
-import type { Clock } from '#actors/ports/clock.js'
-import { type OutboxDatabase, type OutboxOwner, RELEASED } from './database.js'
+import type { Clock } from '#actors/ports/clock.ts'
+import { type OutboxDatabase, type OutboxOwner, RELEASED } from './database.ts'
 
 const RENEW_MS_MAX = 2_000
 

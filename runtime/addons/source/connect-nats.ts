@@ -1,10 +1,10 @@
 /** `connectNats` of `perdure/nats`. It loads the NATS library only when it is called. */
-import { limits } from '#actors/limits/limits.js'
-import { OptionNames } from '#actors/options/option-names.js'
-import type { ClusterOptions } from '#cluster/connection/connection-settings.js'
-import { DialFailures, logOutages } from '#cluster/connection/dial-failures.js'
-import type { NatsConnection } from '#cluster/connection/open-connection.js'
-import { CONNECTION_NAMES, MEMBER_NAMES } from '#runtime/api/nats/connection-options.js'
+import { limits } from '#actors/limits/limits.ts'
+import { OptionNames } from '#actors/options/option-names.ts'
+import type { ClusterOptions } from '#cluster/connection/connection-settings.ts'
+import { DialFailures, logOutages } from '#cluster/connection/dial-failures.ts'
+import type { NatsConnection } from '#cluster/connection/open-connection.ts'
+import { CONNECTION_NAMES, MEMBER_NAMES } from '#runtime/api/nats/connection-options.ts'
 
 /** How a connection of your own shows in monitoring. */
 export interface ConnectNatsOptions {
@@ -40,7 +40,7 @@ export async function connectNats(
   const { label = 'application', logger } = options
   CLUSTER_OPTIONS.assertForSetup(cluster, logger)
   OWN_OPTIONS.assertForSetup(options, logger)
-  const { openConnection } = await import('#cluster/connection/open-connection.js')
+  const { openConnection } = await import('#cluster/connection/open-connection.ts')
   const nc = await openConnection(cluster, label, limits)
   if (logger !== undefined) logOutages(new DialFailures(nc, limits.leaseMs), label, logger)
   return nc

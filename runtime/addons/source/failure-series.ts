@@ -6,9 +6,9 @@
  * Subjects are stored as digests, because a subject may name a customer, and no erasure reaches a source's state.
  */
 
-import { digest } from '#actors/codec/digest.js'
-import type { SourceState } from '#actors/model/commit.js'
-import type { RawMessage } from '#cluster/index.js'
+import { digest } from '#actors/codec/digest.ts'
+import type { SourceState } from '#actors/model/commit.ts'
+import type { RawMessage } from '#cluster/index.ts'
 
 /** The length at which a series stops the source. */
 const THROWS_MAX = 100

@@ -3,15 +3,15 @@
  * which commands such a source, or the source itself before a restore, has applied already.
  */
 
-import type { Api } from '#actors/contract/contract.js'
-import type { SourceView } from '#actors/contract/system.js'
-import { UnavailableError } from '#actors/errors/errors.js'
-import type { InheritedMarks, SourceMark, SourceState } from '#actors/model/commit.js'
-import { isAfter, lastWholeMessage, markIn, sourcesIn } from '#actors/model/source.js'
-import { matchOf, type RawMessage, shardOf } from '#cluster/index.js'
-import type { StreamSourceOptions } from './definition.js'
-import type { Shards } from './delivery.js'
-import type { RoutedCommand } from './router.js'
+import type { Api } from '#actors/contract/contract.ts'
+import type { SourceView } from '#actors/contract/system.ts'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import type { InheritedMarks, SourceMark, SourceState } from '#actors/model/commit.ts'
+import { isAfter, lastWholeMessage, markIn, sourcesIn } from '#actors/model/source.ts'
+import { matchOf, type RawMessage, shardOf } from '#cluster/index.ts'
+import type { StreamSourceOptions } from './definition.ts'
+import type { Shards } from './delivery.ts'
+import type { RoutedCommand } from './router.ts'
 
 export interface FormerSource {
   readonly name: string

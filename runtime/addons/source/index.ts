@@ -3,13 +3,13 @@
  * when a connection is opened.
  */
 
-export { connectWithFailover } from '#cluster/connection/failover.js'
-export { type ConnectNatsOptions, connectNats } from './connect-nats.js'
+export { connectWithFailover } from '#cluster/connection/failover.ts'
+export { type ConnectNatsOptions, connectNats } from './connect-nats.ts'
 export type {
   RouteHandle,
   RouteTargets,
   SourceMessage,
   StreamSource,
   StreamSourceOptions,
-} from './definition.js'
-export { streamSource } from './definition.js'
+} from './definition.ts'
+export { streamSource } from './definition.ts'

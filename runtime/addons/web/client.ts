@@ -1,17 +1,17 @@
 /** `perdure/client`: handles over `fetch`. Nothing in this folder imports Node.js, XState or the code of an actor. */
 
-import { SetupError } from '#actors/errors/errors.js'
-import { Sequencer } from '#actors/util/sequencer.js'
-import type { AnyDefinition } from '#machines/index.js'
-import { Connection } from './connection.js'
-import { FetchHandle } from './handle.js'
-import { problemOfOptions } from './options.js'
-import type { WebClient, WebClientOptions, WebDefinitions } from './types.js'
-import { Watches } from './watches.js'
+import { SetupError } from '#actors/errors/errors.ts'
+import { Sequencer } from '#actors/util/sequencer.ts'
+import type { AnyDefinition } from '#machines/index.ts'
+import { Connection } from './connection.ts'
+import { FetchHandle } from './handle.ts'
+import { problemOfOptions } from './options.ts'
+import type { WebClient, WebClientOptions, WebDefinitions } from './types.ts'
+import { Watches } from './watches.ts'
 
-export { defineClass } from '#actors/codec/classes.js'
-export { PerdureError } from '#actors/errors/errors.js'
-export type { Live, WebClient, WebClientOptions, WebHandle, WebSnapshot } from './types.js'
+export { defineClass } from '#actors/codec/classes.ts'
+export { PerdureError } from '#actors/errors/errors.ts'
+export type { Live, WebClient, WebClientOptions, WebHandle, WebSnapshot } from './types.ts'
 
 /**
  * Creates a client of the HTTP API, for browsers, edge functions and other services. The client connects on demand, and

@@ -1,10 +1,10 @@
 /** The time limit of one call of a handle, and the pauses between its attempts. */
 
-import { withCallerStack } from '#actors/errors/caller-stack.js'
-import { InvalidEventError, TimeoutError } from '#actors/errors/errors.js'
-import { A_DURATION, toMs } from '#actors/options/duration.js'
-import { onAbort } from '#actors/util/listeners.js'
-import type { Wait } from '#runtime/core/handle/types.js'
+import { withCallerStack } from '#actors/errors/caller-stack.ts'
+import { InvalidEventError, TimeoutError } from '#actors/errors/errors.ts'
+import { A_DURATION, toMs } from '#actors/options/duration.ts'
+import { onAbort } from '#actors/util/listeners.ts'
+import type { Wait } from '#runtime/core/handle/types.ts'
 
 const TIMER_MS_MAX = 2 ** 31 - 1
 const FIRST_PAUSE_MS = 100

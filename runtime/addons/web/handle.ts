@@ -5,8 +5,8 @@
  */
 
 import type { Subscription } from 'xstate'
-import type { ActorView } from '#actors/contract/views.js'
-import { throwToCaller, withCallerStack } from '#actors/errors/caller-stack.js'
+import type { ActorView } from '#actors/contract/views.ts'
+import { throwToCaller, withCallerStack } from '#actors/errors/caller-stack.ts'
 import {
   heldIn,
   InvalidEventError,
@@ -17,19 +17,19 @@ import {
   StoppedError,
   stopReasonsOf,
   UnserialisableError,
-} from '#actors/errors/errors.js'
-import { addressOf } from '#actors/model/address.js'
-import type { Duration } from '#actors/options/duration.js'
-import { defined } from '#actors/util/defined.js'
-import type { Sequencer } from '#actors/util/sequencer.js'
-import { assertSameActor, hasPosition, ifReadable, type SeenState } from '#runtime/core/handle/same-actor.js'
-import type { Wait } from '#runtime/core/handle/types.js'
-import { type Connection, hexOf, isRetryable, repeated, type WebRequest } from './connection.js'
-import { type Deadline, pause, within } from './deadline.js'
-import { problemOfOptions } from './options.js'
-import { type Condition, Snapshot, testOf } from './snapshot.js'
-import { type Fields, tagged } from './values.js'
-import type { Listener, Watches } from './watches.js'
+} from '#actors/errors/errors.ts'
+import { addressOf } from '#actors/model/address.ts'
+import type { Duration } from '#actors/options/duration.ts'
+import { defined } from '#actors/util/defined.ts'
+import type { Sequencer } from '#actors/util/sequencer.ts'
+import { assertSameActor, hasPosition, ifReadable, type SeenState } from '#runtime/core/handle/same-actor.ts'
+import type { Wait } from '#runtime/core/handle/types.ts'
+import { type Connection, hexOf, isRetryable, repeated, type WebRequest } from './connection.ts'
+import { type Deadline, pause, within } from './deadline.ts'
+import { problemOfOptions } from './options.ts'
+import { type Condition, Snapshot, testOf } from './snapshot.ts'
+import { type Fields, tagged } from './values.ts'
+import type { Listener, Watches } from './watches.ts'
 
 /** How long the server waits for a reply before the call is repeated: less than proxies and `Connection` wait. */
 const POLL_MS = 20_000

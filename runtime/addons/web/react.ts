@@ -2,9 +2,9 @@
 
 import { useMemo, useSyncExternalStore } from 'react'
 import type { AnyActorLogic } from 'xstate'
-import type { FetchHandle } from './handle.js'
-import type { Live, SelectedBy, Selection, WebHandle, WebSnapshot } from './types.js'
-import { PENDING } from './watches.js'
+import type { FetchHandle } from './handle.ts'
+import type { Live, SelectedBy, Selection, WebHandle, WebSnapshot } from './types.ts'
+import { PENDING } from './watches.ts'
 
 /**
  * What `useActor` returns. `send` and `call` work like the handle's methods. They remain the same function objects

@@ -1,8 +1,8 @@
 /** Snapshots, and the conditions of waits, without the code of the actor. */
 
-import type { ActorView } from '#actors/contract/views.js'
-import { InvalidEventError, NeverReachedError, StepFailedError } from '#actors/errors/errors.js'
-import { causeOf } from './values.js'
+import type { ActorView } from '#actors/contract/views.ts'
+import { InvalidEventError, NeverReachedError, StepFailedError } from '#actors/errors/errors.ts'
+import { causeOf } from './values.ts'
 
 export class Snapshot {
   readonly seq: number

@@ -1,9 +1,9 @@
 /** The public types of `perdure/client`. */
 
 import type { AnyActorLogic, EventFromLogic, InputFrom, OutputFrom, Subscription } from 'xstate'
-import type { PerdureError } from '#actors/errors/errors.js'
-import type { Duration } from '#actors/options/duration.js'
-import type { AnyDefinition } from '#machines/index.js'
+import type { PerdureError } from '#actors/errors/errors.ts'
+import type { Duration } from '#actors/options/duration.ts'
+import type { AnyDefinition } from '#machines/index.ts'
 import type {
   ActorHandle,
   ArgumentOf,
@@ -13,7 +13,7 @@ import type {
   StartArgument,
   Until,
   Wait,
-} from '#runtime/core/handle/types.js'
+} from '#runtime/core/handle/types.ts'
 
 type HeaderFields = Readonly<Record<string, string>>
 

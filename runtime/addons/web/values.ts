@@ -3,11 +3,11 @@
  * two implementations agree.
  */
 
-import { decodeInstance, encodeInstance, opaqueEntries } from '#actors/codec/classes.js'
-import { withDefinedClass } from '#actors/codec/error-class.js'
-import { UnserialisableError } from '#actors/errors/errors.js'
-import { Reference } from '#actors/model/address.js'
-import { isError, prototypeHere, setOwn } from '#actors/util/objects.js'
+import { decodeInstance, encodeInstance, opaqueEntries } from '#actors/codec/classes.ts'
+import { withDefinedClass } from '#actors/codec/error-class.ts'
+import { UnserialisableError } from '#actors/errors/errors.ts'
+import { Reference } from '#actors/model/address.ts'
+import { isError, prototypeHere, setOwn } from '#actors/util/objects.ts'
 
 export type Fields = Readonly<Record<string, unknown>>
 type Entries = [string, unknown][]

@@ -4,14 +4,14 @@
  * to keep, and each stream may reach another server.
  */
 
-import type { ActorView } from '#actors/contract/views.js'
-import { OverloadedError, PerdureError, UnavailableError } from '#actors/errors/errors.js'
-import { WATCH_PATH, WATCHES_MAX } from '#runtime/api/http/paths.js'
-import { type Connection, errorIn, type WebRequest } from './connection.js'
-import { pause } from './deadline.js'
-import { Snapshot } from './snapshot.js'
-import type { Live } from './types.js'
-import type { Fields } from './values.js'
+import type { ActorView } from '#actors/contract/views.ts'
+import { OverloadedError, PerdureError, UnavailableError } from '#actors/errors/errors.ts'
+import { WATCH_PATH, WATCHES_MAX } from '#runtime/api/http/paths.ts'
+import { type Connection, errorIn, type WebRequest } from './connection.ts'
+import { pause } from './deadline.ts'
+import { Snapshot } from './snapshot.ts'
+import type { Live } from './types.ts'
+import type { Fields } from './values.ts'
 
 /** Changes of the watches within this time open one stream, and none if they cancel out, as under React's StrictMode. */
 const GATHER_MS = 10

@@ -5,16 +5,16 @@
  * Invariant: a poll is not abandoned while the runtime responds, since the response may hold leases. Polls are short instead.
  */
 
-import { toErrorValue } from '#actors/codec/codec.js'
-import type { Api } from '#actors/contract/contract.js'
-import type { LeasedTask } from '#actors/contract/queues.js'
-import type { ActivitySource } from '#actors/model/logic.js'
-import { nextTurn, within } from '#actors/ports/timers.js'
-import { ListenerList } from '#actors/util/listeners.js'
-import { KEPT_SLOT_MS } from '#runtime/core/engine/index.js'
-import { reconnectDelayMs } from '#runtime/core/util/backoff.js'
-import { type LeaseDeps, LeasedAttempt } from './leased-attempt.js'
-import { Reporter } from './reporter.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import type { Api } from '#actors/contract/contract.ts'
+import type { LeasedTask } from '#actors/contract/queues.ts'
+import type { ActivitySource } from '#actors/model/logic.ts'
+import { nextTurn, within } from '#actors/ports/timers.ts'
+import { ListenerList } from '#actors/util/listeners.ts'
+import { KEPT_SLOT_MS } from '#runtime/core/engine/index.ts'
+import { reconnectDelayMs } from '#runtime/core/util/backoff.ts'
+import { type LeaseDeps, LeasedAttempt } from './leased-attempt.ts'
+import { Reporter } from './reporter.ts'
 
 /** Attempts that a worker holds for each slot, including those that have ended and whose results are not yet confirmed. */
 const LEASES_PER_SLOT_MAX = 2

@@ -1,10 +1,10 @@
 /** Sends the reports that a worker's attempts make in one turn of the event loop as one request. */
 
-import { encodedLength, toErrorValue } from '#actors/codec/codec.js'
-import type { Api } from '#actors/contract/contract.js'
-import type { ReportResult, WorkerReport } from '#actors/contract/queues.js'
-import type { Limits } from '#actors/limits/limits.js'
-import type { Clock } from '#actors/ports/clock.js'
+import { encodedLength, toErrorValue } from '#actors/codec/codec.ts'
+import type { Api } from '#actors/contract/contract.ts'
+import type { ReportResult, WorkerReport } from '#actors/contract/queues.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { Clock } from '#actors/ports/clock.ts'
 
 export interface ReporterDeps {
   readonly api: Pick<Api, 'report'>

@@ -1,16 +1,16 @@
 /** The verbs for workers, sent to the HTTP handler of a runtime. */
 
-import { toErrorValue } from '#actors/codec/codec.js'
-import type { Api } from '#actors/contract/contract.js'
-import { refuseOption } from '#actors/contract/queues.js'
-import { UnavailableError } from '#actors/errors/errors.js'
-import type { Limits } from '#actors/limits/limits.js'
-import type { BlobStore } from '#actors/ports/blobs.js'
-import type { Clock } from '#actors/ports/clock.js'
-import type { WireReply, WireRequest } from '#runtime/api/control/connection.js'
-import { blobsOver, requestVerb } from '#runtime/api/control/control-api.js'
-import { MSGPACK, OCTET_STREAM } from '#runtime/api/http/paths.js'
-import { forwardingApi } from '#runtime/core/views/forwarding-api.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import type { Api } from '#actors/contract/contract.ts'
+import { refuseOption } from '#actors/contract/queues.ts'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { BlobStore } from '#actors/ports/blobs.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import type { WireReply, WireRequest } from '#runtime/api/control/connection.ts'
+import { blobsOver, requestVerb } from '#runtime/api/control/control-api.ts'
+import { MSGPACK, OCTET_STREAM } from '#runtime/api/http/paths.ts'
+import { forwardingApi } from '#runtime/core/views/forwarding-api.ts'
 
 export interface WorkerUrl {
   /** Where `runtime.handler` is mounted. */

@@ -1,10 +1,10 @@
 /** Collects the pages of the verb `mentions` into the result that `runtime.mentions` and `perdure mentions` give. */
 
-import { toErrorValue } from '#actors/codec/codec.js'
-import type { Api } from '#actors/contract/contract.js'
-import type { MentionHit, MentionPage } from '#actors/contract/mentions.js'
-import { PerdureError } from '#actors/errors/errors.js'
-import { identityOf, rootOf } from '#actors/model/address.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import type { Api } from '#actors/contract/contract.ts'
+import type { MentionHit, MentionPage } from '#actors/contract/mentions.ts'
+import { PerdureError } from '#actors/errors/errors.ts'
+import { identityOf, rootOf } from '#actors/model/address.ts'
 
 /** An actor that stores a searched text, itself or in one of its children. */
 export interface MentioningActor {

@@ -4,11 +4,11 @@
  */
 
 import type { Socket } from 'node:net'
-import { encode } from '#actors/codec/codec.js'
-import type { Api } from '#actors/contract/contract.js'
-import type { Limits } from '#actors/limits/limits.js'
-import type { Clock } from '#actors/ports/clock.js'
-import { ConnectionLostError, type ControlConnection, SilentError } from './connection.js'
+import { encode } from '#actors/codec/codec.ts'
+import type { Api } from '#actors/contract/contract.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import { ConnectionLostError, type ControlConnection, SilentError } from './connection.ts'
 import {
   BYTES_MAX_HEADER,
   CHANNEL_TARGET,
@@ -16,8 +16,8 @@ import {
   type ChannelVerb,
   readFrames,
   writeFrame,
-} from './frames.js'
-import { successIn } from './wire-reply.js'
+} from './frames.ts'
+import { successIn } from './wire-reply.ts'
 
 type Verbs = Pick<Api, ChannelVerb>
 

@@ -2,12 +2,12 @@
 
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
-import { decodeReceived, encode, toErrorValue } from '#actors/codec/codec.js'
-import type { Api } from '#actors/contract/contract.js'
-import { PerdureError, UnavailableError } from '#actors/errors/errors.js'
-import { asPublicError, errorBody, internalError } from '#actors/errors/wire-error.js'
-import type { Limits } from '#actors/limits/limits.js'
-import type { HostLogger } from '#runtime/core/util/default-logger.js'
+import { decodeReceived, encode, toErrorValue } from '#actors/codec/codec.ts'
+import type { Api } from '#actors/contract/contract.ts'
+import { PerdureError, UnavailableError } from '#actors/errors/errors.ts'
+import { asPublicError, errorBody, internalError } from '#actors/errors/wire-error.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { HostLogger } from '#runtime/core/util/default-logger.ts'
 import {
   BYTES_MAX_HEADER,
   CHANNEL_TARGET,
@@ -15,7 +15,7 @@ import {
   type ChannelVerb,
   readFrames,
   writeFrame,
-} from './frames.js'
+} from './frames.ts'
 
 export interface ChannelDeps {
   readonly api: Pick<Api, ChannelVerb>

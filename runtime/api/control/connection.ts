@@ -6,12 +6,12 @@
  */
 import type { Agent, ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
-import { OverloadedError, TooLargeError, UnavailableError } from '#actors/errors/errors.js'
-import type { Limits } from '#actors/limits/limits.js'
-import type { Clock } from '#actors/ports/clock.js'
-import { onAbort } from '#actors/util/listeners.js'
-import { http } from '#runtime/core/util/node-http.js'
-import { findControl, otherHost, runningHolder } from './socket-path.js'
+import { OverloadedError, TooLargeError, UnavailableError } from '#actors/errors/errors.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import { onAbort } from '#actors/util/listeners.ts'
+import { http } from '#runtime/core/util/node-http.ts'
+import { findControl, otherHost, runningHolder } from './socket-path.ts'
 
 export interface WireRequest {
   readonly method: string

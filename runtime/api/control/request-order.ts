@@ -8,12 +8,12 @@
  */
 
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http'
-import { UnavailableError } from '#actors/errors/errors.js'
-import { type Address, rootOf } from '#actors/model/address.js'
-import type { Clock } from '#actors/ports/clock.js'
-import { mintCommandId } from '#runtime/core/util/command-id.js'
-import { isAway } from '../remote/reconnecting.js'
-import type { ControlConnection, WireReply, WireRequest } from './connection.js'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import { type Address, rootOf } from '#actors/model/address.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import { mintCommandId } from '#runtime/core/util/command-id.ts'
+import { isAway } from '../remote/reconnecting.ts'
+import type { ControlConnection, WireReply, WireRequest } from './connection.ts'
 
 const ORDER_HEADER = 'perdure-order'
 const HEADER_CHARS_MAX = 128

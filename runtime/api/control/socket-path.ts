@@ -9,7 +9,7 @@ import { createHash } from 'node:crypto'
 import { existsSync, lstatSync, mkdirSync, readFileSync, realpathSync } from 'node:fs'
 import { hostname, platform, tmpdir, userInfo } from 'node:os'
 import { join, resolve } from 'node:path'
-import type { Holder } from '#journal/index.js'
+import type { Holder } from '#journal/index.ts'
 
 /** Longest path of a socket in bytes on all systems: macOS allows 104 with the final zero, Linux 108. */
 const SOCKET_PATH_BYTES_MAX = 103

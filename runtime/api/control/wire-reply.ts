@@ -1,9 +1,9 @@
 /** Decodes a response, and throws the error it holds as the other side has thrown it. */
-import { decodeReceived } from '#actors/codec/codec.js'
-import { type PerdureError, type SetupError, UnavailableError } from '#actors/errors/errors.js'
-import { fromWireError } from '#actors/errors/wire-error.js'
-import { MSGPACK } from '../http/paths.js'
-import type { WireReply } from './connection.js'
+import { decodeReceived } from '#actors/codec/codec.ts'
+import { type PerdureError, type SetupError, UnavailableError } from '#actors/errors/errors.ts'
+import { fromWireError } from '#actors/errors/wire-error.ts'
+import { MSGPACK } from '../http/paths.ts'
+import type { WireReply } from './connection.ts'
 
 /** @throws PerdureError or SetupError from the other side; `Unavailable` when that is not a Perdure runtime. */
 export function decodeReply(reply: WireReply): Record<string, unknown> {

@@ -6,10 +6,10 @@
  * - any other path: the page, whose views are in the fragment of its URL
  */
 import { extname } from 'node:path'
-import type { HttpHandler, HttpRequest, HttpResponse } from './exchange.js'
-import { type FetchHandler, fetchHandler } from './fetch.js'
-import { targetIn } from './handler.js'
-import { HttpRefusal, replyError } from './replies.js'
+import type { HttpHandler, HttpRequest, HttpResponse } from './exchange.ts'
+import { type FetchHandler, fetchHandler } from './fetch.ts'
+import { targetIn } from './handler.ts'
+import { HttpRefusal, replyError } from './replies.ts'
 
 export type ConsoleHandler = HttpHandler & { readonly fetch: FetchHandler }
 
@@ -61,7 +61,7 @@ async function serveFile(name: string, request: HttpRequest, response: HttpRespo
     const message = `the console's page allows ${allow}, not ${method}: its API is under '-/api'`
     throw new HttpRefusal(405, message, { allow, method }, { allow })
   }
-  const packed = (await import('./page-files.js')).files.get(name)
+  const packed = (await import('#console-page')).files.get(name)
   if (packed === undefined)
     throw new HttpRefusal(404, `the console has no file '${name}': reload the page`, { name })
   const gzipped = Buffer.from(packed, 'base64')

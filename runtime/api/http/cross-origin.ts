@@ -1,9 +1,9 @@
 /** Refuses cross-site request forgery, unless the server around the handler has allowed the origin. */
 import type { IncomingHttpHeaders } from 'node:http'
-import { forgeryProblem } from '#actors/util/forged-requests.js'
-import type { HttpRequest, HttpResponse } from './exchange.js'
-import { isReadable, mediaType } from './read-input.js'
-import { HttpRefusal } from './replies.js'
+import { forgeryProblem } from '#actors/util/forged-requests.ts'
+import type { HttpRequest, HttpResponse } from './exchange.ts'
+import { isReadable, mediaType } from './read-input.ts'
+import { HttpRefusal } from './replies.ts'
 
 /** @throws HttpRefusal 403 */
 export function assertNotForged({ headers }: HttpRequest, response: HttpResponse): void {

@@ -4,9 +4,9 @@
  * reach the process that has taken over.
  */
 
-import type { Verb } from '#actors/contract/schema.js'
-import { PerdureError } from '#actors/errors/errors.js'
-import { AccessError } from '#actors/errors/wire-error.js'
+import type { Verb } from '#actors/contract/schema.ts'
+import { PerdureError } from '#actors/errors/errors.ts'
+import { AccessError } from '#actors/errors/wire-error.ts'
 
 export interface EndingHost {
   /** Whether the runtime or client behind the handler has ended for good. */

@@ -1,9 +1,9 @@
 /** Serves web `Request`s with the HTTP handler: finds the mount path, and adapts bodies, backpressure and disconnects. */
 import type { OutgoingHttpHeaders } from 'node:http'
 import { Readable, Writable } from 'node:stream'
-import { onAbort } from '#actors/util/listeners.js'
-import type { HttpHandler, HttpRequest, HttpResponse } from './exchange.js'
-import { isRoute } from './handler.js'
+import { onAbort } from '#actors/util/listeners.ts'
+import type { HttpHandler, HttpRequest, HttpResponse } from './exchange.ts'
+import { isRoute } from './handler.ts'
 
 /** `context` is `{ basePath }`, or whatever a framework passes to its handlers. */
 export type FetchHandler = (

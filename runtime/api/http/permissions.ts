@@ -4,17 +4,17 @@
  * Invariant: a permission has a type or key only if the request cannot reach beyond it.
  */
 
-import { type Api, type VerbName, verbOf } from '#actors/contract/contract.js'
-import { COMPUTED_QUEUE } from '#actors/contract/queues.js'
-import type { Role } from '#actors/contract/schema.js'
-import type { TypeView } from '#actors/contract/views.js'
-import { checkedAddresses } from '#actors/contract/waits.js'
-import { type Address, addressOf, idOf, parentOf, rootOf, typeOf } from '#actors/model/address.js'
-import { readAttemptToken } from '#actors/model/attempt-token.js'
-import { startSnapshotIn } from '#actors/model/start-snapshot.js'
-import { defined } from '#actors/util/defined.js'
-import type { IndirectEffect } from '#runtime/core/handle/built-in-type.js'
-import { BUILT_IN_TYPES } from '#runtime/features/requests.js'
+import { type Api, type VerbName, verbOf } from '#actors/contract/contract.ts'
+import { COMPUTED_QUEUE } from '#actors/contract/queues.ts'
+import type { Role } from '#actors/contract/schema.ts'
+import type { TypeView } from '#actors/contract/views.ts'
+import { checkedAddresses } from '#actors/contract/waits.ts'
+import { type Address, addressOf, idOf, parentOf, rootOf, typeOf } from '#actors/model/address.ts'
+import { readAttemptToken } from '#actors/model/attempt-token.ts'
+import { startSnapshotIn } from '#actors/model/start-snapshot.ts'
+import { defined } from '#actors/util/defined.ts'
+import type { IndirectEffect } from '#runtime/core/handle/built-in-type.ts'
+import { BUILT_IN_TYPES } from '#runtime/features/requests.ts'
 
 /** The permission that a request needs, as it is passed to `authorize`. */
 export interface Permission {

@@ -1,8 +1,8 @@
 /** Writes responses and errors as JSON or MessagePack. Responses must not be cached. */
 
-import { encode, toJson, toReplyJson } from '#actors/codec/codec.js'
-import { PerdureError } from '#actors/errors/errors.js'
-import { httpStatusOf } from '#actors/errors/http-status.js'
+import { encode, toJson, toReplyJson } from '#actors/codec/codec.ts'
+import { PerdureError } from '#actors/errors/errors.ts'
+import { httpStatusOf } from '#actors/errors/http-status.ts'
 import {
   AccessError,
   accessStatuses,
@@ -10,9 +10,9 @@ import {
   errorBody,
   internalError,
   type PublicError,
-} from '#actors/errors/wire-error.js'
-import { type HttpRequest, type HttpResponse, isCutOff } from './exchange.js'
-import { MSGPACK, TAGGED_JSON } from './paths.js'
+} from '#actors/errors/wire-error.ts'
+import { type HttpRequest, type HttpResponse, isCutOff } from './exchange.ts'
+import { MSGPACK, TAGGED_JSON } from './paths.ts'
 
 export const SAFE_HEADERS = {
   'cache-control': 'no-store, no-transform',

@@ -1,10 +1,10 @@
 /** The response to `stats`, without the counts of types that the caller may not count. */
 
-import type { Api } from '#actors/contract/contract.js'
-import type { Stats } from '#actors/contract/views.js'
-import { defined } from '#actors/util/defined.js'
-import type { Guard } from './access.js'
-import type { HttpRequest } from './exchange.js'
+import type { Api } from '#actors/contract/contract.ts'
+import type { Stats } from '#actors/contract/views.ts'
+import { defined } from '#actors/util/defined.ts'
+import type { Guard } from './access.ts'
+import type { HttpRequest } from './exchange.ts'
 
 export async function statsOfTypes(api: Api, guard: Guard, request: HttpRequest): Promise<Stats> {
   const stats = await api.stats()

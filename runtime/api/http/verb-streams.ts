@@ -1,14 +1,14 @@
 /** Opens the stream of a verb, and tells `stream.ts` the id of each item. */
 
-import { type Api, type Input, type VerbName, verbOf } from '#actors/contract/contract.js'
-import { UnavailableError } from '#actors/errors/errors.js'
-import type { Limits } from '#actors/limits/limits.js'
-import type { WarningLogger } from '#actors/options/option-names.js'
-import type { Clock } from '#actors/ports/clock.js'
-import { type EventWithId, eventsUntilEnd } from '#runtime/core/handle/events-until-end.js'
-import type { StateSource } from '#runtime/core/handle/service.js'
-import { callByName } from '#runtime/core/views/forwarding-api.js'
-import type { Streamed } from './stream.js'
+import { type Api, type Input, type VerbName, verbOf } from '#actors/contract/contract.ts'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { WarningLogger } from '#actors/options/option-names.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import { type EventWithId, eventsUntilEnd } from '#runtime/core/handle/events-until-end.ts'
+import type { StateSource } from '#runtime/core/handle/service.ts'
+import { callByName } from '#runtime/core/views/forwarding-api.ts'
+import type { Streamed } from './stream.ts'
 
 interface VerbStream extends Pick<Streamed, 'idOf' | 'marksEnd'> {
   readonly items: AsyncIterable<object>

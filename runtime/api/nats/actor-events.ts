@@ -5,18 +5,18 @@
  * Invariant: the first feed continues after the last event from the stream, however late the change is noticed.
  */
 
-import type { Api, Input } from '#actors/contract/contract.js'
-import type { Limits } from '#actors/limits/limits.js'
-import { type Address, typeOf } from '#actors/model/address.js'
-import type { ActorEvent } from '#actors/model/command.js'
-import type { WarningLogger } from '#actors/options/option-names.js'
-import { nextTurn, sleep } from '#actors/ports/timers.js'
-import { onAbort } from '#actors/util/listeners.js'
-import type { ClusterClient } from '#cluster/index.js'
-import { type EventOrigin, EventQueue, resumedEvents } from '#runtime/core/handle/events.js'
-import type { FeedListener } from '../remote/transport.js'
-import type { EventExport } from './cluster-events.js'
-import { type EventsView, openFeed } from './feeds.js'
+import type { Api, Input } from '#actors/contract/contract.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import { type Address, typeOf } from '#actors/model/address.ts'
+import type { ActorEvent } from '#actors/model/command.ts'
+import type { WarningLogger } from '#actors/options/option-names.ts'
+import { nextTurn, sleep } from '#actors/ports/timers.ts'
+import { onAbort } from '#actors/util/listeners.ts'
+import type { ClusterClient } from '#cluster/index.ts'
+import { type EventOrigin, EventQueue, resumedEvents } from '#runtime/core/handle/events.ts'
+import type { FeedListener } from '../remote/transport.ts'
+import type { EventExport } from './cluster-events.ts'
+import { type EventsView, openFeed } from './feeds.ts'
 
 /** How often the owner is asked whether it exports events, since the announcement of a new owner may be lost. */
 const CHECK_EVERY_MS = 30_000

@@ -1,12 +1,12 @@
 /** The verb `mentions` for a cluster. Each page has one page of every shard that is not finished yet. */
 
-import { toErrorValue } from '#actors/codec/codec.js'
-import type { Input } from '#actors/contract/contract.js'
-import type { MentionPage } from '#actors/contract/mentions.js'
-import { InvalidEventError, PerdureError } from '#actors/errors/errors.js'
-import { defined } from '#actors/util/defined.js'
-import { DeniedError } from '#cluster/index.js'
-import type { ShardRequests } from './shard-requests.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import type { Input } from '#actors/contract/contract.ts'
+import type { MentionPage } from '#actors/contract/mentions.ts'
+import { InvalidEventError, PerdureError } from '#actors/errors/errors.ts'
+import { defined } from '#actors/util/defined.ts'
+import { DeniedError } from '#cluster/index.ts'
+import type { ShardRequests } from './shard-requests.ts'
 
 /** Where a shard's next page begins. A shard's cursor also holds for its next owner. */
 interface ShardCursor {

@@ -1,20 +1,20 @@
 /** Queues in a cluster: polls go to the coordinator, reports to the owners of their actors, and shards reach each other. */
 
-import { encode } from '#actors/codec/codec.js'
-import type { Api } from '#actors/contract/contract.js'
-import type { LeasedTask, ReportResult } from '#actors/contract/queues.js'
-import { UnavailableError } from '#actors/errors/errors.js'
-import type { Limits } from '#actors/limits/limits.js'
-import type { Clock } from '#actors/ports/clock.js'
-import { sleep } from '#actors/ports/timers.js'
-import type { ClusterClient } from '#cluster/index.js'
+import { encode } from '#actors/codec/codec.ts'
+import type { Api } from '#actors/contract/contract.ts'
+import type { LeasedTask, ReportResult } from '#actors/contract/queues.ts'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import { sleep } from '#actors/ports/timers.ts'
+import type { ClusterClient } from '#cluster/index.ts'
 import {
   COORDINATOR_SHARD,
   type PollRequest,
   type QueueNetwork,
   type SyncReply,
-} from '#runtime/core/engine/index.js'
-import { reconnectDelayMs } from '#runtime/core/util/backoff.js'
+} from '#runtime/core/engine/index.ts'
+import { reconnectDelayMs } from '#runtime/core/util/backoff.ts'
 import {
   admitPoll,
   admitReports,
@@ -22,10 +22,10 @@ import {
   refusedReport,
   releaseAll,
   releaseOf,
-} from '#runtime/features/queues/worker-verbs.js'
-import { successIn } from '../control/wire-reply.js'
-import { isAway } from '../remote/reconnecting.js'
-import type { ShardRequests } from './shard-requests.js'
+} from '#runtime/features/queues/worker-verbs.ts'
+import { successIn } from '../control/wire-reply.ts'
+import { isAway } from '../remote/reconnecting.ts'
+import type { ShardRequests } from './shard-requests.ts'
 
 /** The request to a shard's owner that carries a `QueueMessage`. */
 export const QUEUE_VERB = 'queue'

@@ -3,11 +3,11 @@
  * Imported lazily, because it loads the NATS client.
  */
 
-import { toErrorValue } from '#actors/codec/codec.js'
-import type { Description } from '#actors/contract/views.js'
-import { PerdureError, SetupError, UnavailableError } from '#actors/errors/errors.js'
-import type { Limits } from '#actors/limits/limits.js'
-import type { Clock } from '#actors/ports/clock.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import type { Description } from '#actors/contract/views.ts'
+import { PerdureError, SetupError, UnavailableError } from '#actors/errors/errors.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { Clock } from '#actors/ports/clock.ts'
 import {
   ClusterClient,
   type ClusterConnection,
@@ -20,10 +20,10 @@ import {
   prepareStreams,
   ShardCount,
   startWithPermissions,
-} from '#cluster/index.js'
-import { Reconnecting } from '../remote/reconnecting.js'
-import type { RemoteDeps } from '../remote/remote-service.js'
-import { type ClusterApi, clusterApi } from './cluster-api.js'
+} from '#cluster/index.ts'
+import { Reconnecting } from '../remote/reconnecting.ts'
+import type { RemoteDeps } from '../remote/remote-service.ts'
+import { type ClusterApi, clusterApi } from './cluster-api.ts'
 
 type ConnectDeps = Omit<RemoteDeps, 'transport'> & { readonly cluster: ClusterOptions }
 

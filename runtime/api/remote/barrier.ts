@@ -1,10 +1,10 @@
 /** Delays reads and commands until the earlier subscriptions to their actor are established, since they may travel on different connections. */
 
-import type { PerdureError } from '#actors/errors/errors.js'
-import type { Address } from '#actors/model/address.js'
-import type { Clock } from '#actors/ports/clock.js'
-import { Sequencer } from '#actors/util/sequencer.js'
-import { nothing } from '#runtime/core/handle/wait.js'
+import type { PerdureError } from '#actors/errors/errors.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import { Sequencer } from '#actors/util/sequencer.ts'
+import { nothing } from '#runtime/core/handle/wait.ts'
 
 interface Waiter {
   readonly since: number

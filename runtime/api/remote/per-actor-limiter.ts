@@ -7,11 +7,11 @@
  * it repeats.
  */
 
-import { OverloadedError } from '#actors/errors/errors.js'
-import type { Limits } from '#actors/limits/limits.js'
-import type { Address } from '#actors/model/address.js'
-import { recordIdsMax } from '#actors/model/command-id.js'
-import { Wakeup } from '#actors/util/listeners.js'
+import { OverloadedError } from '#actors/errors/errors.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { Address } from '#actors/model/address.ts'
+import { recordIdsMax } from '#actors/model/command-id.ts'
+import { Wakeup } from '#actors/util/listeners.ts'
 
 interface ActorQueue {
   readonly address: Address

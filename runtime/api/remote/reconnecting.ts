@@ -5,14 +5,14 @@
  * Invariants: a wait ends at once when the client is closed; an error from the runtime itself is never retried.
  */
 
-import { toErrorValue } from '#actors/codec/codec.js'
-import { PerdureError, UnavailableError } from '#actors/errors/errors.js'
-import type { Limits } from '#actors/limits/limits.js'
-import type { WarningLogger } from '#actors/options/option-names.js'
-import type { Clock } from '#actors/ports/clock.js'
-import { ListenerList, onAbort } from '#actors/util/listeners.js'
-import { shortLived } from '#actors/util/short-lived.js'
-import { reconnectDelayMs } from '#runtime/core/util/backoff.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import { PerdureError, UnavailableError } from '#actors/errors/errors.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { WarningLogger } from '#actors/options/option-names.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import { ListenerList, onAbort } from '#actors/util/listeners.ts'
+import { shortLived } from '#actors/util/short-lived.ts'
+import { reconnectDelayMs } from '#runtime/core/util/backoff.ts'
 
 const OUTAGE_WARNING_MS = 60_000
 

@@ -4,13 +4,13 @@
  * Invariant: nothing is applied twice. A command is repeated under its id, and any other change only if it certainly did not arrive.
  */
 
-import { type Input, type VerbName, verbOf } from '#actors/contract/contract.js'
-import { PerdureError, UnavailableError } from '#actors/errors/errors.js'
-import { assertMayResend } from '#actors/model/command-id.js'
-import { assertSameActor, hasPosition, ifReadable, type SeenState } from '#runtime/core/handle/same-actor.js'
-import { callByName } from '#runtime/core/views/forwarding-api.js'
-import { isAway, type Reconnecting } from './reconnecting.js'
-import type { Transport } from './transport.js'
+import { type Input, type VerbName, verbOf } from '#actors/contract/contract.ts'
+import { PerdureError, UnavailableError } from '#actors/errors/errors.ts'
+import { assertMayResend } from '#actors/model/command-id.ts'
+import { assertSameActor, hasPosition, ifReadable, type SeenState } from '#runtime/core/handle/same-actor.ts'
+import { callByName } from '#runtime/core/views/forwarding-api.ts'
+import { isAway, type Reconnecting } from './reconnecting.ts'
+import type { Transport } from './transport.ts'
 
 interface RetryingDeps {
   readonly transport: Transport

@@ -1,16 +1,16 @@
 /** What a transport does for a client: it passes on each request once. Repeating, resuming and waiting are the client's. */
 
-import { callVerb } from '#actors/contract/command-verbs.js'
-import type { Api } from '#actors/contract/contract.js'
-import { type PerdureError, UnavailableError } from '#actors/errors/errors.js'
-import type { Limits } from '#actors/limits/limits.js'
-import type { Address } from '#actors/model/address.js'
-import type { Command } from '#actors/model/command.js'
-import type { BlobStore } from '#actors/ports/blobs.js'
-import { type CommandResult, resultIn, type StateView } from '#runtime/core/handle/encoded-state.js'
-import { STORED, type SubmitUntil } from '#runtime/core/handle/send-order.js'
-import type { Slot } from './per-actor-limiter.js'
-import { streamEnded } from './reconnecting.js'
+import { callVerb } from '#actors/contract/command-verbs.ts'
+import type { Api } from '#actors/contract/contract.ts'
+import { type PerdureError, UnavailableError } from '#actors/errors/errors.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { Command } from '#actors/model/command.ts'
+import type { BlobStore } from '#actors/ports/blobs.ts'
+import { type CommandResult, resultIn, type StateView } from '#runtime/core/handle/encoded-state.ts'
+import { STORED, type SubmitUntil } from '#runtime/core/handle/send-order.ts'
+import type { Slot } from './per-actor-limiter.ts'
+import { streamEnded } from './reconnecting.ts'
 
 /**
  * The verbs of a remote runtime, and the means to send commands and follow actors. Streams report when they are open.

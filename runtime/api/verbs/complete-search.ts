@@ -6,8 +6,8 @@
  * version's actors in one shard may all lack it, although that version computes it.
  */
 
-import type { Api, Input } from '#actors/contract/contract.js'
-import { UnavailableError } from '#actors/errors/errors.js'
+import type { Api, Input } from '#actors/contract/contract.ts'
+import { UnavailableError } from '#actors/errors/errors.ts'
 
 type Search = Pick<Input<'list'>, 'where' | 'orderBy' | 'version' | 'status'> & { readonly type: string }
 

@@ -1,9 +1,9 @@
 /** Finds the parts of an actor's input that cannot be sent again: the history has what the schema returned, not what it was given. */
 
-import { takePayload } from '#actors/codec/codec.js'
-import { digest } from '#actors/codec/digest.js'
-import { type Address, typeOf } from '#actors/model/address.js'
-import type { ListingDeps } from './listing.js'
+import { takePayload } from '#actors/codec/codec.ts'
+import { digest } from '#actors/codec/digest.ts'
+import { type Address, typeOf } from '#actors/model/address.ts'
+import type { ListingDeps } from './listing.ts'
 
 const WHOLE = ['']
 

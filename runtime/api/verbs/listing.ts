@@ -2,19 +2,19 @@
  * Lists and counts root actors. An unknown type is an error, so that a misspelled one is not taken for a type without actors.
  */
 
-import type { Input } from '#actors/contract/contract.js'
-import type { ListedView } from '#actors/contract/views.js'
-import { InvalidEventError, NoActorsOfTypeError, UnknownTypeError } from '#actors/errors/errors.js'
-import type { Limits } from '#actors/limits/limits.js'
-import { whereProblem } from '#actors/model/attributes.js'
-import { orderOf, startBounds } from '#actors/model/list.js'
-import { kindOfProblem } from '#actors/model/problem.js'
-import type { Clock } from '#actors/ports/clock.js'
-import type { Journal, ListFilter, TimeSliced } from '#actors/ports/journal.js'
-import type { Bindings } from '#runtime/core/engine/index.js'
-import { listedView } from '#runtime/core/views/views.js'
-import { rootsWithProblem } from './problem-roots.js'
-import { countingWithAgents, listingWithAgents } from './waiting-agents.js'
+import type { Input } from '#actors/contract/contract.ts'
+import type { ListedView } from '#actors/contract/views.ts'
+import { InvalidEventError, NoActorsOfTypeError, UnknownTypeError } from '#actors/errors/errors.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import { whereProblem } from '#actors/model/attributes.ts'
+import { orderOf, startBounds } from '#actors/model/list.ts'
+import { kindOfProblem } from '#actors/model/problem.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import type { Journal, ListFilter, TimeSliced } from '#actors/ports/journal.ts'
+import type { Bindings } from '#runtime/core/engine/index.ts'
+import { listedView } from '#runtime/core/views/views.ts'
+import { rootsWithProblem } from './problem-roots.ts'
+import { countingWithAgents, listingWithAgents } from './waiting-agents.ts'
 
 type Filter = Omit<Input<'list'>, 'after' | 'limit' | 'orderBy' | 'order' | 'problem'>
 

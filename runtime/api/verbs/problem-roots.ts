@@ -1,8 +1,8 @@
 /** Lists the root actors that have a problem themselves, in a child, or in a dead letter. The cost grows with the members that are read. */
 
-import { type Address, idOf, rootOf, typeOf } from '#actors/model/address.js'
-import { readMemberPosition } from '#actors/model/problem.js'
-import type { Journal, ListedActor, TimeSliced } from '#actors/ports/journal.js'
+import { type Address, idOf, rootOf, typeOf } from '#actors/model/address.ts'
+import { readMemberPosition } from '#actors/model/problem.ts'
+import type { Journal, ListedActor, TimeSliced } from '#actors/ports/journal.ts'
 
 const PAGE_MEMBERS = 100
 

@@ -1,11 +1,11 @@
 /** The verbs that summarize many actors of one journal: `problems`, `problemMembers`, `states` and `suggest`. */
 
-import type { Input } from '#actors/contract/contract.js'
-import type { ProblemMember, ProblemsReply, StateCount, Suggestions } from '#actors/contract/problems.js'
-import { shownOutput } from '#actors/contract/withheld-inputs.js'
-import { type ErrorValue, SetupError, type TracedErrorValue } from '#actors/errors/errors.js'
-import { typeOf } from '#actors/model/address.js'
-import type { CallInDoubt } from '#actors/model/commit.js'
+import type { Input } from '#actors/contract/contract.ts'
+import type { ProblemMember, ProblemsReply, StateCount, Suggestions } from '#actors/contract/problems.ts'
+import { shownOutput } from '#actors/contract/withheld-inputs.ts'
+import { type ErrorValue, SetupError, type TracedErrorValue } from '#actors/errors/errors.ts'
+import { typeOf } from '#actors/model/address.ts'
+import type { CallInDoubt } from '#actors/model/commit.ts'
 import {
   causeOf,
   isInProblem,
@@ -13,16 +13,16 @@ import {
   type Occurrence,
   readMemberPosition,
   UNBEGUN_WORK,
-} from '#actors/model/problem.js'
-import { type ActorRecord, seenCallOf } from '#actors/model/record.js'
-import { seenOf } from '#actors/model/seen.js'
-import { SUGGESTIONS_DEFAULT } from '#actors/model/summaries.js'
-import { unbegunWorkError } from '#actors/model/work-mark.js'
-import type { Journal, TimeSliced } from '#actors/ports/journal.js'
-import { defined } from '#actors/util/defined.js'
-import { errorOfEntry, retriedTasks } from '#journal/index.js'
-import { assertKnownType, type ListingDeps } from './listing.js'
-import { stuckGroups } from './system/shard-system.js'
+} from '#actors/model/problem.ts'
+import { type ActorRecord, seenCallOf } from '#actors/model/record.ts'
+import { seenOf } from '#actors/model/seen.ts'
+import { SUGGESTIONS_DEFAULT } from '#actors/model/summaries.ts'
+import { unbegunWorkError } from '#actors/model/work-mark.ts'
+import type { Journal, TimeSliced } from '#actors/ports/journal.ts'
+import { defined } from '#actors/util/defined.ts'
+import { errorOfEntry, retriedTasks } from '#journal/index.ts'
+import { assertKnownType, type ListingDeps } from './listing.ts'
+import { stuckGroups } from './system/shard-system.ts'
 
 /** Messages and stacks are cut to these lengths. The whole error is in the entry or the dead letter. */
 const MESSAGE_CHARS_MAX = 500

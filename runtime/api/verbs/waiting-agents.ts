@@ -6,11 +6,11 @@
  * `waiting`. A batch that selects actors by that tag does not act on the parent workflow.
  */
 
-import { joined } from '#actors/codec/split-bytes.js'
-import { type Address, idOf, rootOf } from '#actors/model/address.js'
-import { orderOf } from '#actors/model/list.js'
-import type { Journal, ListedActor, ListFilter, ListQuery, TimeSliced } from '#actors/ports/journal.js'
-import { readerOf } from '#machines/index.js'
+import { joined } from '#actors/codec/split-bytes.ts'
+import { type Address, idOf, rootOf } from '#actors/model/address.ts'
+import { orderOf } from '#actors/model/list.ts'
+import type { Journal, ListedActor, ListFilter, ListQuery, TimeSliced } from '#actors/ports/journal.ts'
+import { readerOf } from '#machines/index.ts'
 
 const WAITING = 'waiting'
 /** A waiting agent has this tag too, unlike a machine that its author has tagged `waiting`. */

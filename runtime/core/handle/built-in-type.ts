@@ -1,8 +1,8 @@
 /** What a feature tells the HTTP handler about its built-in type of actors, whose commands act on actors of other types. */
 
-import type { Api } from '#actors/contract/contract.js'
-import type { Role } from '#actors/contract/schema.js'
-import type { Address } from '#actors/model/address.js'
+import type { Api } from '#actors/contract/contract.ts'
+import type { Role } from '#actors/contract/schema.ts'
+import type { Address } from '#actors/model/address.ts'
 
 /** Fields that come from a request, and so may have any shape. */
 type Fields = Readonly<Record<string, unknown>>

@@ -5,26 +5,26 @@
  * Invariant: watching begins before the stored states are read, so no state falls between the two.
  */
 
-import type { Api } from '#actors/contract/contract.js'
+import type { Api } from '#actors/contract/contract.ts'
 import {
   CallRejectedError,
   RemovedError,
   type StopReasons,
   stopReasonsOf,
   TimeoutError,
-} from '#actors/errors/errors.js'
-import { stepFailed } from '#actors/errors/wire-error.js'
-import { type Address, rootOf } from '#actors/model/address.js'
-import { ERASED } from '#actors/model/audit.js'
-import type { AppliedCommand } from '#actors/ports/inbox.js'
-import { readableState, readerOf } from '#machines/index.js'
+} from '#actors/errors/errors.ts'
+import { stepFailed } from '#actors/errors/wire-error.ts'
+import { type Address, rootOf } from '#actors/model/address.ts'
+import { ERASED } from '#actors/model/audit.ts'
+import type { AppliedCommand } from '#actors/ports/inbox.ts'
+import { readableState, readerOf } from '#machines/index.ts'
 import {
   type CallOutcome,
   matchesUntil,
   outcomeOfCall,
   unreachableError,
   type Versioned,
-} from '../engine/index.js'
+} from '../engine/index.ts'
 import {
   type CommittedState,
   outlineOf,
@@ -32,8 +32,8 @@ import {
   type StateListener,
   type StateSource,
   type Watch,
-} from './service.js'
-import { type Deadline, nothing, type Reached } from './wait.js'
+} from './service.ts'
+import { type Deadline, nothing, type Reached } from './wait.ts'
 
 /** The state that a command has led to. If the command was repeated, it may be a later one. */
 type AppliedState = CommittedState & Pick<AppliedCommand, 'commandId' | 'duplicate'>

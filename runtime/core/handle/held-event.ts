@@ -3,14 +3,14 @@
  * the history: sending the command again could apply it twice, if the actor has forgotten its id meanwhile.
  */
 
-import type { Api } from '#actors/contract/contract.js'
-import { PerdureError, RemovedError } from '#actors/errors/errors.js'
-import { stepFailed } from '#actors/errors/wire-error.js'
-import type { Address } from '#actors/model/address.js'
-import type { JournalEntry } from '#actors/model/commit.js'
-import type { AppliedCommand } from '#actors/ports/inbox.js'
-import { type CommittedState, outlineOf, type StateSource } from './service.js'
-import type { Deadline, Reached } from './wait.js'
+import type { Api } from '#actors/contract/contract.ts'
+import { PerdureError, RemovedError } from '#actors/errors/errors.ts'
+import { stepFailed } from '#actors/errors/wire-error.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { JournalEntry } from '#actors/model/commit.ts'
+import type { AppliedCommand } from '#actors/ports/inbox.ts'
+import { type CommittedState, outlineOf, type StateSource } from './service.ts'
+import type { Deadline, Reached } from './wait.ts'
 
 /**
  * Returns the result of the step that applies the held event. After a timeout the event stays held.

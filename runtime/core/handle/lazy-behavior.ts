@@ -1,7 +1,7 @@
 /** Behaviors of schedules and batches that belong to no runtime. Each is made on first use, which takes milliseconds. */
 
-import { UnavailableError } from '#actors/errors/errors.js'
-import { type Behavior, behavior, type Definition } from '#actors/model/definition.js'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import { type Behavior, behavior, type Definition } from '#actors/model/definition.ts'
 
 export function lazyBehavior(define: () => Definition): () => Behavior {
   let made: Behavior | undefined

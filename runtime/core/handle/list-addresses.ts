@@ -4,11 +4,11 @@
  * the actors that are beyond the bounds.
  */
 
-import type { ListedView } from '#actors/contract/views.js'
-import type { Address } from '#actors/model/address.js'
-import type { ListFilter } from '#actors/ports/journal.js'
-import { defined } from '#actors/util/defined.js'
-import type { ActorService } from './service.js'
+import type { ListedView } from '#actors/contract/views.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { ListFilter } from '#actors/ports/journal.ts'
+import { defined } from '#actors/util/defined.ts'
+import type { ActorService } from './service.ts'
 
 /** How long a request is expected to take. A slower one is repeated for a longer period. */
 const FIRST_DELAY_MS = 1_000

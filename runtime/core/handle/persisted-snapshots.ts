@@ -1,13 +1,13 @@
 /** Moves a machine's state in from XState, and out to it. */
 
 import type { Snapshot } from 'xstate'
-import { InvalidEventError, NotStartedError } from '#actors/errors/errors.js'
-import type { StartCommand } from '#actors/model/command.js'
-import { WorkInProgressError } from '#actors/model/revision.js'
-import { asStartInput } from '#actors/model/start-snapshot.js'
-import { toPersistedSnapshot, toStartSnapshot } from '#machines/index.js'
-import { startCommand } from './admission.js'
-import { outlineOf, type Recipient } from './service.js'
+import { InvalidEventError, NotStartedError } from '#actors/errors/errors.ts'
+import type { StartCommand } from '#actors/model/command.ts'
+import { WorkInProgressError } from '#actors/model/revision.ts'
+import { asStartInput } from '#actors/model/start-snapshot.ts'
+import { toPersistedSnapshot, toStartSnapshot } from '#machines/index.ts'
+import { startCommand } from './admission.ts'
+import { outlineOf, type Recipient } from './service.ts'
 
 export function snapshotStartCommand(
   to: Recipient,

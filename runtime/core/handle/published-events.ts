@@ -1,14 +1,14 @@
 /** The method `events` of a handle: follows the published events of one actor, each with its id. */
 
-import { ownCopy } from '#actors/codec/codec.js'
-import { InvalidEventError, LaterEntryError, PerdureError } from '#actors/errors/errors.js'
-import type { Address } from '#actors/model/address.js'
-import type { ActorEvent } from '#actors/model/command.js'
-import { onAbort } from '#actors/util/listeners.js'
-import { parseEventId } from './events.js'
-import { type EventWithId, eventsUntilEnd } from './events-until-end.js'
-import { assertSameActor, hasPosition, ifReadable, type SeenState } from './same-actor.js'
-import type { ActorService } from './service.js'
+import { ownCopy } from '#actors/codec/codec.ts'
+import { InvalidEventError, LaterEntryError, PerdureError } from '#actors/errors/errors.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { ActorEvent } from '#actors/model/command.ts'
+import { onAbort } from '#actors/util/listeners.ts'
+import { parseEventId } from './events.ts'
+import { type EventWithId, eventsUntilEnd } from './events-until-end.ts'
+import { assertSameActor, hasPosition, ifReadable, type SeenState } from './same-actor.ts'
+import type { ActorService } from './service.ts'
 
 type Published = { readonly id: string; readonly event: ActorEvent }
 

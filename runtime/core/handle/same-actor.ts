@@ -4,7 +4,7 @@
  * has seen is still in the history.
  */
 
-import { PerdureError } from '#actors/errors/errors.js'
+import { PerdureError } from '#actors/errors/errors.ts'
 
 export interface SeenState {
   readonly seq: number

@@ -4,16 +4,16 @@
  * times out or is aborted meanwhile is never sent.
  */
 
-import { blobHashesIn, blobUse } from '#actors/codec/blob.js'
-import { OverloadedError } from '#actors/errors/errors.js'
-import type { Limits } from '#actors/limits/limits.js'
-import { type Address, rootOf } from '#actors/model/address.js'
-import type { Command } from '#actors/model/command.js'
-import type { BlobStore } from '#actors/ports/blobs.js'
-import type { AppliedCommand } from '#actors/ports/inbox.js'
-import { Sequencer } from '#actors/util/sequencer.js'
-import { BlobUpload, blobsIn } from '../util/blobs.js'
-import { Deadline, nothing, type Reached, type Waiter } from './wait.js'
+import { blobHashesIn, blobUse } from '#actors/codec/blob.ts'
+import { OverloadedError } from '#actors/errors/errors.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import { type Address, rootOf } from '#actors/model/address.ts'
+import type { Command } from '#actors/model/command.ts'
+import type { BlobStore } from '#actors/ports/blobs.ts'
+import type { AppliedCommand } from '#actors/ports/inbox.ts'
+import { Sequencer } from '#actors/util/sequencer.ts'
+import { BlobUpload, blobsIn } from '../util/blobs.ts'
+import { Deadline, nothing, type Reached, type Waiter } from './wait.ts'
 
 /** The caller needs only to know that its command is durable. */
 export const STORED = Symbol('stored')

@@ -1,12 +1,12 @@
 /** Checks and copies a request to settle a call, at its client and again at its runtime. */
 
 import { inspect } from 'node:util'
-import { InvalidEventError } from '#actors/errors/errors.js'
-import type { Limits } from '#actors/limits/limits.js'
-import type { Address } from '#actors/model/address.js'
-import { type CallName, SETTLED_AS, type Settlement } from '#actors/model/settlement.js'
-import { defined } from '#actors/util/defined.js'
-import { admitPayload, admitReason } from './admission.js'
+import { InvalidEventError } from '#actors/errors/errors.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { Address } from '#actors/model/address.ts'
+import { type CallName, SETTLED_AS, type Settlement } from '#actors/model/settlement.ts'
+import { defined } from '#actors/util/defined.ts'
+import { admitPayload, admitReason } from './admission.ts'
 
 /** @throws InvalidEventError, TooLargeError */
 export function admitSettlement(

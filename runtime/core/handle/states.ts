@@ -6,12 +6,12 @@
  * continues from the history, so at most one state is buffered for it.
  */
 
-import { LaterEntryError } from '#actors/errors/errors.js'
-import type { Address } from '#actors/model/address.js'
-import { onAbort, Wakeup } from '#actors/util/listeners.js'
-import { arrayOf, shortLived } from '#actors/util/short-lived.js'
-import { assertSameActor, type SeenState } from './same-actor.js'
-import type { ActorService, CommittedState, StateSource } from './service.js'
+import { LaterEntryError } from '#actors/errors/errors.ts'
+import type { Address } from '#actors/model/address.ts'
+import { onAbort, Wakeup } from '#actors/util/listeners.ts'
+import { arrayOf, shortLived } from '#actors/util/short-lived.ts'
+import { assertSameActor, type SeenState } from './same-actor.ts'
+import type { ActorService, CommittedState, StateSource } from './service.ts'
 
 interface Reader {
   /** If it returns a promise, the next state is not read until that resolves. */

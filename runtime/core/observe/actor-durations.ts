@@ -1,7 +1,7 @@
 /** Finds the root actors that end in a commit, and how long they have run. Records do not have the time of their start; the journal does. */
-import { type Address, typeOf } from '#actors/model/address.js'
-import type { ActorRecord } from '#actors/model/record.js'
-import type { Journal } from '#actors/ports/journal.js'
+import { type Address, typeOf } from '#actors/model/address.ts'
+import type { ActorRecord } from '#actors/model/record.ts'
+import type { Journal } from '#actors/ports/journal.ts'
 
 export interface ActorDuration {
   readonly type: string

@@ -1,5 +1,5 @@
 /** The load of one shard at this moment, for gauges. */
-import type { JournalBacklog } from '#actors/ports/journal.js'
+import type { JournalBacklog } from '#actors/ports/journal.ts'
 
 export interface Load {
   /** Commands from outside that are waiting. */

@@ -1,8 +1,8 @@
 /** Prometheus metrics of sources. In a cluster, only the member that reads a source reports it. */
 
 import { Gauge, type Registry } from 'prom-client'
-import type { SourceView } from '#actors/contract/system.js'
-import type { Clock } from '#actors/ports/clock.js'
+import type { SourceView } from '#actors/contract/system.ts'
+import type { Clock } from '#actors/ports/clock.ts'
 
 export class SourceMetrics {
   readonly #sources: { view(): SourceView | undefined; readonly clock: Clock }[] = []

@@ -1,8 +1,8 @@
 /** Counts the outcomes of a commit's commands while they are stepped, and how late its timers were. */
-import { typeOf } from '#actors/model/address.js'
-import type { Command } from '#actors/model/command.js'
-import type { ActorInstance, StepResult } from '../engine/index.js'
-import { ActorDurations } from './actor-durations.js'
+import { typeOf } from '#actors/model/address.ts'
+import type { Command } from '#actors/model/command.ts'
+import type { ActorInstance, StepResult } from '../engine/index.ts'
+import { ActorDurations } from './actor-durations.ts'
 
 export interface CommandCount {
   /** From the address; there may be no definition for it. */

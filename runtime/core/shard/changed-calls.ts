@@ -6,13 +6,13 @@
  * the idempotency key of `charge`, and `charge` would run again.
  */
 
-import { PerdureError } from '#actors/errors/errors.js'
-import type { JournalEntry } from '#actors/model/commit.js'
-import type { Invocation } from '#actors/model/record.js'
-import { itemsOf } from '#actors/util/shared-list.js'
-import { type ActorInstance, effectsDiffer, keyHashesOf, type StepResult } from '../engine/index.js'
-import { type ReplayedStep, replacesState } from './replayed-steps.js'
-import { invocationOf, resultIn } from './retry/failure.js'
+import { PerdureError } from '#actors/errors/errors.ts'
+import type { JournalEntry } from '#actors/model/commit.ts'
+import type { Invocation } from '#actors/model/record.ts'
+import { itemsOf } from '#actors/util/shared-list.ts'
+import { type ActorInstance, effectsDiffer, keyHashesOf, type StepResult } from '../engine/index.ts'
+import { type ReplayedStep, replacesState } from './replayed-steps.ts'
+import { invocationOf, resultIn } from './retry/failure.ts'
 
 /** A call that began in entry `seq`. Its `epoch` is its number among all the calls and children of the actor. */
 interface Begun {

@@ -4,7 +4,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { writePrivateFile } from '#journal/index.js'
+import { writePrivateFile } from '#journal/index.ts'
 
 const FILE = 'created-at'
 

@@ -7,12 +7,12 @@
  * file stays when the hold ends.
  */
 
-import { isJournalFull } from '#actors/errors/errors.js'
-import { CURRENT_FORMAT } from '#actors/model/formats.js'
-import type { Journal } from '#actors/ports/journal.js'
-import { journalFiles, type SqliteJournal } from '#journal/index.js'
-import { readSetting, type Setting, storeSetting } from '../util/stored-setting.js'
-import { readStateFile, writeStateFile } from './state-file.js'
+import { isJournalFull } from '#actors/errors/errors.ts'
+import { CURRENT_FORMAT } from '#actors/model/formats.ts'
+import type { Journal } from '#actors/ports/journal.ts'
+import { journalFiles, type SqliteJournal } from '#journal/index.ts'
+import { readSetting, type Setting, storeSetting } from '../util/stored-setting.ts'
+import { readStateFile, writeStateFile } from './state-file.ts'
 
 const HOLD: Setting = { scope: '$formatHold', initial: '{}' }
 

@@ -3,8 +3,8 @@
  * retry.
  */
 
-import { type Address, idOf } from '#actors/model/address.js'
-import type { Journal, ListedActor, ListFilter, TimeSliced } from '#actors/ports/journal.js'
+import { type Address, idOf } from '#actors/model/address.ts'
+import type { Journal, ListedActor, ListFilter, TimeSliced } from '#actors/ports/journal.ts'
 
 interface Scanner {
   readonly journal: Journal

@@ -2,10 +2,10 @@
 
 import { existsSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Pause } from '#actors/contract/views.js'
-import type { Journal } from '#actors/ports/journal.js'
-import { manifestFile, readManifest, syncDirectory } from '#journal/index.js'
-import { readStateFile, writeStateFile } from './state-file.js'
+import type { Pause } from '#actors/contract/views.ts'
+import type { Journal } from '#actors/ports/journal.ts'
+import { manifestFile, readManifest, syncDirectory } from '#journal/index.ts'
+import { readStateFile, writeStateFile } from './state-file.ts'
 
 const FILE = 'paused.json'
 

@@ -4,9 +4,9 @@
  */
 
 import { existsSync, readFileSync, rmSync } from 'node:fs'
-import type { Journal } from '#actors/ports/journal.js'
-import { journalFiles } from '#journal/index.js'
-import { readSetting, type Setting, storeSetting } from '../util/stored-setting.js'
+import type { Journal } from '#actors/ports/journal.ts'
+import { journalFiles } from '#journal/index.ts'
+import { readSetting, type Setting, storeSetting } from '../util/stored-setting.ts'
 
 const REDACT: Setting = { scope: '$redact', initial: '[]' }
 

@@ -4,8 +4,8 @@
  */
 import { existsSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { SetupError } from '#actors/errors/errors.js'
-import { syncDirectory, writePrivateFile } from '#journal/index.js'
+import { SetupError } from '#actors/errors/errors.ts'
+import { syncDirectory, writePrivateFile } from '#journal/index.ts'
 
 const FILE = 'retired-by'
 

@@ -1,7 +1,7 @@
 /** Reads and writes the small JSON files in a data directory or a backup, such as that of a pause. */
 import { existsSync, readFileSync, renameSync } from 'node:fs'
-import { SetupError } from '#actors/errors/errors.js'
-import { syncDirectory, writePrivateFile } from '#journal/index.js'
+import { SetupError } from '#actors/errors/errors.ts'
+import { syncDirectory, writePrivateFile } from '#journal/index.ts'
 
 /**
  * Returns undefined if there is no such file.

@@ -2,7 +2,7 @@
  * The identity of a store, which is part of its idempotency keys. A journal keeps it among the fingerprints, which backups, restores,
  * checkpoints and compactions carry along. Members take it from their cluster (cluster/members/cluster-identity.ts).
  */
-import type { Journal } from '#actors/ports/journal.js'
+import type { Journal } from '#actors/ports/journal.ts'
 
 const ROW = ['$store', 'identity'] as const
 

@@ -1,8 +1,8 @@
 /** Counts the suspended actors of a shard, for metrics. */
 
-import { UnavailableError } from '#actors/errors/errors.js'
-import type { ProblemGroup } from '#actors/model/problem.js'
-import type { ShardService } from './shard-service.js'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import type { ProblemGroup } from '#actors/model/problem.ts'
+import type { ShardService } from './shard-service.ts'
 
 /**
  * Returns counts by type, in which a type may occur several times. Returns none if the shard ends meanwhile, since its

@@ -4,12 +4,12 @@
  * of events up to `toSeq`.
  */
 
-import type { Address } from '#actors/model/address.js'
-import { originOf } from '#actors/model/command-id.js'
-import type { RecentCommand } from '#actors/model/record.js'
-import type { RestorePoint } from '#actors/model/revision.js'
-import { commandHash } from '../engine/index.js'
-import type { History } from './replayed-steps.js'
+import type { Address } from '#actors/model/address.ts'
+import { originOf } from '#actors/model/command-id.ts'
+import type { RecentCommand } from '#actors/model/record.ts'
+import type { RestorePoint } from '#actors/model/revision.ts'
+import { commandHash } from '../engine/index.ts'
+import type { History } from './replayed-steps.ts'
 
 /** The most ids that a reset frees or restores. The reset's entry must hold them, so only the newest are taken. */
 const IDS_MAX = 1_000

@@ -1,6 +1,6 @@
 /** The backoff of a client, worker or consumer that cannot reach its runtime. */
 
-import { RECONNECT_INITIAL_MS, RECONNECT_MS_MAX } from '#actors/limits/limits.js'
+import { RECONNECT_INITIAL_MS, RECONNECT_MS_MAX } from '#actors/limits/limits.ts'
 
 /** @param retries how many have been made since the last success */
 export function reconnectDelayMs(retries: number): number {

@@ -1,5 +1,5 @@
 /** A map for the tasks of one actor, in order of insertion. Most actors have one task at a time, which needs no `Map`. */
-import type { InvocationToken } from '#actors/model/command.js'
+import type { InvocationToken } from '#actors/model/command.ts'
 
 type TaskName = Pick<InvocationToken, 'epoch' | 'task'>
 

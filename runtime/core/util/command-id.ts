@@ -1,6 +1,6 @@
 /** Generates ids for commands whose sender gave none, in local and remote clients. */
 import { randomUUID } from 'node:crypto'
-import { markedId } from '#actors/model/command-id.js'
+import { markedId } from '#actors/model/command-id.ts'
 
 /** Makes an id for a client that may send a command again. It is unique across processes. */
 export function mintCommandId(): string {

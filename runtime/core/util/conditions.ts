@@ -1,5 +1,5 @@
 /** Conditions on attributes as people type them, on the command line and in the console: `customer=ann`, `total>100`. */
-import type { AttributeValue, Comparison, Where } from '#actors/model/attributes.js'
+import type { AttributeValue, Comparison, Where } from '#actors/model/attributes.ts'
 
 const COMPARISONS = { '>': 'gt', '>=': 'gte', '<': 'lt', '<=': 'lte' } as const
 

@@ -1,7 +1,7 @@
 /** The dependencies that most parts of a runtime, a client or a worker have in common. */
-import type { Limits } from '#actors/limits/limits.js'
-import type { Clock } from '#actors/ports/clock.js'
-import type { HostLogger } from './default-logger.js'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import type { HostLogger } from './default-logger.ts'
 
 export interface HostDeps {
   readonly clock: Clock

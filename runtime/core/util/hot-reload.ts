@@ -5,7 +5,7 @@
  */
 import { realpathSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
-import { sharedByCopies } from '#actors/util/other-copies.js'
+import { sharedByCopies } from '#actors/util/other-copies.ts'
 
 /** A data directory, or a cluster. */
 export interface Location {

@@ -3,9 +3,9 @@ import { once } from 'node:events'
 import type Http from 'node:http'
 import { createRequire } from 'node:module'
 import type { AddressInfo } from 'node:net'
-import { toErrorValue } from '#actors/codec/codec.js'
-import { SetupError } from '#actors/errors/errors.js'
-import { here } from '#actors/util/here.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import { SetupError } from '#actors/errors/errors.ts'
+import { here } from '#actors/util/here.ts'
 
 /** Loaded by `require`. An `import` reads all its exports, which loads undici and TLS: 80 ms of every start. */
 export const http: typeof Http = createRequire(here)('node:http')

@@ -1,6 +1,6 @@
 /** Refuses a process in which a runtime could not keep its promises. */
-import { SetupError } from '#actors/errors/errors.js'
-import type { HostLogger } from './default-logger.js'
+import { SetupError } from '#actors/errors/errors.ts'
+import type { HostLogger } from './default-logger.ts'
 
 const frozenAmong = (objects: Readonly<Record<string, object>>): string =>
   Object.keys(objects)

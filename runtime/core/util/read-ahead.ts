@@ -1,7 +1,7 @@
 /** Reads a stream ahead of its consumer, and keeps a limited number of its items. */
 
-import { Wakeup } from '#actors/util/listeners.js'
-import { Queue } from './queue.js'
+import { Wakeup } from '#actors/util/listeners.ts'
+import { Queue } from './queue.ts'
 
 export class ReadAhead<Item> {
   /** Notified when an item was added or taken, and when the stream has ended. */

@@ -1,9 +1,9 @@
 /** Replaces the fields with certain names in a value or a text. The API, exports, the inspector and the logs all use this. */
 
-import { isOpaque, opaqueFormOf } from '#actors/codec/classes.js'
-import { toErrorValue } from '#actors/codec/codec.js'
-import { isRestored } from '#actors/codec/error-class.js'
-import { Reference } from '#actors/model/address.js'
+import { isOpaque, opaqueFormOf } from '#actors/codec/classes.ts'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import { isRestored } from '#actors/codec/error-class.ts'
+import { Reference } from '#actors/model/address.ts'
 
 export const REDACTED = '[redacted]'
 /** The field that has the hash of a blob in JSON. Among the names, it stands for all blobs. */

@@ -1,6 +1,6 @@
 /** Logs background work that is retried without a limit: once for each reason, and only if it fails several times in a row. */
-import { toErrorValue } from '#actors/codec/codec.js'
-import type { HostLogger } from './default-logger.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import type { HostLogger } from './default-logger.ts'
 
 /** After how many failures in a row a warning is logged. Fewer are usual while a shard moves or a server restarts. */
 const FAILURES_MIN = 3

@@ -3,7 +3,7 @@
  *
  * Invariant: each problem is logged once when it begins and once when it is over.
  */
-import type { HostLogger } from './default-logger.js'
+import type { HostLogger } from './default-logger.ts'
 
 /**
  * The places in which storing commits can fail:

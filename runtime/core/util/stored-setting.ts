@@ -3,7 +3,7 @@
  * carry along. A row cannot be overwritten, so each change adds one. The rows are numbered from 0, and the last holds.
  */
 
-import type { Journal } from '#actors/ports/journal.js'
+import type { Journal } from '#actors/ports/journal.ts'
 
 export interface Setting {
   /** The scope of its rows: an actor type, or a name that begins with `$`, as no actor type does. */

@@ -1,13 +1,13 @@
 /** The verb `audit` on one journal, with or without a runtime. */
 
-import type { AuditView } from '#actors/contract/audit.js'
-import type { Input } from '#actors/contract/contract.js'
-import { InvalidEventError } from '#actors/errors/errors.js'
-import type { Limits } from '#actors/limits/limits.js'
-import { addressOf } from '#actors/model/address.js'
-import { auditKeyOf } from '#actors/model/audit.js'
-import type { Clock } from '#actors/ports/clock.js'
-import type { Journal } from '#actors/ports/journal.js'
+import type { AuditView } from '#actors/contract/audit.ts'
+import type { Input } from '#actors/contract/contract.ts'
+import { InvalidEventError } from '#actors/errors/errors.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import { addressOf } from '#actors/model/address.ts'
+import { auditKeyOf } from '#actors/model/audit.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import type { Journal } from '#actors/ports/journal.ts'
 
 /** @throws InvalidEventError for a key without a type, or an invalid `after` */
 export function auditPage(

@@ -1,5 +1,5 @@
 /** An `Api` that passes every verb to one function, for APIs that forward or refuse requests. */
-import { type Api, type VerbName, verbNames } from '#actors/contract/contract.js'
+import { type Api, type VerbName, verbNames } from '#actors/contract/contract.ts'
 
 type Forward = (name: VerbName, input: Readonly<Record<string, unknown>>) => unknown
 

@@ -3,10 +3,10 @@
  * the runtime hides. Each deploy may add to the runtime's list, so that list is read again while requests come.
  */
 
-import type { Api, VerbName } from '#actors/contract/contract.js'
-import type { Description } from '#actors/contract/views.js'
-import type { Clock } from '#actors/ports/clock.js'
-import { within } from '#actors/ports/timers.js'
+import type { Api, VerbName } from '#actors/contract/contract.ts'
+import type { Description } from '#actors/contract/views.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import { within } from '#actors/ports/timers.ts'
 
 /** How long the runtime's list is used before it is read again. */
 const USED_MS = 1_000

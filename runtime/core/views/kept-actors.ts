@@ -1,8 +1,8 @@
 /** Describes ended actors that are kept beyond `retainMs`, for the command line and the console. */
 
-import type { KeptActors } from '#actors/contract/problems.js'
-import { shellWord } from '#actors/model/settlement.js'
-import { plural } from '../util/plural.js'
+import type { KeptActors } from '#actors/contract/problems.ts'
+import { shellWord } from '#actors/model/settlement.ts'
+import { plural } from '../util/plural.ts'
 
 export function keptActorsText({ type, version, count, example }: KeptActors): string {
   const found = `'retainMs' has passed for at least ${plural(count, 'ended actor')} of '${type}', such as ${example}`

@@ -1,6 +1,6 @@
 /** Describes histories that no running member has, for errors, the command line and the console. */
 
-import type { MissingHistory } from '#actors/contract/problems.js'
+import type { MissingHistory } from '#actors/contract/problems.ts'
 
 export function missingHistoryText(histories: readonly MissingHistory[]): string {
   const shards = histories.map(({ shard }) => shard)

@@ -5,15 +5,15 @@
  * in between.
  */
 
-import { encodedLength } from '#actors/codec/codec.js'
-import type { Input } from '#actors/contract/contract.js'
-import type { PublishedPage, PublishedView } from '#actors/contract/views.js'
-import type { Limits } from '#actors/limits/limits.js'
-import type { Address } from '#actors/model/address.js'
-import type { Clock } from '#actors/ports/clock.js'
-import type { Journal } from '#actors/ports/journal.js'
-import { nextTurn } from '#actors/ports/timers.js'
-import { assertHistoryAfter, lastRemovalOf } from './views.js'
+import { encodedLength } from '#actors/codec/codec.ts'
+import type { Input } from '#actors/contract/contract.ts'
+import type { PublishedPage, PublishedView } from '#actors/contract/views.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import type { Journal } from '#actors/ports/journal.ts'
+import { nextTurn } from '#actors/ports/timers.ts'
+import { assertHistoryAfter, lastRemovalOf } from './views.ts'
 
 export interface PublishedDeps {
   /** The journal at this moment: it may be closed and opened again between two calls. */

@@ -1,9 +1,9 @@
 /** Applies `redact` to the lines of the runtime, and to those of activities and workflows. */
 
-import { loggable } from '#actors/codec/loggable.js'
-import { childLogger } from '#actors/model/logger.js'
-import type { HostLogger } from '../util/default-logger.js'
-import { type Fields, inText, type Names, redacted } from '../util/redacted-value.js'
+import { loggable } from '#actors/codec/loggable.ts'
+import { childLogger } from '#actors/model/logger.ts'
+import type { HostLogger } from '../util/default-logger.ts'
+import { type Fields, inText, type Names, redacted } from '../util/redacted-value.ts'
 
 const LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal'] as const
 

@@ -5,17 +5,17 @@
  * Invariant: what cannot be searched, such as an encoded state, is left out.
  */
 
-import { toErrorValue } from '#actors/codec/codec.js'
-import { AuditView } from '#actors/contract/audit.js'
-import { type Api, type VerbName, verbOf } from '#actors/contract/contract.js'
-import { ProblemView } from '#actors/contract/problems.js'
-import { FROM_USER_DATA, NO_USER_DATA, type Schema } from '#actors/contract/schema.js'
-import { QueueView } from '#actors/contract/system.js'
-import { STATE_FIELD } from '#actors/contract/views.js'
-import { type ErrorValue, PerdureError } from '#actors/errors/errors.js'
-import { AccessError, errorOf } from '#actors/errors/wire-error.js'
-import { isBuiltIn } from '#actors/model/address.js'
-import { causeOf } from '#actors/model/problem.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import { AuditView } from '#actors/contract/audit.ts'
+import { type Api, type VerbName, verbOf } from '#actors/contract/contract.ts'
+import { ProblemView } from '#actors/contract/problems.ts'
+import { FROM_USER_DATA, NO_USER_DATA, type Schema } from '#actors/contract/schema.ts'
+import { QueueView } from '#actors/contract/system.ts'
+import { STATE_FIELD } from '#actors/contract/views.ts'
+import { type ErrorValue, PerdureError } from '#actors/errors/errors.ts'
+import { AccessError, errorOf } from '#actors/errors/wire-error.ts'
+import { isBuiltIn } from '#actors/model/address.ts'
+import { causeOf } from '#actors/model/problem.ts'
 import {
   type Fields,
   inStack,
@@ -25,8 +25,8 @@ import {
   type Names,
   REDACTED,
   redacted,
-} from '../util/redacted-value.js'
-import { callByName, forwardingApi } from './forwarding-api.js'
+} from '../util/redacted-value.ts'
+import { callByName, forwardingApi } from './forwarding-api.ts'
 
 /**
  * Wraps an API so that its results and errors are redacted. Workers' verbs are not, since an activity needs its input.

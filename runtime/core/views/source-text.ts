@@ -1,7 +1,7 @@
 /** Describes a source, for `doctor`, the command line and the console. */
 
-import type { SourceView } from '#actors/contract/system.js'
-import { plural } from '../util/plural.js'
+import type { SourceView } from '#actors/contract/system.ts'
+import { plural } from '../util/plural.ts'
 
 export function sourceText({ name, stream, state, sequence, lag, problem }: SourceView): string {
   if (state === 'stopped') return `'${name}' is not running, and has read ${stream} up to message ${sequence}`

@@ -1,11 +1,11 @@
 /** Looks up what a timeline needs from outside its window: the calls that began earlier, and an actor's stored end. */
 
-import type { Limits } from '#actors/limits/limits.js'
-import type { Address } from '#actors/model/address.js'
-import type { BegunCall, JournalEntry } from '#actors/model/commit.js'
-import type { ActorRecord } from '#actors/model/record.js'
-import type { Journal } from '#actors/ports/journal.js'
-import { isStartEntry, rulesOf } from '../engine/index.js'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { BegunCall, JournalEntry } from '#actors/model/commit.ts'
+import type { ActorRecord } from '#actors/model/record.ts'
+import type { Journal } from '#actors/ports/journal.ts'
+import { isStartEntry, rulesOf } from '../engine/index.ts'
 
 /** Yields the calls of the entries up to `seq`, newest first. It reads at most one page, so older calls are missing. */
 export function* callsUpTo(

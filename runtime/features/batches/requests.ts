@@ -1,7 +1,7 @@
 /** How requests to a batch are read and authorized. */
 
-import type { BuiltInType } from '#runtime/core/handle/built-in-type.js'
-import { useStoredNames } from './batch-workflow.js'
+import type { BuiltInType } from '#runtime/core/handle/built-in-type.ts'
+import { useStoredNames } from './batch-workflow.ts'
 
 export const batchRequests: BuiltInType = {
   isListed: true,

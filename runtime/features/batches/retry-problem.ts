@@ -4,17 +4,17 @@
  * remembers the batch's command id.
  */
 
-import type { BatchOutcome } from '#actors/contract/views.js'
-import { DOUBLE_CLICK, RETRY_ONE_BY_ONE } from '#actors/errors/double-click.js'
-import { DeadLetterNotFoundError, PerdureError } from '#actors/errors/errors.js'
-import type { Address } from '#actors/model/address.js'
-import type { Caller } from '#actors/model/caller.js'
-import { kindOfProblem, type Occurrence } from '#actors/model/problem.js'
-import { rememberedCommand } from '#runtime/core/engine/index.js'
-import type { Recipient } from '#runtime/core/handle/service.js'
-import type { Retries } from '#runtime/core/shard/retry/retries.js'
-import type { ShardService } from '#runtime/core/shard/shard-service.js'
-import { completeReleasedRetry } from './legacy.js'
+import type { BatchOutcome } from '#actors/contract/views.ts'
+import { DOUBLE_CLICK, RETRY_ONE_BY_ONE } from '#actors/errors/double-click.ts'
+import { DeadLetterNotFoundError, PerdureError } from '#actors/errors/errors.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { Caller } from '#actors/model/caller.ts'
+import { kindOfProblem, type Occurrence } from '#actors/model/problem.ts'
+import { rememberedCommand } from '#runtime/core/engine/index.ts'
+import type { Recipient } from '#runtime/core/handle/service.ts'
+import type { Retries } from '#runtime/core/shard/retry/retries.ts'
+import type { ShardService } from '#runtime/core/shard/shard-service.ts'
+import { completeReleasedRetry } from './legacy.ts'
 
 const PAGE_LETTERS = 100
 

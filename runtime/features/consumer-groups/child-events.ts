@@ -1,9 +1,9 @@
 /** Warns once for each type that the events of its children reach no consumer group. */
 
-import { isBuiltIn, parentOf, typeOf } from '#actors/model/address.js'
-import { warnOnce } from '#actors/options/option-names.js'
-import type { CommitListener, ShardOptions } from '#runtime/core/engine/index.js'
-import { hasGroups } from './unread-events.js'
+import { isBuiltIn, parentOf, typeOf } from '#actors/model/address.ts'
+import { warnOnce } from '#actors/options/option-names.ts'
+import type { CommitListener, ShardOptions } from '#runtime/core/engine/index.ts'
+import { hasGroups } from './unread-events.ts'
 
 /** While there is no group, the journal is searched for one at most this often. */
 const RECHECK_MS = 60_000

@@ -10,12 +10,12 @@
  *
  * Invariant: an attempt begins only if all earlier events of its actor are handled, and the actor has no pending event.
  */
-import { UnavailableError } from '#actors/errors/errors.js'
-import { isAfter, shardIn } from '#actors/ports/event-log.js'
-import { onAbort } from '#actors/util/listeners.js'
-import { callHandler, type DeliveryDeps } from './delivery.js'
-import type { UnreportedEvent, UnreportedLog } from './event-buffer.js'
-import type { EventReference, GroupState } from './group-state.js'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import { isAfter, shardIn } from '#actors/ports/event-log.ts'
+import { onAbort } from '#actors/util/listeners.ts'
+import { callHandler, type DeliveryDeps } from './delivery.ts'
+import type { UnreportedEvent, UnreportedLog } from './event-buffer.ts'
+import type { EventReference, GroupState } from './group-state.ts'
 
 interface Attempt extends EventReference {
   /** By the steady clock. */

@@ -6,16 +6,16 @@
  * that base, so members of any version follow it. Pending events are marked, because a consumer may be about to give one up.
  */
 
-import { joined } from '#actors/codec/split-bytes.js'
-import { type Address, typeOf } from '#actors/model/address.js'
-import { auditKeyOf, ERASED } from '#actors/model/audit.js'
-import type { ActorEvent, Command } from '#actors/model/command.js'
-import type { ActorRecord, RecentCommand } from '#actors/model/record.js'
-import type { Journal } from '#actors/ports/journal.js'
-import type { ActorInstance, ErasingCommit } from '#runtime/core/engine/index.js'
-import { actorHashOf, NO_MOVE, publisherIn, publisherOf } from './group-actor.js'
-import type { GroupState } from './group-state.js'
-import { groupsIn } from './unread-events.js'
+import { joined } from '#actors/codec/split-bytes.ts'
+import { type Address, typeOf } from '#actors/model/address.ts'
+import { auditKeyOf, ERASED } from '#actors/model/audit.ts'
+import type { ActorEvent, Command } from '#actors/model/command.ts'
+import type { ActorRecord, RecentCommand } from '#actors/model/record.ts'
+import type { Journal } from '#actors/ports/journal.ts'
+import type { ActorInstance, ErasingCommit } from '#runtime/core/engine/index.ts'
+import { actorHashOf, NO_MOVE, publisherIn, publisherOf } from './group-actor.ts'
+import type { GroupState } from './group-state.ts'
+import { groupsIn } from './unread-events.ts'
 
 export function eraseEvents(erased: readonly Address[], commit: ErasingCommit, journal: Journal): void {
   const roots = new Set(erased)

@@ -3,11 +3,11 @@
  * calling the handler, since only consumers read the events themselves.
  */
 
-import { PerdureError } from '#actors/errors/errors.js'
-import type { Address } from '#actors/model/address.js'
-import type { ActorEvent } from '#actors/model/command.js'
-import type { CallName, Settlement } from '#actors/model/settlement.js'
-import type { GroupState } from './group-state.js'
+import { PerdureError } from '#actors/errors/errors.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { ActorEvent } from '#actors/model/command.ts'
+import type { CallName, Settlement } from '#actors/model/settlement.ts'
+import type { GroupState } from './group-state.ts'
 
 /** The state must have room for a reason in every pending event. The audit log has more of it. */
 const REASON_CHARS_MAX = 60

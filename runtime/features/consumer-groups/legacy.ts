@@ -5,8 +5,8 @@
  * A consumer that finds such a group stores a *cut*: an offset in each shard's journal, after all that the group has
  * read. The group *drains* the stream of the events before the cut, and then continues in the journals.
  */
-import { isAfter, isOfStream, type LoggedEvent, shardIn, startOfLog } from '#actors/ports/event-log.js'
-import type { GroupState, Sync } from './group-state.js'
+import { isAfter, isOfStream, type LoggedEvent, shardIn, startOfLog } from '#actors/ports/event-log.ts'
+import type { GroupState, Sync } from './group-state.ts'
 
 /** For how long after its last `SYNC` an older consumer counts as being at work. */
 const AT_WORK_MS = 60_000

@@ -6,9 +6,9 @@
  * offset is therefore before the first event that it has not read, and the later events that it has read are marked
  * (`PublishedEvent.groups`).
  */
-import { type Address, idOf, typeOf } from '#actors/model/address.js'
-import type { Command } from '#actors/model/command.js'
-import type { PublishedEvent } from '#actors/model/commit.js'
+import { type Address, idOf, typeOf } from '#actors/model/address.ts'
+import type { Command } from '#actors/model/command.ts'
+import type { PublishedEvent } from '#actors/model/commit.ts'
 import {
   eventIdOf,
   inShard,
@@ -17,11 +17,11 @@ import {
   parseOffset,
   START_OFFSET,
   shardIn,
-} from '#actors/ports/event-log.js'
-import { actorHashOf, GROUP_TYPE, type GroupEvent, isWanted, restoredKeyOf } from './group-actor.js'
-import { acknowledgedOffsets } from './group-offsets.js'
-import type { GroupSource, GroupState } from './group-state.js'
-import { isAfterCut, mayAwaitInStream } from './legacy.js'
+} from '#actors/ports/event-log.ts'
+import { actorHashOf, GROUP_TYPE, type GroupEvent, isWanted, restoredKeyOf } from './group-actor.ts'
+import { acknowledgedOffsets } from './group-offsets.ts'
+import type { GroupSource, GroupState } from './group-state.ts'
+import { isAfterCut, mayAwaitInStream } from './legacy.ts'
 
 /** `id` gives an event's place in a former log, and `originalId` its idempotency keys. */
 interface Ids {

@@ -4,7 +4,7 @@
  * All consumers ask for an event when its retry is due, and the first request wins. The consumer on the owner of the
  * group's shard has the shortest way, so if only its member could not reach a service, it would fail every retry.
  */
-import type { GroupState, PendingEvent } from './group-state.js'
+import type { GroupState, PendingEvent } from './group-state.ts'
 
 /** Longer than another member needs to learn of the group's state and to send its `SYNC`. */
 const HEAD_START_MS = 100

@@ -5,11 +5,11 @@
  * group has read since then. So the state gets a new `restore`, on which consumers end their work, and read the log
  * again from the group's offsets. The state is stored in the reset's command, so a replay gets the same one.
  */
-import { PerdureError } from '#actors/errors/errors.js'
-import type { ActorLogic } from '#actors/model/logic.js'
-import type { RestoreRequest } from '#actors/model/revision.js'
-import { defined } from '#actors/util/defined.js'
-import type { GroupState, PendingEvent } from './group-state.js'
+import { PerdureError } from '#actors/errors/errors.ts'
+import type { ActorLogic } from '#actors/model/logic.ts'
+import type { RestoreRequest } from '#actors/model/revision.ts'
+import { defined } from '#actors/util/defined.ts'
+import type { GroupState, PendingEvent } from './group-state.ts'
 
 /** @throws PerdureError `NotHandled` if the group's position at that entry means nothing today */
 export async function rewoundState(logic: ActorLogic, request: RestoreRequest): Promise<Uint8Array> {

@@ -1,12 +1,12 @@
 /** Tells retention which published events the consumer groups still need. */
-import { joined } from '#actors/codec/split-bytes.js'
-import type { Address } from '#actors/model/address.js'
-import { isRootOfType, parseOffset, SKIPPED_MAX, shardIn } from '#actors/ports/event-log.js'
-import type { Journal } from '#actors/ports/journal.js'
-import type { Bindings, FirstUnread } from '#runtime/core/engine/index.js'
-import { GROUP_TYPE, isWanted } from './group-actor.js'
-import { acknowledgedOffsets } from './group-offsets.js'
-import type { GroupSource, GroupState } from './group-state.js'
+import { joined } from '#actors/codec/split-bytes.ts'
+import type { Address } from '#actors/model/address.ts'
+import { isRootOfType, parseOffset, SKIPPED_MAX, shardIn } from '#actors/ports/event-log.ts'
+import type { Journal } from '#actors/ports/journal.ts'
+import type { Bindings, FirstUnread } from '#runtime/core/engine/index.ts'
+import { GROUP_TYPE, isWanted } from './group-actor.ts'
+import { acknowledgedOffsets } from './group-offsets.ts'
+import type { GroupSource, GroupState } from './group-state.ts'
 
 const GROUPS_AT_ONCE = 100
 /**

@@ -11,8 +11,8 @@
  */
 
 import TinyQueue from 'tinyqueue'
-import type { LeasedTask } from '#actors/contract/queues.js'
-import type { QueueState } from '#actors/contract/waits.js'
+import type { LeasedTask } from '#actors/contract/queues.ts'
+import type { QueueState } from '#actors/contract/waits.ts'
 import type {
   Backlog,
   Grant,
@@ -20,12 +20,12 @@ import type {
   QueuedActivity,
   SyncReply,
   SyncRequest,
-} from '#runtime/core/engine/index.js'
-import type { HostDeps } from '#runtime/core/util/host-deps.js'
-import { RepeatedFailures } from '#runtime/core/util/repeated-failures.js'
-import { type Candidate, comparePrecedence, KeyTurns, type Precedence } from './key-turns.js'
-import { RateLimiter } from './rate-limiter.js'
-import { type Poll, WORKER_IDLE_MS, Workers } from './workers.js'
+} from '#runtime/core/engine/index.ts'
+import type { HostDeps } from '#runtime/core/util/host-deps.ts'
+import { RepeatedFailures } from '#runtime/core/util/repeated-failures.ts'
+import { type Candidate, comparePrecedence, KeyTurns, type Precedence } from './key-turns.ts'
+import { RateLimiter } from './rate-limiter.ts'
+import { type Poll, WORKER_IDLE_MS, Workers } from './workers.ts'
 
 export interface CoordinatorDeps extends HostDeps {
   readonly shards: number

@@ -7,8 +7,8 @@
  */
 
 import TinyQueue from 'tinyqueue'
-import type { KeyBacklog, QueuedActivity, SyncReply } from '#runtime/core/engine/index.js'
-import { RateLimiter } from './rate-limiter.js'
+import type { KeyBacklog, QueuedActivity, SyncReply } from '#runtime/core/engine/index.ts'
+import { RateLimiter } from './rate-limiter.ts'
 
 /** Decides which attempt begins first. Times are those of `clock.elapsed()`. */
 export interface Precedence {

@@ -9,8 +9,8 @@
  */
 
 import TinyQueue from 'tinyqueue'
-import { OfferOverflow, type Place, type StoredPlace } from '#journal/sqlite/offer-overflow.js'
-import type { KeyBacklog } from '#runtime/core/engine/index.js'
+import { OfferOverflow, type Place, type StoredPlace } from '#journal/sqlite/offer-overflow.ts'
+import type { KeyBacklog } from '#runtime/core/engine/index.ts'
 
 /** How many priorities of a key are reported. If more are granted in one sync, they count with the last one. */
 const PRIORITIES_MAX = 32

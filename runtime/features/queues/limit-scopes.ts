@@ -6,9 +6,9 @@
  *
  * Invariant: a scope depends only on the definitions, so all members with the same definitions agree on it.
  */
-import type { Behavior } from '#actors/model/definition.js'
-import type { ActivityPolicy, ActorLogic } from '#actors/model/logic.js'
-import { taskSource } from '#runtime/core/engine/index.js'
+import type { Behavior } from '#actors/model/definition.ts'
+import type { ActivityPolicy, ActorLogic } from '#actors/model/logic.ts'
+import { taskSource } from '#runtime/core/engine/index.ts'
 
 /** Returns the scope of each such activity, by its policy. An activity has one policy, wherever it is used. */
 export function limitScopes(versions: readonly Behavior[]): ReadonlyMap<ActivityPolicy, string> {

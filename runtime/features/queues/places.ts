@@ -1,7 +1,7 @@
 /** Counts the attempts that wait ahead of given ones, in one pass over a backlog however many are asked about. */
 
-import type { QueuePlace } from '#actors/contract/waits.js'
-import type { Offer } from './keyed-offers.js'
+import type { QueuePlace } from '#actors/contract/waits.ts'
+import type { Offer } from './keyed-offers.ts'
 
 /**
  * Returns the numbers that order the attempts in a queue. They are compared from the left, and the lower goes first.

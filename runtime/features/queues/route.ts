@@ -4,10 +4,10 @@
  */
 
 import { inspect, types } from 'node:util'
-import { copyKnown, toErrorValue } from '#actors/codec/codec.js'
-import { stackOf } from '#actors/codec/error-value.js'
-import type { Failure } from '#actors/model/command.js'
-import type { ActivityPolicy, InputFunction } from '#actors/model/logic.js'
+import { copyKnown, toErrorValue } from '#actors/codec/codec.ts'
+import { stackOf } from '#actors/codec/error-value.ts'
+import type { Failure } from '#actors/model/command.ts'
+import type { ActivityPolicy, InputFunction } from '#actors/model/logic.ts'
 
 /** Keys and names are part of the messages between shards. */
 const NAME_CHARS_MAX = 256

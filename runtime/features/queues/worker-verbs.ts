@@ -1,26 +1,26 @@
 /** The verbs for workers, `poll` and `report`: the checks of their input, and their implementation on one shard. */
 
-import type { Api, Input } from '#actors/contract/contract.js'
-import type { LeasedTask, ReportResult, WorkerReport } from '#actors/contract/queues.js'
-import { AttemptOverError, InvalidEventError, PerdureError } from '#actors/errors/errors.js'
-import { asPublicError, toWireError } from '#actors/errors/wire-error.js'
-import type { Limits } from '#actors/limits/limits.js'
-import { idOf } from '#actors/model/address.js'
-import { readAttemptToken } from '#actors/model/attempt-token.js'
-import type { ActorEvent, Command, InvocationToken, KeyUse, Operation } from '#actors/model/command.js'
-import { FORMAT_OF } from '#actors/model/formats.js'
-import { invocationIn, taskAt } from '#actors/model/record.js'
+import type { Api, Input } from '#actors/contract/contract.ts'
+import type { LeasedTask, ReportResult, WorkerReport } from '#actors/contract/queues.ts'
+import { AttemptOverError, InvalidEventError, PerdureError } from '#actors/errors/errors.ts'
+import { asPublicError, toWireError } from '#actors/errors/wire-error.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import { idOf } from '#actors/model/address.ts'
+import { readAttemptToken } from '#actors/model/attempt-token.ts'
+import type { ActorEvent, Command, InvocationToken, KeyUse, Operation } from '#actors/model/command.ts'
+import { FORMAT_OF } from '#actors/model/formats.ts'
+import { invocationIn, taskAt } from '#actors/model/record.ts'
 import {
   type Bindings,
   currentTask,
   isCallOver,
   isStopping,
   type PollRequest,
-} from '#runtime/core/engine/index.js'
-import { admitPayload } from '#runtime/core/handle/admission.js'
-import { completionCommand, heartbeatCommand } from '#runtime/core/handle/completing.js'
-import type { Shard, ShardService } from '#runtime/core/shard/shard-service.js'
-import { POLL_MS_MAX } from './workers.js'
+} from '#runtime/core/engine/index.ts'
+import { admitPayload } from '#runtime/core/handle/admission.ts'
+import { completionCommand, heartbeatCommand } from '#runtime/core/handle/completing.ts'
+import type { Shard, ShardService } from '#runtime/core/shard/shard-service.ts'
+import { POLL_MS_MAX } from './workers.ts'
 
 /** Bounds what the coordinator remembers of a poll. */
 const NAME_CHARS_MAX = 1_024

@@ -1,12 +1,12 @@
 /** What the coordinator knows of workers: their open polls, which activities they run, and the rate they ask for. */
 
-import type { LeasedTask } from '#actors/contract/queues.js'
-import { OverloadedError, UnavailableError } from '#actors/errors/errors.js'
-import type { Limits } from '#actors/limits/limits.js'
-import type { Clock } from '#actors/ports/clock.js'
-import { BoundedMap } from '#actors/util/bounded-map.js'
-import { onAbort } from '#actors/util/listeners.js'
-import type { PollRequest } from '#runtime/core/engine/index.js'
+import type { LeasedTask } from '#actors/contract/queues.ts'
+import { OverloadedError, UnavailableError } from '#actors/errors/errors.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import { BoundedMap } from '#actors/util/bounded-map.ts'
+import { onAbort } from '#actors/util/listeners.ts'
+import type { PollRequest } from '#runtime/core/engine/index.ts'
 
 /** The longest wait of a poll. */
 export const POLL_MS_MAX = 60_000

@@ -1,9 +1,9 @@
 /** The activity through which a schedule of format 4 (legacy-machine.ts) finishes the start of a tick. */
 import type { AnyActorLogic, Snapshot } from 'xstate'
-import { PerdureError } from '#actors/errors/errors.js'
-import type { ActorHandle } from '#runtime/core/handle/types.js'
-import { SCHEDULE_TYPE } from './schedule-actor.js'
-import type { BeginRequest } from './types.js'
+import { PerdureError } from '#actors/errors/errors.ts'
+import type { ActorHandle } from '#runtime/core/handle/types.ts'
+import { SCHEDULE_TYPE } from './schedule-actor.ts'
+import type { BeginRequest } from './types.ts'
 
 export async function beginTick(
   { type, key, input, unlessActive }: BeginRequest,

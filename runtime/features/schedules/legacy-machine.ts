@@ -4,9 +4,9 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { assign, not, setup, stateIn } from 'xstate'
-import { activity } from '#machines/invoke/activity.js'
-import { ATTEMPTS, tickOf } from './activities.js'
-import type { Pattern, PlanRequest } from './ticks.js'
+import { activity } from '#machines/invoke/activity.ts'
+import { ATTEMPTS, tickOf } from './activities.ts'
+import type { Pattern, PlanRequest } from './ticks.ts'
 import type {
   Backfill,
   BeginRequest,
@@ -15,7 +15,7 @@ import type {
   ScheduleEvent,
   SchedulePlan,
   Tick,
-} from './types.js'
+} from './types.ts'
 
 export function format4Machine(access: () => ScheduleAccess) {
   const parts = scheduleSetup(access)

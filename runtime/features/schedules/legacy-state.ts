@@ -1,7 +1,7 @@
 /** Converts the state of a schedule from format 4, in its first step in a later format. */
-import type { ActorSnapshot, StepContext, Stimulus } from '#actors/model/logic.js'
-import { ScheduleStep, type ScheduleValue } from './schedule-step.js'
-import type { Run, RunsContext, ScheduleContext, SchedulePlan, Tick } from './types.js'
+import type { ActorSnapshot, StepContext, Stimulus } from '#actors/model/logic.ts'
+import { ScheduleStep, type ScheduleValue } from './schedule-step.ts'
+import type { Run, RunsContext, ScheduleContext, SchedulePlan, Tick } from './types.ts'
 
 /** Ids of the timer and the invocations of format 4 that only read, and are therefore replaced. A start in progress is awaited. */
 const FORMAT_4_WORK = [

@@ -1,11 +1,11 @@
 /** Reports a schedule whose queue of ticks keeps growing: in the log, and as a problem until the queue has shrunk. */
 
-import { FORMAT_OF, tryRecordFormat } from '#actors/model/formats.js'
-import type { Step, StepContext, Stimulus } from '#actors/model/logic.js'
-import { TICKS_QUEUED } from '#actors/model/problem.js'
-import type { Started } from './activities.js'
-import type { ScheduleStep } from './schedule-step.js'
-import type { Planned } from './ticks.js'
+import { FORMAT_OF, tryRecordFormat } from '#actors/model/formats.ts'
+import type { Step, StepContext, Stimulus } from '#actors/model/logic.ts'
+import { TICKS_QUEUED } from '#actors/model/problem.ts'
+import type { Started } from './activities.ts'
+import type { ScheduleStep } from './schedule-step.ts'
+import type { Planned } from './ticks.ts'
 
 /** By how many ticks the queue must grow to be reported. Holding fewer is what `overlap: 'queue'` is for. */
 const REPORTED_FROM = 3

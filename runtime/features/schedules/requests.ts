@@ -1,6 +1,6 @@
 /** How requests to a schedule are authorized. */
 
-import { type BuiltInType, typesIn } from '#runtime/core/handle/built-in-type.js'
+import { type BuiltInType, typesIn } from '#runtime/core/handle/built-in-type.ts'
 
 export const scheduleRequests: BuiltInType = {
   isListed: true,

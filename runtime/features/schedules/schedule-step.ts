@@ -9,9 +9,9 @@
  * a snapshot of that format's machine.
  */
 import { isDeepStrictEqual } from 'node:util'
-import type { ErrorValue } from '#actors/errors/errors.js'
-import type { Effect, Stimulus } from '#actors/model/logic.js'
-import { defined } from '#actors/util/defined.js'
+import type { ErrorValue } from '#actors/errors/errors.ts'
+import type { Effect, Stimulus } from '#actors/model/logic.ts'
+import { defined } from '#actors/util/defined.ts'
 import {
   type Counted,
   type CountRequest,
@@ -19,9 +19,9 @@ import {
   type Started,
   type StartRequest,
   TICKS_MAX,
-} from './activities.js'
-import type { Planned, PlanRequest } from './ticks.js'
-import type { Run, RunsContext, ScheduleEvent, SchedulePlan } from './types.js'
+} from './activities.ts'
+import type { Planned, PlanRequest } from './ticks.ts'
+import type { Run, RunsContext, ScheduleEvent, SchedulePlan } from './types.ts'
 
 /** The prefix of the source that waits for an actor to end. The actor's type follows it. */
 export const WATCH = 'watch:'

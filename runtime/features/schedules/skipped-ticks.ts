@@ -1,10 +1,10 @@
 /** Reports a schedule that keeps skipping its ticks: in the log, and as a problem until it starts an actor again or is paused. */
 
-import { FORMAT_OF, tryRecordFormat } from '#actors/model/formats.js'
-import type { Step, StepContext, Stimulus } from '#actors/model/logic.js'
-import { TICKS_SKIPPED } from '#actors/model/problem.js'
-import type { Started } from './activities.js'
-import type { ScheduleStep } from './schedule-step.js'
+import { FORMAT_OF, tryRecordFormat } from '#actors/model/formats.ts'
+import type { Step, StepContext, Stimulus } from '#actors/model/logic.ts'
+import { TICKS_SKIPPED } from '#actors/model/problem.ts'
+import type { Started } from './activities.ts'
+import type { ScheduleStep } from './schedule-step.ts'
 
 /** How many ticks must be skipped in a row to be reported. Skipping fewer is what `overlap: 'skip'` is for. */
 const REPORTED_FROM = 3

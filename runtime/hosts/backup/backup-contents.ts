@@ -5,26 +5,26 @@
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import type { BlobSource } from '#actors/codec/blob.js'
-import { SetupError } from '#actors/errors/errors.js'
-import type { Journal } from '#actors/ports/journal.js'
-import type { NoticeInLog } from '#cluster/index.js'
-import { type Holder, JournalSource, journalFiles, readManifest, restoreJournal } from '#journal/index.js'
-import { losesNoAttempt } from '#runtime/core/engine/index.js'
-import { readFormatHold } from '#runtime/core/shard/format-hold.js'
-import { shardDirectory } from '../member/shards/shard-directory.js'
-import { type BackupEvent, clusterEvents, embeddedEvents } from './backup-events.js'
+import type { BlobSource } from '#actors/codec/blob.ts'
+import { SetupError } from '#actors/errors/errors.ts'
+import type { Journal } from '#actors/ports/journal.ts'
+import type { NoticeInLog } from '#cluster/index.ts'
+import { type Holder, JournalSource, journalFiles, readManifest, restoreJournal } from '#journal/index.ts'
+import { losesNoAttempt } from '#runtime/core/engine/index.ts'
+import { readFormatHold } from '#runtime/core/shard/format-hold.ts'
+import { shardDirectory } from '../member/shards/shard-directory.ts'
+import { type BackupEvent, clusterEvents, embeddedEvents } from './backup-events.ts'
 import {
   type ClusterManifest,
   type OnProgress,
   readClusterManifest,
   type SavedCommand,
   VALUE_FILES,
-} from './backup-format.js'
-import { BlobFiles } from './blob-files.js'
-import type { LaterErasures } from './later-erasures.js'
-import { unappliedCommands } from './restored-commands.js'
-import { assertChecksum, readValues } from './value-file.js'
+} from './backup-format.ts'
+import { BlobFiles } from './blob-files.ts'
+import type { LaterErasures } from './later-erasures.ts'
+import { unappliedCommands } from './restored-commands.ts'
+import { assertChecksum, readValues } from './value-file.ts'
 
 /**
  * The size of SQLite's cache for all journals that are read together. The journals that are written get as much again.

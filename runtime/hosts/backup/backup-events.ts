@@ -4,13 +4,13 @@
  * events of removed actors. The two sources are merged so that the order of the stream and that of each journal are
  * kept.
  */
-import { toReplyJson } from '#actors/codec/codec.js'
-import type { PublishedEvent } from '#actors/model/commit.js'
-import { inShard } from '#actors/ports/event-log.js'
-import { required } from '#actors/util/invariant.js'
-import { type EventInLog, type NoticeInLog, shardOf } from '#cluster/index.js'
-import type { JournalSource } from '#journal/index.js'
-import type { OldEvent } from '#runtime/features/consumer-groups/offset-translation.js'
+import { toReplyJson } from '#actors/codec/codec.ts'
+import type { PublishedEvent } from '#actors/model/commit.ts'
+import { inShard } from '#actors/ports/event-log.ts'
+import { required } from '#actors/util/invariant.ts'
+import { type EventInLog, type NoticeInLog, shardOf } from '#cluster/index.ts'
+import type { JournalSource } from '#journal/index.ts'
+import type { OldEvent } from '#runtime/features/consumer-groups/offset-translation.ts'
 
 /** An event of a backup. Its `position` is that of its entry in the journal of its former shard. */
 export type BackupEvent = OldEvent & Pick<EventInLog, 'json'>

@@ -2,9 +2,9 @@
 import { createReadStream, existsSync, mkdirSync, rmSync } from 'node:fs'
 import { stat, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { type BlobSource, readBlob } from '#actors/codec/blob.js'
-import { BlobNotFoundError } from '#actors/errors/errors.js'
-import { syncDirectory } from '#journal/index.js'
+import { type BlobSource, readBlob } from '#actors/codec/blob.ts'
+import { BlobNotFoundError } from '#actors/errors/errors.ts'
+import { syncDirectory } from '#journal/index.ts'
 
 const CHUNK_BYTES = 1024 * 1024
 

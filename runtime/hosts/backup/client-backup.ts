@@ -3,15 +3,15 @@
  * command.
  */
 
-import { toErrorValue } from '#actors/codec/codec.js'
-import { type ClusterOptions, readTables } from '#cluster/index.js'
-import type { Holder } from '#journal/index.js'
-import type { Backup } from '#runtime/api/client/operations.js'
-import { openCluster } from '#runtime/api/nats/connect-cluster.js'
-import { mintCommandId } from '#runtime/core/util/command-id.js'
-import type { HostDeps } from '#runtime/core/util/host-deps.js'
-import { copiesOf } from '../member/api/member-replies.js'
-import { backupCluster } from './cluster-backup.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import { type ClusterOptions, readTables } from '#cluster/index.ts'
+import type { Holder } from '#journal/index.ts'
+import type { Backup } from '#runtime/api/client/operations.ts'
+import { openCluster } from '#runtime/api/nats/connect-cluster.ts'
+import { mintCommandId } from '#runtime/core/util/command-id.ts'
+import type { HostDeps } from '#runtime/core/util/host-deps.ts'
+import { copiesOf } from '../member/api/member-replies.ts'
+import { backupCluster } from './cluster-backup.ts'
 
 interface ClientBackupDeps extends HostDeps {
   readonly cluster: ClusterOptions

@@ -2,20 +2,20 @@
  * Repeats, in the copies of a backup's journals, the erasures that were made after the backup. The audit log knows an erased actor only by
  * a hash, so every address that the backup holds is hashed and looked up.
  */
-import { blobHashesIn } from '#actors/codec/blob.js'
-import { encode } from '#actors/codec/codec.js'
-import type { Limits } from '#actors/limits/limits.js'
-import { type Address, rootOf, typeOf } from '#actors/model/address.js'
-import { type AuditRecord, auditKeyOf } from '#actors/model/audit.js'
-import type { Command } from '#actors/model/command.js'
-import type { Clock } from '#actors/ports/clock.js'
-import { shardOf } from '#cluster/index.js'
-import { type Holder, JournalSource, openJournal } from '#journal/index.js'
-import { refusalOfErased } from '#runtime/core/engine/index.js'
-import { commitErasures } from '#runtime/core/shard/offline-operations.js'
-import { offlineFeatures } from '#runtime/features/built-in.js'
-import { GROUP_TYPE, publisherOf } from '#runtime/features/consumer-groups/group-actor.js'
-import type { SavedCommand } from './backup-format.js'
+import { blobHashesIn } from '#actors/codec/blob.ts'
+import { encode } from '#actors/codec/codec.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import { type Address, rootOf, typeOf } from '#actors/model/address.ts'
+import { type AuditRecord, auditKeyOf } from '#actors/model/audit.ts'
+import type { Command } from '#actors/model/command.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import { shardOf } from '#cluster/index.ts'
+import { type Holder, JournalSource, openJournal } from '#journal/index.ts'
+import { refusalOfErased } from '#runtime/core/engine/index.ts'
+import { commitErasures } from '#runtime/core/shard/offline-operations.ts'
+import { offlineFeatures } from '#runtime/features/built-in.ts'
+import { GROUP_TYPE, publisherOf } from '#runtime/features/consumer-groups/group-actor.ts'
+import type { SavedCommand } from './backup-format.ts'
 
 /** The last erasure of each actor, by its `auditKeyOf`. */
 export type ErasureList = ReadonlyMap<string, AuditRecord>

@@ -5,9 +5,9 @@
 
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Pause } from '#actors/contract/views.js'
-import { readStateFile } from '#runtime/core/shard/state-file.js'
-import type { PendingDeadline } from './pending-deadlines.js'
+import type { Pause } from '#actors/contract/views.ts'
+import { readStateFile } from '#runtime/core/shard/state-file.ts'
+import type { PendingDeadline } from './pending-deadlines.ts'
 
 const FILE = 'move.json'
 

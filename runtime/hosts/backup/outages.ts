@@ -1,11 +1,11 @@
 /** Lets a cluster's backup outlast an outage of NATS of up to `remoteAwayMsMax`, and ends it with the reason after a longer one. */
 
-import { toErrorValue } from '#actors/codec/codec.js'
-import { UnavailableError } from '#actors/errors/errors.js'
-import type { Limits } from '#actors/limits/limits.js'
-import type { Clock } from '#actors/ports/clock.js'
-import { repeat, sleep } from '#actors/ports/timers.js'
-import { type ClusterConnection, isUnanswered, Stalls } from '#cluster/index.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import { repeat, sleep } from '#actors/ports/timers.ts'
+import { type ClusterConnection, isUnanswered, Stalls } from '#cluster/index.ts'
 
 const CHECK_MS = 250
 

@@ -1,9 +1,9 @@
 /** Finds the pending calls that have a deadline, since a move may outlast it. */
-import { limits } from '#actors/limits/limits.js'
-import { type Address, BUILT_IN_PREFIX, typeOf } from '#actors/model/address.js'
-import type { ActorRecord } from '#actors/model/record.js'
-import type { Journal } from '#actors/ports/journal.js'
-import { itemsOf } from '#actors/util/shared-list.js'
+import { limits } from '#actors/limits/limits.ts'
+import { type Address, BUILT_IN_PREFIX, typeOf } from '#actors/model/address.ts'
+import type { ActorRecord } from '#actors/model/record.ts'
+import type { Journal } from '#actors/ports/journal.ts'
+import { itemsOf } from '#actors/util/shared-list.ts'
 
 /** The calls with one name in all actors of a type. */
 export interface PendingDeadline {

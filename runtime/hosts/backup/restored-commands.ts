@@ -5,14 +5,14 @@
  * applied once.
  */
 import { existsSync, rmSync } from 'node:fs'
-import { encodedLength } from '#actors/codec/codec.js'
-import { UnavailableError } from '#actors/errors/errors.js'
-import type { InboxPosition } from '#actors/model/commit.js'
-import { journalFiles } from '#journal/index.js'
-import type { EmbeddedRuntime } from '../embedded/embedded-runtime.js'
-import { checkCommand } from '../member/shards/inbox.js'
-import type { SavedCommand } from './backup-format.js'
-import { readValues } from './value-file.js'
+import { encodedLength } from '#actors/codec/codec.ts'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import type { InboxPosition } from '#actors/model/commit.ts'
+import { journalFiles } from '#journal/index.ts'
+import type { EmbeddedRuntime } from '../embedded/embedded-runtime.ts'
+import { checkCommand } from '../member/shards/inbox.ts'
+import type { SavedCommand } from './backup-format.ts'
+import { readValues } from './value-file.ts'
 
 /** What is delivered before a commit is awaited. */
 const COMMANDS_AT_ONCE = 1_000

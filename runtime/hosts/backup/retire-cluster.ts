@@ -1,9 +1,9 @@
 /** Retires a cluster: pauses it, waits for its attempts, closes its streams, and backs it up. Also undoes that. */
-import type { Api } from '#actors/contract/contract.js'
-import type { Pause } from '#actors/contract/views.js'
-import { UnavailableError } from '#actors/errors/errors.js'
-import { sourcesIn } from '#actors/model/source.js'
-import type { Journal } from '#actors/ports/journal.js'
+import type { Api } from '#actors/contract/contract.ts'
+import type { Pause } from '#actors/contract/views.ts'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import { sourcesIn } from '#actors/model/source.ts'
+import type { Journal } from '#actors/ports/journal.ts'
 import {
   assertRestoreComplete,
   ClusterMetadata,
@@ -12,14 +12,14 @@ import {
   readTables,
   StreamGates,
   writeClusterPause,
-} from '#cluster/index.js'
-import { waitForServers } from '#runtime/api/nats/connect-cluster.js'
-import { endsOrderly } from '#runtime/core/engine/index.js'
-import { readAcceptedHistories } from '../member/doctor/history-findings.js'
-import { type BackupDeps, backupCluster } from './cluster-backup.js'
-import type { Move } from './move-file.js'
-import { PendingDeadlines } from './pending-deadlines.js'
-import { type CompleteBackup, MOVE_REASON, type Original, retire, revokeMove } from './retire.js'
+} from '#cluster/index.ts'
+import { waitForServers } from '#runtime/api/nats/connect-cluster.ts'
+import { endsOrderly } from '#runtime/core/engine/index.ts'
+import { readAcceptedHistories } from '../member/doctor/history-findings.ts'
+import { type BackupDeps, backupCluster } from './cluster-backup.ts'
+import type { Move } from './move-file.ts'
+import { PendingDeadlines } from './pending-deadlines.ts'
+import { type CompleteBackup, MOVE_REASON, type Original, retire, revokeMove } from './retire.ts'
 
 interface ClusterRetireDeps extends BackupDeps {
   readonly api: Pick<Api, 'pause'>

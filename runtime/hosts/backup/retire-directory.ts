@@ -1,6 +1,6 @@
 /** Retires the data directory of a stopped runtime, and undoes that. */
-import { SetupError, UnavailableError } from '#actors/errors/errors.js'
-import { sourcesIn } from '#actors/model/source.js'
+import { SetupError, UnavailableError } from '#actors/errors/errors.ts'
+import { sourcesIn } from '#actors/model/source.ts'
 import {
   assertNotHeldElsewhere,
   backupJournal,
@@ -9,14 +9,14 @@ import {
   lockedSessions,
   lockJournals,
   openJournal,
-} from '#journal/index.js'
-import { readPause, writePause } from '#runtime/core/shard/pause-file.js'
-import { readRetiredAt, readRetiredBy, writeRetiredBy } from '#runtime/core/shard/retired-file.js'
-import { sourceMarker } from '#runtime/core/shard/source-marker.js'
-import type { Move } from './move-file.js'
-import { PendingDeadlines } from './pending-deadlines.js'
-import type { RebuildDeps } from './rebuild.js'
-import { MOVE_REASON, type Original, type RetireDeps, retire, revokeMove } from './retire.js'
+} from '#journal/index.ts'
+import { readPause, writePause } from '#runtime/core/shard/pause-file.ts'
+import { readRetiredAt, readRetiredBy, writeRetiredBy } from '#runtime/core/shard/retired-file.ts'
+import { sourceMarker } from '#runtime/core/shard/source-marker.ts'
+import type { Move } from './move-file.ts'
+import { PendingDeadlines } from './pending-deadlines.ts'
+import type { RebuildDeps } from './rebuild.ts'
+import { MOVE_REASON, type Original, type RetireDeps, retire, revokeMove } from './retire.ts'
 
 /** @throws SetupError `DirectoryHeld` while a runtime runs; as `backupJournal` */
 export function retireDirectory(path: string, to: string, deps: RebuildDeps & RetireDeps): Promise<Move> {

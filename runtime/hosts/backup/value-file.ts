@@ -1,8 +1,8 @@
 /** A file of encoded values, each after its length, that is written and read without holding it in memory. */
 import { createHash } from 'node:crypto'
 import { closeSync, createReadStream, fstatSync, fsyncSync, openSync, readSync, writeFileSync } from 'node:fs'
-import { decodeReceived, encode, toErrorValue } from '#actors/codec/codec.js'
-import { SetupError } from '#actors/errors/errors.js'
+import { decodeReceived, encode, toErrorValue } from '#actors/codec/codec.ts'
+import { SetupError } from '#actors/errors/errors.ts'
 
 const LENGTH_BYTES = 4
 const BUFFER_BYTES = 256 * 1024

@@ -10,14 +10,14 @@
  * up.
  */
 
-import { toErrorValue } from '#actors/codec/codec.js'
-import type { Command, MemberSession } from '#actors/model/command.js'
-import type { BlobStore } from '#actors/ports/blobs.js'
-import { sleep, within } from '#actors/ports/timers.js'
-import { lockedSessions, lockSession } from '#journal/index.js'
-import type { ControlApi } from '#runtime/api/control/control-api.js'
-import type { ActivityRunner, Grace, Successor } from '#runtime/core/engine/index.js'
-import type { HostDeps } from '#runtime/core/util/host-deps.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import type { Command, MemberSession } from '#actors/model/command.ts'
+import type { BlobStore } from '#actors/ports/blobs.ts'
+import { sleep, within } from '#actors/ports/timers.ts'
+import { lockedSessions, lockSession } from '#journal/index.ts'
+import type { ControlApi } from '#runtime/api/control/control-api.ts'
+import type { ActivityRunner, Grace, Successor } from '#runtime/core/engine/index.ts'
+import type { HostDeps } from '#runtime/core/util/host-deps.ts'
 
 const RESEND_MS = 50
 const POLL_MS = 200

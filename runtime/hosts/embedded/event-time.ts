@@ -9,20 +9,20 @@
  */
 
 import type { AnyActorLogic, EventFromLogic } from 'xstate'
-import { throwToCaller } from '#actors/errors/caller-stack.js'
-import { InvalidEventError, type PerdureError } from '#actors/errors/errors.js'
-import type { Limits } from '#actors/limits/limits.js'
-import { type Address, addressOf, childAddress, rootOf } from '#actors/model/address.js'
-import type { Command, InvocationToken, ResultCommand } from '#actors/model/command.js'
-import { behavior } from '#actors/model/definition.js'
-import { hasTask, type Invocation, type Task, taskAt } from '#actors/model/record.js'
-import { OptionNames } from '#actors/options/option-names.js'
-import type { Clock } from '#actors/ports/clock.js'
-import type { AppliedCommand } from '#actors/ports/inbox.js'
-import { invariant, required } from '#actors/util/invariant.js'
-import { itemsOf } from '#actors/util/shared-list.js'
-import type { ActorDefinition, AnyDefinition } from '#machines/index.js'
-import type { EventTimeRuntime } from '#runtime/api/client/types.js'
+import { throwToCaller } from '#actors/errors/caller-stack.ts'
+import { InvalidEventError, type PerdureError } from '#actors/errors/errors.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import { type Address, addressOf, childAddress, rootOf } from '#actors/model/address.ts'
+import type { Command, InvocationToken, ResultCommand } from '#actors/model/command.ts'
+import { behavior } from '#actors/model/definition.ts'
+import { hasTask, type Invocation, type Task, taskAt } from '#actors/model/record.ts'
+import { OptionNames } from '#actors/options/option-names.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import type { AppliedCommand } from '#actors/ports/inbox.ts'
+import { invariant, required } from '#actors/util/invariant.ts'
+import { itemsOf } from '#actors/util/shared-list.ts'
+import type { ActorDefinition, AnyDefinition } from '#machines/index.ts'
+import type { EventTimeRuntime } from '#runtime/api/client/types.ts'
 import {
   type ActorInstance,
   dueRetries,
@@ -31,13 +31,13 @@ import {
   linkedAddress,
   overdue,
   type StopOptions,
-} from '#runtime/core/engine/index.js'
-import { receipt } from '#runtime/core/handle/actor-handle.js'
-import { messageCommand } from '#runtime/core/handle/admission.js'
-import { inOrder } from '#runtime/core/handle/send-order.js'
-import type { Receipt } from '#runtime/core/handle/types.js'
-import { Queue } from '#runtime/core/util/queue.js'
-import { type EmbeddedOptions, EmbeddedRuntime } from './embedded-runtime.js'
+} from '#runtime/core/engine/index.ts'
+import { receipt } from '#runtime/core/handle/actor-handle.ts'
+import { messageCommand } from '#runtime/core/handle/admission.ts'
+import { inOrder } from '#runtime/core/handle/send-order.ts'
+import type { Receipt } from '#runtime/core/handle/types.ts'
+import { Queue } from '#runtime/core/util/queue.ts'
+import { type EmbeddedOptions, EmbeddedRuntime } from './embedded-runtime.ts'
 
 const REPLAY_OPTIONS = new OptionNames<Parameters<EventTimeRuntime['replay']>[3]>('replay', {
   at: true,

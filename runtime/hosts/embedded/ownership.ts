@@ -8,17 +8,17 @@
  * end with their process.
  */
 
-import { toErrorValue } from '#actors/codec/codec.js'
-import { SetupError } from '#actors/errors/errors.js'
-import type { Limits } from '#actors/limits/limits.js'
-import { Wakeup } from '#actors/util/listeners.js'
-import { lockedError, tryLockElection } from '#journal/index.js'
-import type { Runtime } from '#runtime/api/client/types.js'
-import type { ControlApi } from '#runtime/api/control/control-api.js'
-import { isAway } from '#runtime/api/remote/reconnecting.js'
-import type { Grace, RunOwner } from '#runtime/core/engine/index.js'
-import type { HostDeps } from '#runtime/core/util/host-deps.js'
-import type { DetachedDeps, DetachedSession } from './detached-attempts.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import { SetupError } from '#actors/errors/errors.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import { Wakeup } from '#actors/util/listeners.ts'
+import { lockedError, tryLockElection } from '#journal/index.ts'
+import type { Runtime } from '#runtime/api/client/types.ts'
+import type { ControlApi } from '#runtime/api/control/control-api.ts'
+import { isAway } from '#runtime/api/remote/reconnecting.ts'
+import type { Grace, RunOwner } from '#runtime/core/engine/index.ts'
+import type { HostDeps } from '#runtime/core/util/host-deps.ts'
+import type { DetachedDeps, DetachedSession } from './detached-attempts.ts'
 
 /** How often a starting runtime, and one that stands by, try the locks. */
 const START_POLL_MS = 20

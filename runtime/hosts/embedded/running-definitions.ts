@@ -3,8 +3,8 @@
  * very same objects, as after a hot reload of other modules, their code is certainly unchanged.
  */
 
-import type { Definition } from '#actors/model/definition.js'
-import type { Endpoint } from './embedded-runtime.js'
+import type { Definition } from '#actors/model/definition.ts'
+import type { Endpoint } from './embedded-runtime.ts'
 
 /** By the absolute path of the directory. */
 const running = new Map<string, readonly Definition[]>()

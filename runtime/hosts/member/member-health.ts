@@ -1,10 +1,10 @@
 /**
  * A member's health, for `/healthz` and `/readyz`, and its counters of shard moves and reconnects.
  */
-import type { ClusterConnection, Membership } from '#cluster/index.js'
-import type { Health } from '#runtime/api/http/handler.js'
-import type { StorageHealth } from '#runtime/core/util/storage-health.js'
-import type { MemberShard } from './shards/member-shard.js'
+import type { ClusterConnection, Membership } from '#cluster/index.ts'
+import type { Health } from '#runtime/api/http/handler.ts'
+import type { StorageHealth } from '#runtime/core/util/storage-health.ts'
+import type { MemberShard } from './shards/member-shard.ts'
 
 export interface WatchedMember {
   readonly membership: Membership

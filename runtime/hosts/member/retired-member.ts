@@ -3,15 +3,15 @@
  * member of such a **retired** cluster refuses to end its pause, and does not wait for commits when it stops. It goes
  * on running, since the last backup needs its journals.
  */
-import { UnavailableError } from '#actors/errors/errors.js'
-import { repeat } from '#actors/ports/timers.js'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import { repeat } from '#actors/ports/timers.ts'
 import {
   type ClusterConnection,
   type ClusterDeps,
   isClosed,
   retiredMessage,
   streamInfo,
-} from '#cluster/index.js'
+} from '#cluster/index.ts'
 
 /** Whether a retirement has closed the stream. It is false if the servers do not answer. */
 async function findsClosed(connection: ClusterConnection, stream: string): Promise<boolean> {

@@ -1,10 +1,10 @@
 /** Lets a member that has not joined yet send requests to the owners of the cluster's shards. */
 
-import type { Limits } from '#actors/limits/limits.js'
-import type { ClusterClient, ClusterLayout } from '#cluster/index.js'
-import { ShardRequests } from '#runtime/api/nats/shard-requests.js'
-import type { RunOwner } from '#runtime/core/engine/index.js'
-import { forwardingApi } from '#runtime/core/views/forwarding-api.js'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { ClusterClient, ClusterLayout } from '#cluster/index.ts'
+import { ShardRequests } from '#runtime/api/nats/shard-requests.ts'
+import type { RunOwner } from '#runtime/core/engine/index.ts'
+import { forwardingApi } from '#runtime/core/views/forwarding-api.ts'
 
 interface OwnersDeps {
   readonly client: ClusterClient

@@ -7,14 +7,14 @@
  * other member could serve yet goes on taking commands here.
  */
 
-import type { Limits } from '#actors/limits/limits.js'
-import type { Clock } from '#actors/ports/clock.js'
-import { sleep } from '#actors/ports/timers.js'
-import type { ClusterClient, ClusterLayout, LogFloors, Membership } from '#cluster/index.js'
-import { shardsIn } from '#runtime/core/shard/directory-mode.js'
-import { copiesOf } from './api/member-replies.js'
-import type { LocalShard } from './api/member-verbs.js'
-import type { MemberShard } from './shards/member-shard.js'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import { sleep } from '#actors/ports/timers.ts'
+import type { ClusterClient, ClusterLayout, LogFloors, Membership } from '#cluster/index.ts'
+import { shardsIn } from '#runtime/core/shard/directory-mode.ts'
+import { copiesOf } from './api/member-replies.ts'
+import type { LocalShard } from './api/member-verbs.ts'
+import type { MemberShard } from './shards/member-shard.ts'
 
 export interface SuccessorsDeps {
   /** The member's data directory. */

@@ -4,12 +4,12 @@
  * exit code.
  */
 import { CommanderError } from 'commander'
-import { toErrorValue, toReplyJson } from '#actors/codec/codec.js'
-import { asPublicError, errorBody } from '#actors/errors/wire-error.js'
-import { exitCodeOf, exitCodes } from './output/exit-codes.js'
-import { InterruptedError } from './output/interruption.js'
-import { printError, printErrorJson } from './output/output.js'
-import { perdureProgram } from './program.js'
+import { toErrorValue, toReplyJson } from '#actors/codec/codec.ts'
+import { asPublicError, errorBody } from '#actors/errors/wire-error.ts'
+import { exitCodeOf, exitCodes } from './output/exit-codes.ts'
+import { InterruptedError } from './output/interruption.ts'
+import { printError, printErrorJson } from './output/output.ts'
+import { perdureProgram } from './program.ts'
 
 // The reader has closed the pipe (`| head`). This is a normal end.
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {

@@ -2,7 +2,7 @@
  * Loads the page. Only the browser knows whether the page's URL ends with a slash, which decides what a relative URL
  * means. So the HTML names this file by a query string, and this file names the others.
  */
-import { fileUrl } from './urls.js'
+import { fileUrl } from './urls.ts'
 
 /** Defined by scripts/bundle-console.mjs. */
 declare const FILES: { readonly script: string; readonly style: string; readonly imports: readonly string[] }

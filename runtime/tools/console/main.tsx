@@ -1,8 +1,8 @@
 /** Starts the page. */
 import './ui/tokens.css'
 import { render } from 'preact'
-import { Layout } from './layout/layout.js'
-import { Routes } from './routes.js'
+import { Layout } from './layout/layout.tsx'
+import { Routes } from './routes.tsx'
 
 render(
   <Layout>

@@ -1,6 +1,6 @@
 /** A local nats-server for cluster tests and experiments. */
 
-import { OptionNames } from '#actors/options/option-names.js'
+import { OptionNames } from '#actors/options/option-names.ts'
 
 export interface NatsServerOptions {
   /** Client port on 127.0.0.1. Default: a free port. */
@@ -37,7 +37,7 @@ export interface NatsServer extends AsyncDisposable {
  */
 export async function startNatsServer(options: NatsServerOptions = {}): Promise<NatsServer> {
   SERVER_OPTIONS.assertForSetup(options)
-  const { startNatsServer } = await import('./nats-server/start-server.js')
+  const { startNatsServer } = await import('./nats-server/start-server.ts')
   const server = await startNatsServer(options)
   const stop = () => server.stop()
   return { url: server.url, stop, [Symbol.asyncDispose]: stop }

@@ -1,8 +1,8 @@
 /** Gives schemas the test's time when they check a value before it is accepted. In a step they have it anyway. */
 
-import { type Behavior, behavior, type Definition } from '#actors/model/definition.js'
-import type { Clock } from '#actors/ports/clock.js'
-import { endDatesOf, runDeterministically, seedWithActor, withDateAt } from '#machines/index.js'
+import { type Behavior, behavior, type Definition } from '#actors/model/definition.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import { endDatesOf, runDeterministically, seedWithActor, withDateAt } from '#machines/index.ts'
 
 export class SchemaClock {
   readonly #clock: Clock

@@ -3,10 +3,10 @@ import { type TestContext, test } from 'node:test'
 import { Decimal } from 'decimal.js'
 import { assign, setup } from 'xstate'
 import { z } from 'zod'
-import { decode, encode, normalize, toJson, toReplyJson } from '#actors/codec/codec.js'
-import { digest } from '#actors/codec/digest.js'
-import { activity, defineClass, defineMachine, defineWorkflow } from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
+import { decode, encode, normalize, toJson, toReplyJson } from '#actors/codec/codec.ts'
+import { digest } from '#actors/codec/digest.ts'
+import { activity, defineClass, defineMachine, defineWorkflow } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
 
 defineClass('Decimal', { is: Decimal.isDecimal, encode: String, decode: (text: string) => new Decimal(text) })
 

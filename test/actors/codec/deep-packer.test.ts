@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Packr } from 'msgpackr'
-import { decodeReceived, encode, takePayload } from '#actors/codec/codec.js'
-import { packDeep } from '#actors/codec/deep-packer.js'
-import { limits } from '#actors/limits/limits.js'
+import { decodeReceived, encode, takePayload } from '#actors/codec/codec.ts'
+import { packDeep } from '#actors/codec/deep-packer.ts'
+import { limits } from '#actors/limits/limits.ts'
 
 test('objects with reserved keys may be nested as deeply as others', () => {
   const levels = limits.payloadDepthMax

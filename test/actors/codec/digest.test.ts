@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import * as fc from 'fast-check'
-import { normalize } from '#actors/codec/codec.js'
-import { digest } from '#actors/codec/digest.js'
-import { anyValue } from '#test/support/any-value.js'
-import { runs } from '#test/support/effort.js'
+import { normalize } from '#actors/codec/codec.ts'
+import { digest } from '#actors/codec/digest.ts'
+import { anyValue } from '#test/support/any-value.ts'
+import { runs } from '#test/support/effort.ts'
 
 describe('a digest', () => {
   it('is the same for a value and its stored form, whatever the order of keys', async () => {

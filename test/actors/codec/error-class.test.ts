@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { decode, encode, toErrorValue, toJson } from '#actors/codec/codec.js'
-import type { ErrorValue } from '#actors/errors/errors.js'
-import { errorOf } from '#actors/errors/wire-error.js'
-import { redacted } from '#runtime/core/util/redacted-value.js'
-import { activity, defineClass, defineMachine, defineWorkflow, each } from '#runtime/index.js'
-import { assertReplays, engineFixture } from '#test/support/engine-fixture.js'
+import { decode, encode, toErrorValue, toJson } from '#actors/codec/codec.ts'
+import type { ErrorValue } from '#actors/errors/errors.ts'
+import { errorOf } from '#actors/errors/wire-error.ts'
+import { redacted } from '#runtime/core/util/redacted-value.ts'
+import { activity, defineClass, defineMachine, defineWorkflow, each } from '#runtime/index.ts'
+import { assertReplays, engineFixture } from '#test/support/engine-fixture.ts'
 
 class Declined extends Error {
   readonly code = 402

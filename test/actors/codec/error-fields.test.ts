@@ -3,12 +3,12 @@ import assert from 'node:assert/strict'
 import { Socket } from 'node:net'
 import { suite, test } from 'node:test'
 import * as fc from 'fast-check'
-import { decode, encode, toErrorValue, toJson } from '#actors/codec/codec.js'
-import { ERROR_BYTES_MAX } from '#actors/codec/error-value.js'
-import { withLegacyValues } from '#actors/codec/legacy.js'
-import { PerdureError } from '#actors/errors/errors.js'
-import { errorOf, storedError } from '#actors/errors/wire-error.js'
-import { runs } from '#test/support/effort.js'
+import { decode, encode, toErrorValue, toJson } from '#actors/codec/codec.ts'
+import { ERROR_BYTES_MAX } from '#actors/codec/error-value.ts'
+import { withLegacyValues } from '#actors/codec/legacy.ts'
+import { PerdureError } from '#actors/errors/errors.ts'
+import { errorOf, storedError } from '#actors/errors/wire-error.ts'
+import { runs } from '#test/support/effort.ts'
 
 const withFields = (fields: object, message = 'no') => Object.assign(new Error(message), fields)
 

@@ -1,10 +1,10 @@
 /** Any thrown value becomes plain data that describes it: complete where possible, and always bounded in size. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { encode, toErrorValue, toTracedError } from '#actors/codec/codec.js'
-import { ERROR_BYTES_MAX, ERROR_DEPTH_MAX } from '#actors/codec/error-value.js'
-import type { ErrorValue } from '#actors/errors/errors.js'
-import { errorOf, explained } from '#actors/errors/wire-error.js'
+import { encode, toErrorValue, toTracedError } from '#actors/codec/codec.ts'
+import { ERROR_BYTES_MAX, ERROR_DEPTH_MAX } from '#actors/codec/error-value.ts'
+import type { ErrorValue } from '#actors/errors/errors.ts'
+import { errorOf, explained } from '#actors/errors/wire-error.ts'
 
 const coded = (message: string, code: string, cause?: unknown) =>
   Object.assign(new Error(message, cause === undefined ? undefined : { cause }), { code })

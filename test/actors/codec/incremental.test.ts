@@ -3,12 +3,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { runInNewContext } from 'node:vm'
 import * as fc from 'fast-check'
-import { decode, encode, toJson } from '#actors/codec/codec.js'
-import { type Encoding, encodeAfter } from '#actors/codec/incremental.js'
-import { decodeLazily } from '#actors/codec/lazy-context.js'
-import { Reference } from '#actors/model/address.js'
-import { setOwn } from '#actors/util/objects.js'
-import { fewRuns, isSoak } from '#test/support/effort.js'
+import { decode, encode, toJson } from '#actors/codec/codec.ts'
+import { type Encoding, encodeAfter } from '#actors/codec/incremental.ts'
+import { decodeLazily } from '#actors/codec/lazy-context.ts'
+import { Reference } from '#actors/model/address.ts'
+import { setOwn } from '#actors/util/objects.ts'
+import { fewRuns, isSoak } from '#test/support/effort.ts'
 
 type Fields = Record<string, unknown>
 

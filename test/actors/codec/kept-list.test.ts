@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import { encode } from '#actors/codec/codec.js'
-import { keptUpTo, keptWith } from '#actors/codec/kept-list.js'
-import { runs } from '#test/support/effort.js'
+import { encode } from '#actors/codec/codec.ts'
+import { keptUpTo, keptWith } from '#actors/codec/kept-list.ts'
+import { runs } from '#test/support/effort.ts'
 
 test('a kept list has the bytes of its copy, whichever lists were encoded before it', async () => {
   const item = fc.oneof({ arbitrary: fc.jsonValue({ maxDepth: 1 }), weight: 40 }, fc.constant(new Date(0)))

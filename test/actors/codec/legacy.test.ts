@@ -1,12 +1,12 @@
 /** Steps and rows of released formats see and store errors and subclasses as their releases did. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { limits } from '#actors/limits/limits.js'
-import type { Command } from '#actors/model/command.js'
-import { type ActorInstance, revive } from '#runtime/core/engine/step/actor-instance.js'
-import { applyCommand } from '#runtime/core/engine/step/apply-command.js'
-import { Bindings } from '#runtime/core/engine/step/bindings.js'
-import { activity, defineClass, defineWorkflow } from '#runtime/index.js'
+import { limits } from '#actors/limits/limits.ts'
+import type { Command } from '#actors/model/command.ts'
+import { type ActorInstance, revive } from '#runtime/core/engine/step/actor-instance.ts'
+import { applyCommand } from '#runtime/core/engine/step/apply-command.ts'
+import { Bindings } from '#runtime/core/engine/step/bindings.ts'
+import { activity, defineClass, defineWorkflow } from '#runtime/index.ts'
 
 class Price {}
 class TaxedPrice extends Price {}

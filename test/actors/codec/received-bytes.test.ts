@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
 import { Packr } from 'msgpackr'
-import { decode, decodeReceived, encode, encodePayload } from '#actors/codec/codec.js'
-import { limits } from '#actors/limits/limits.js'
-import { anyValue } from '#test/support/any-value.js'
-import { runs } from '#test/support/effort.js'
+import { decode, decodeReceived, encode, encodePayload } from '#actors/codec/codec.ts'
+import { limits } from '#actors/limits/limits.ts'
+import { anyValue } from '#test/support/any-value.ts'
+import { runs } from '#test/support/effort.ts'
 
 const cloning = new Packr({ structuredClone: true })
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import { decode, encode, toJson } from '#actors/codec/codec.js'
-import { fromTaggedJson } from '#actors/codec/tagged-json.js'
-import { anyValue } from '#test/support/any-value.js'
-import { runs } from '#test/support/effort.js'
+import { decode, encode, toJson } from '#actors/codec/codec.ts'
+import { fromTaggedJson } from '#actors/codec/tagged-json.ts'
+import { anyValue } from '#test/support/any-value.ts'
+import { runs } from '#test/support/effort.ts'
 
 test('every storable value is read back from its JSON', async () => {
   await fc.assert(

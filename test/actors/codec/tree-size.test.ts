@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { decode, encode, normalize, takePayload, toErrorValue, toJson } from '#actors/codec/codec.js'
+import { decode, encode, normalize, takePayload, toErrorValue, toJson } from '#actors/codec/codec.ts'
 
 function graphOf(pair: (inner: unknown) => unknown): unknown {
   let graph: unknown = 1

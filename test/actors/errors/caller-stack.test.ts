@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { types } from 'node:util'
-import { withCallerStack } from '#actors/errors/caller-stack.js'
-import { StepFailedError } from '#actors/errors/errors.js'
+import { withCallerStack } from '#actors/errors/caller-stack.ts'
+import { StepFailedError } from '#actors/errors/errors.ts'
 
 const failure = () => new StepFailedError('order/o-1', 3, 'a bug', new TypeError('a bug'))
 

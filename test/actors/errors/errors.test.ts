@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import * as errors from '#actors/errors/errors.js'
-import type { PerdureError, RequestErrorCode, SetupError, SetupErrorCode } from '#runtime/index.js'
+import * as errors from '#actors/errors/errors.ts'
+import type { PerdureError, RequestErrorCode, SetupError, SetupErrorCode } from '#runtime/index.ts'
 
 type Same<One, Other> = [One, Other] extends [Other, One] ? true : false
 

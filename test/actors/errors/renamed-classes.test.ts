@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { renamedClassesIn } from '#actors/errors/renamed-classes.js'
-import { activity, createRuntime, defineWorkflow, NonRetryableError } from '#runtime/index.js'
+import { renamedClassesIn } from '#actors/errors/renamed-classes.ts'
+import { activity, createRuntime, defineWorkflow, NonRetryableError } from '#runtime/index.ts'
 
 type ErrorClass = new (message?: string) => Error
 

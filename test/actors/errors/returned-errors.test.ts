@@ -1,8 +1,8 @@
 /** Errors that an activity returns instead of throwing them. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, defineWorkflow } from '#runtime/index.js'
-import { engineFixture } from '#test/support/engine-fixture.js'
+import { activity, defineWorkflow } from '#runtime/index.ts'
+import { engineFixture } from '#test/support/engine-fixture.ts'
 
 class Declined extends Error {}
 

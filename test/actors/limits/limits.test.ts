@@ -5,8 +5,8 @@ import { mkdtemp, readdir, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { limits, limitsWith } from '#actors/limits/limits.js'
-import { createRuntime } from '#runtime/index.js'
+import { limits, limitsWith } from '#actors/limits/limits.ts'
+import { createRuntime } from '#runtime/index.ts'
 
 test('given limits override their defaults and leave the others unchanged', () => {
   assert.deepEqual(limitsWith(), limits)

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import { InvalidKeyError } from '#actors/errors/errors.js'
-import { addressOf } from '#actors/model/address.js'
-import { attemptToken, readAttemptToken } from '#actors/model/attempt-token.js'
+import { InvalidKeyError } from '#actors/errors/errors.ts'
+import { addressOf } from '#actors/model/address.ts'
+import { attemptToken, readAttemptToken } from '#actors/model/attempt-token.ts'
 
 test('an attempt token is a single NATS subject token and round-trips', async () => {
   await fc.assert(

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { storedAttributes, whereProblem } from '#actors/model/attributes.js'
+import { storedAttributes, whereProblem } from '#actors/model/attributes.ts'
 
 const bounds = { attributesMax: 3, attributeCharsMax: 5 }
 

@@ -1,7 +1,7 @@
 /** The messages that a workflow's log, or an activity's under a logger without children, passes on. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { childLogger, fieldsOfLine, type Logger } from '#actors/model/logger.js'
+import { childLogger, fieldsOfLine, type Logger } from '#actors/model/logger.ts'
 
 function messageOf(write: (log: Logger) => void): string {
   let written = ''

@@ -4,11 +4,11 @@ import { statSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { createMachine } from 'xstate'
-import { encodedLength } from '#actors/codec/codec.js'
-import { commandAsEvent } from '#actors/contract/command-as-event.js'
-import { activity, defineMachine, defineWorkflow, queryJournal } from '#runtime/index.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { createRuntime } from '#test/support/runtime-here.js'
+import { encodedLength } from '#actors/codec/codec.ts'
+import { commandAsEvent } from '#actors/contract/command-as-event.ts'
+import { activity, defineMachine, defineWorkflow, queryJournal } from '#runtime/index.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { createRuntime } from '#test/support/runtime-here.ts'
 
 const rowsOf = (length: number) =>
   Array.from({ length }, (_, id) => ({ id, product: `product ${id % 40}`, tags: ['new', 'in stock'] }))

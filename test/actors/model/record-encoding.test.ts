@@ -1,11 +1,11 @@
 /** A record that shares its state and lists is stored, copied and shown like the plain one. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { copyKnown, decode, encode, toJson } from '#actors/codec/codec.js'
-import { digest } from '#actors/codec/digest.js'
-import { NO_HEAD, SplitBytes } from '#actors/codec/split-bytes.js'
-import { type ActorRecord, type Invocation, plainRecord, type Task, withTask } from '#actors/model/record.js'
-import { withItem } from '#actors/util/shared-list.js'
+import { copyKnown, decode, encode, toJson } from '#actors/codec/codec.ts'
+import { digest } from '#actors/codec/digest.ts'
+import { NO_HEAD, SplitBytes } from '#actors/codec/split-bytes.ts'
+import { type ActorRecord, type Invocation, plainRecord, type Task, withTask } from '#actors/model/record.ts'
+import { withItem } from '#actors/util/shared-list.ts'
 
 function sharedRecord(output: unknown): ActorRecord {
   const numbers = [...Array(100).keys()]

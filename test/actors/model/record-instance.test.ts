@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type ActorRefFrom, type AnyActorRef, assign, sendParent, sendTo, setup, stopChild } from 'xstate'
-import { limits } from '#actors/limits/limits.js'
-import type { Command } from '#actors/model/command.js'
-import { CURRENT_FORMAT, FIRST_FORMAT } from '#actors/model/formats.js'
-import type { ActorInstance } from '#runtime/core/engine/step/actor-instance.js'
-import { applyCommand } from '#runtime/core/engine/step/apply-command.js'
-import { Bindings } from '#runtime/core/engine/step/bindings.js'
-import { defineMachine } from '#runtime/index.js'
-import { assertNoFailedSteps, assertReplays, engineFixture } from '#test/support/engine-fixture.js'
+import { limits } from '#actors/limits/limits.ts'
+import type { Command } from '#actors/model/command.ts'
+import { CURRENT_FORMAT, FIRST_FORMAT } from '#actors/model/formats.ts'
+import type { ActorInstance } from '#runtime/core/engine/step/actor-instance.ts'
+import { applyCommand } from '#runtime/core/engine/step/apply-command.ts'
+import { Bindings } from '#runtime/core/engine/step/bindings.ts'
+import { defineMachine } from '#runtime/index.ts'
+import { assertNoFailedSteps, assertReplays, engineFixture } from '#test/support/engine-fixture.ts'
 
 const kid = setup({
   types: {

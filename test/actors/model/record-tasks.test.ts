@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { earliestTasks, type Invocation, type Task, withTask } from '#actors/model/record.js'
+import { earliestTasks, type Invocation, type Task, withTask } from '#actors/model/record.ts'
 
 const waiting = (dueAt: number): Task => ({ input: dueAt, attempt: 2, state: 'waiting', dueAt })
 const DONE: Task = { input: undefined, attempt: 1, state: 'done' }

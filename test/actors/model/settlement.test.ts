@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
-import { addressOf } from '#actors/model/address.js'
-import { settleCommandLine } from '#actors/model/settlement.js'
-import { visible } from '#runtime/core/util/visible-text.js'
+import { addressOf } from '#actors/model/address.ts'
+import { settleCommandLine } from '#actors/model/settlement.ts'
+import { visible } from '#runtime/core/util/visible-text.ts'
 
 const skip = process.platform === 'win32' && 'it needs a POSIX shell'
 

@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, raise, sendParent, sendTo, setup, spawnChild } from 'xstate'
-import { compareSortKeys } from '#actors/model/sort-key.js'
-import { defineMachine } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { compareSortKeys } from '#actors/model/sort-key.ts'
+import { defineMachine } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
 
 const timed = {
   initial: 'waits',

@@ -1,8 +1,8 @@
 /** Which commands of a source a shard takes, and which it drops as repeats. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { InboxPosition } from '#actors/model/commit.js'
-import { isAfter, LETTER_INDEX, markAfter, markIn, markPosition } from '#actors/model/source.js'
+import type { InboxPosition } from '#actors/model/commit.ts'
+import { isAfter, LETTER_INDEX, markAfter, markIn, markPosition } from '#actors/model/source.ts'
 
 /** Returns a function that offers messages, written as `sequence@time`, to a new shard, and returns those that were taken. */
 function shard(): (messages: string, generation?: number) => string {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { limitsWith } from '#actors/limits/limits.js'
-import { behavior } from '#actors/model/definition.js'
-import { parseDuration } from '#actors/options/duration.js'
-import { activity, asks, type Duration, defineStore, defineWorkflow } from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
+import { limitsWith } from '#actors/limits/limits.ts'
+import { behavior } from '#actors/model/definition.ts'
+import { parseDuration } from '#actors/options/duration.ts'
+import { activity, asks, type Duration, defineStore, defineWorkflow } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
 
 const START = Date.parse('2026-01-01T00:00:00Z')
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { OptionNames } from '#actors/options/option-names.js'
-import { nearMiss } from '#actors/util/similar-names.js'
+import { OptionNames } from '#actors/options/option-names.ts'
+import { nearMiss } from '#actors/util/similar-names.ts'
 
 const retry = new OptionNames<{ attempts?: number }>('retry', { attempts: true })
 const names = new OptionNames<{ id?: string; timeoutMs?: number; retry?: object }>('call', {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
-import { Gathering } from '#actors/ports/gathering.js'
+import { Gathering } from '#actors/ports/gathering.ts'
 
 function open() {
   const timers = new Set<() => void>()

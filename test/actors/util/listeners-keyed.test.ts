@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import { KeyedListeners } from '#actors/util/listeners.js'
+import { KeyedListeners } from '#actors/util/listeners.ts'
 
 test('listeners of a key stay in the order of adding, whichever are removed and however often', async () => {
   const keys = ['a', 'b']

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import { ListenerList } from '#actors/util/listeners.js'
-import { runs } from '#test/support/effort.js'
+import { ListenerList } from '#actors/util/listeners.ts'
+import { runs } from '#test/support/effort.ts'
 
 const moves = fc.array(fc.record({ adds: fc.boolean(), which: fc.nat() }), { maxLength: 60 })
 

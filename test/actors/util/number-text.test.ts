@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import { inBase36, inDecimal } from '#actors/util/number-text.js'
-import { runs } from '#test/support/effort.js'
+import { inBase36, inDecimal } from '#actors/util/number-text.ts'
+import { runs } from '#test/support/effort.ts'
 
 for (const [format, radix, max] of [
   [inBase36, 36, 2 ** 32 - 1],

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { runInNewContext } from 'node:vm'
-import { decode, encode, takePayload, toJson } from '#actors/codec/codec.js'
-import { digest } from '#actors/codec/digest.js'
-import { UnserialisableError } from '#actors/errors/errors.js'
+import { decode, encode, takePayload, toJson } from '#actors/codec/codec.ts'
+import { digest } from '#actors/codec/digest.ts'
+import { UnserialisableError } from '#actors/errors/errors.ts'
 
 const values = {
   'an object': '({ receipt: "r-1", lines: [{ n: 1 }, []] })',

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type AnyActorRef, assign, createMachine, sendTo } from 'xstate'
-import { UnavailableError } from '#actors/errors/errors.js'
-import * as own from '#runtime/index.js'
-import { assertNoFailedSteps, assertReplays, engineFixture } from '#test/support/engine-fixture.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import * as own from '#runtime/index.ts'
+import { assertNoFailedSteps, assertReplays, engineFixture } from '#test/support/engine-fixture.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
 
-const other: typeof own = await import(new URL('../../../bundle/index.js', import.meta.url).href)
+const other: typeof own = await import(new URL('../../../dist/bundle/index.js', import.meta.url).href)
 
 const counter = other.defineStore({
   type: 'counter',

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import { Sequencer } from '#actors/util/sequencer.js'
+import { Sequencer } from '#actors/util/sequencer.ts'
 
 test('a call has its turn exactly when all earlier calls with its key have left, in whichever order', async () => {
   // A key enters a call; a number chooses the call that leaves.

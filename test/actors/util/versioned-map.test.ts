@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import { VersionedMap } from '#actors/util/versioned-map.js'
-import { runs } from '#test/support/effort.js'
+import { VersionedMap } from '#actors/util/versioned-map.ts'
+import { runs } from '#test/support/effort.ts'
 
 test('every version keeps its entries and their order, whichever version is changed afterwards', async () => {
   const change = fc.record({

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { type DemoResult, isFaultless } from '#apps/demo/demo.js'
-import { demoJson, demoTable } from '#apps/demo/report.js'
-import { demoSummary } from '#apps/demo/summary.js'
+import { type DemoResult, isFaultless } from '#apps/demo/demo.ts'
+import { demoJson, demoTable } from '#apps/demo/report.ts'
+import { demoSummary } from '#apps/demo/summary.ts'
 
 const result: DemoResult = {
   title: '3 generated orders, seed 1',

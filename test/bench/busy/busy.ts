@@ -7,11 +7,11 @@ import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { limits } from '#actors/limits/limits.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { rawStream } from '#test/support/source-fixture.js'
-import type { Bench, Line } from '../bench.js'
-import { round } from '../statistics.js'
+import { limits } from '#actors/limits/limits.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { rawStream } from '#test/support/source-fixture.ts'
+import type { Bench, Line } from '../bench.ts'
+import { round } from '../statistics.ts'
 import {
   keyOf,
   lastCommitIn,
@@ -21,9 +21,9 @@ import {
   SLOW_PER_SECOND,
   type Usage,
   WAYS,
-} from './load.js'
+} from './load.ts'
 
-const PROGRAM = new URL('./devices.js', import.meta.url)
+const PROGRAM = new URL('./devices.ts', import.meta.url)
 /** Until V8 has compiled the code that runs for each commit, a commit costs twice as much. */
 const WARM_UP = { count: 2_000, perSecond: 200 }
 /** Each row includes the work that the journal has put off, and so waits for that long. */

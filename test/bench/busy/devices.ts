@@ -7,9 +7,9 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { createRuntime, defineMachine } from 'perdure'
 import { streamSource } from 'perdure/nats'
 import { assign, createMachine } from 'xstate'
-import { mintLastingId } from '#runtime/core/util/command-id.js'
-import { inFlight } from '../in-flight.js'
-import { IN_FLIGHT, keyOf, lastCommitIn, pace, type Request, type Setting, type Usage } from './load.js'
+import { mintLastingId } from '#runtime/core/util/command-id.ts'
+import { inFlight } from '../in-flight.ts'
+import { IN_FLIGHT, keyOf, lastCommitIn, pace, type Request, type Setting, type Usage } from './load.ts'
 
 const { way, path, servers, actors }: Setting = JSON.parse(process.argv[2]!)
 

@@ -1,8 +1,8 @@
 /** The load of the busy bench, and the messages between the bench and the process of its runtime. */
 import { setTimeout as delay } from 'node:timers/promises'
-import { journalFiles } from '#journal/files/directory.js'
-import { readHighWater } from '#journal/files/high-water.js'
-import { inFlight } from '../in-flight.js'
+import { journalFiles } from '#journal/files/directory.ts'
+import { readHighWater } from '#journal/files/high-water.ts'
+import { inFlight } from '../in-flight.ts'
 
 export const WAYS = ['send', 'send with an id', 'source'] as const
 export const IN_FLIGHT = 512

@@ -1,9 +1,9 @@
 /** The client of the cluster bench, in a process of its own. Argument: a `ClientSetting` as JSON. */
-import { connect } from '#runtime/index.js'
-import { Clients } from '../clients.js'
-import { order, orderOf } from '../order-machine.js'
-import { Latencies } from '../statistics.js'
-import { answering } from './peer.js'
+import { connect } from '#runtime/index.ts'
+import { Clients } from '../clients.ts'
+import { order, orderOf } from '../order-machine.ts'
+import { Latencies } from '../statistics.ts'
+import { answering } from './peer.ts'
 
 export interface ClientSetting {
   readonly servers: string

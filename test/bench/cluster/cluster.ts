@@ -18,14 +18,14 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { halfOfTheCores, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import type { Bench, BenchOptions, Line } from '../bench.js'
-import { median, round } from '../statistics.js'
-import type { ClientSample } from './client.js'
-import { fillCluster } from './filled-cluster.js'
-import { LogRates } from './log-rates.js'
-import type { MemberSample } from './member.js'
-import { Peer } from './peer.js'
+import { halfOfTheCores, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import type { Bench, BenchOptions, Line } from '../bench.ts'
+import { median, round } from '../statistics.ts'
+import type { ClientSample } from './client.ts'
+import { fillCluster } from './filled-cluster.ts'
+import { LogRates } from './log-rates.ts'
+import type { MemberSample } from './member.ts'
+import { Peer } from './peer.ts'
 
 const ORDERS = 2_048
 const SHARDS = 16
@@ -37,8 +37,8 @@ const FLAT_FACTOR = 1.5
 const BACKLOG_SLACK = 20
 
 const PROGRAMS = {
-  cluster: { member: './member.js', client: './client.js' },
-  floor: { member: './floor-member.js', client: './floor-client.js' },
+  cluster: { member: './member.ts', client: './client.ts' },
+  floor: { member: './floor-member.ts', client: './floor-client.ts' },
 } as const
 
 interface Parties {

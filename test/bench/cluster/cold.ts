@@ -5,14 +5,14 @@
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { connect } from '#runtime/index.js'
-import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import type { Bench } from '../bench.js'
-import { WAITING_EVERY } from '../fill.js'
-import { order } from '../order-machine.js'
-import { round } from '../statistics.js'
-import { fillCluster } from './filled-cluster.js'
-import { Peer } from './peer.js'
+import { connect } from '#runtime/index.ts'
+import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import type { Bench } from '../bench.ts'
+import { WAITING_EVERY } from '../fill.ts'
+import { order } from '../order-machine.ts'
+import { round } from '../statistics.ts'
+import { fillCluster } from './filled-cluster.ts'
+import { Peer } from './peer.ts'
 
 const ORDERS = 1_000_000
 const SHARDS = 64
@@ -53,7 +53,7 @@ async function takeOver(servers: string, waiting: readonly string[], path: strin
   const began = performance.now()
   const sinceMs = () => Math.round(performance.now() - began)
   const connecting = connect({ actors: [order], servers, limits: { remoteAwayMsMax: ASK_MS_MAX } })
-  const member = await Peer.start('./member.js', { servers, path, shards }, undefined)
+  const member = await Peer.start('./member.ts', { servers, path, shards }, undefined)
   const client = await connecting
   try {
     const memberMs = sinceMs()

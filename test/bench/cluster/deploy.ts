@@ -7,13 +7,13 @@ import { createHash } from 'node:crypto'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import * as perdure from 'perdure'
-import { shardsIn } from '#runtime/core/shard/directory-mode.js'
-import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { until } from '#test/support/until.js'
-import type { Bench, Line } from '../bench.js'
-import { round } from '../statistics.js'
-import { defineDeployActors } from './deploy-actors.js'
-import { Peer } from './peer.js'
+import { shardsIn } from '#runtime/core/shard/directory-mode.ts'
+import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { until } from '#test/support/until.ts'
+import type { Bench, Line } from '../bench.ts'
+import { round } from '../statistics.ts'
+import { defineDeployActors } from './deploy-actors.ts'
+import { Peer } from './peer.ts'
 
 const SHARDS = 16
 const BOXES = 100
@@ -122,7 +122,7 @@ class Cluster {
   async start(member: string): Promise<void> {
     const cluster = { servers: this.server.url, shards: SHARDS, member, zone: member }
     const setting = { checkout: this.#checkout, path: join(this.#folder, member), cluster }
-    const peer = await Peer.start('./deploy-member.js', setting, undefined)
+    const peer = await Peer.start('./deploy-member.ts', setting, undefined)
     this.#peers.set(member, peer)
     await peer.ask('ready')
   }

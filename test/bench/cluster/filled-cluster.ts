@@ -10,8 +10,8 @@
 
 import { openSync, readSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { type Limits, limits as usual } from '#actors/limits/limits.js'
-import type { CheckpointMetadata } from '#actors/ports/checkpoint.js'
+import { type Limits, limits as usual } from '#actors/limits/limits.ts'
+import type { CheckpointMetadata } from '#actors/ports/checkpoint.ts'
 import {
   CheckpointStore,
   ClusterCommitLog,
@@ -20,14 +20,14 @@ import {
   connectCluster,
   prepareStreams,
   shardOf,
-} from '#cluster/index.js'
-import { CheckpointFiles, commitForm, openJournal } from '#journal/index.js'
-import { thisProcess } from '#runtime/compose.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
-import type { BenchOptions } from '../bench.js'
-import { commitOf, markIndexed, ORDERS_A_COMMIT, type Recorded, recordOrder, WAITING_EVERY } from '../fill.js'
-import { order, orderOf } from '../order-machine.js'
-import { round } from '../statistics.js'
+} from '#cluster/index.ts'
+import { CheckpointFiles, commitForm, openJournal } from '#journal/index.ts'
+import { thisProcess } from '#runtime/compose.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import type { BenchOptions } from '../bench.ts'
+import { commitOf, markIndexed, ORDERS_A_COMMIT, type Recorded, recordOrder, WAITING_EVERY } from '../fill.ts'
+import { order, orderOf } from '../order-machine.ts'
+import { round } from '../statistics.ts'
 
 const TENTHS = 10
 /** Checkpoints are not throttled here. */

@@ -1,11 +1,11 @@
 /** The client of the `--floor` baseline, in a separate process: a bare NATS connection. Argument: a `ClientSetting` as JSON. */
 import { connect, headers } from '@nats-io/transport-node'
-import { shardOf } from '#cluster/connection/names.js'
-import { commandGroupAddress, type GroupedCommand, packCommands } from '#cluster/wire/command-message.js'
-import { Latencies } from '../statistics.js'
-import type { ClientSample, ClientSetting } from './client.js'
-import { ANSWERS, floorCommand, ordersAnswered } from './floor-traffic.js'
-import { answering } from './peer.js'
+import { shardOf } from '#cluster/connection/names.ts'
+import { commandGroupAddress, type GroupedCommand, packCommands } from '#cluster/wire/command-message.ts'
+import { Latencies } from '../statistics.ts'
+import type { ClientSample, ClientSetting } from './client.ts'
+import { ANSWERS, floorCommand, ordersAnswered } from './floor-traffic.ts'
+import { answering } from './peer.ts'
 
 const { servers, orders, shards } = JSON.parse(process.argv[2] ?? '{}') as ClientSetting
 const nc = await connect({ servers })

@@ -3,21 +3,21 @@
  * realistic size, one at a time for each shard, and answers. Argument: a `MemberSetting` as JSON.
  */
 import { headers } from '@nats-io/transport-node'
-import { limits } from '#actors/limits/limits.js'
-import { connectCluster } from '#cluster/connection/connection.js'
-import { prepareStreams } from '#cluster/streams/setup.js'
-import { StreamSession } from '#cluster/streams/stream-session.js'
-import { unpackCommands } from '#cluster/wire/command-message.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
+import { limits } from '#actors/limits/limits.ts'
+import { connectCluster } from '#cluster/connection/connection.ts'
+import { prepareStreams } from '#cluster/streams/setup.ts'
+import { StreamSession } from '#cluster/streams/stream-session.ts'
+import { unpackCommands } from '#cluster/wire/command-message.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
 import {
   ANSWERS,
   COMMANDS_PER_MESSAGE,
   COMMIT_BYTES_PER_MESSAGE,
   floorAnswers,
   orderOfKey,
-} from './floor-traffic.js'
-import type { MemberSample, MemberSetting } from './member.js'
-import { answering } from './peer.js'
+} from './floor-traffic.ts'
+import type { MemberSample, MemberSetting } from './member.ts'
+import { answering } from './peer.ts'
 
 const READ_AHEAD_BYTES = 2 * 1024 * 1024
 

@@ -2,8 +2,8 @@
  * The dummy traffic of the cluster bench's `--floor` baseline. It matches an order's messages in number and size, as a
  * server counted them in a real run (`/connz`, `/jsz`). Their payloads are never encoded or decoded.
  */
-import { type GroupedCommand, groupedCommand } from '#cluster/wire/command-message.js'
-import { commandsPerOrder } from '../order-machine.js'
+import { type GroupedCommand, groupedCommand } from '#cluster/wire/command-message.ts'
+import { commandsPerOrder } from '../order-machine.ts'
 
 /** Client messages for each order: the start and DELIVERED. */
 const MESSAGES_PER_ORDER = 2

@@ -1,9 +1,9 @@
 /** The member of the cluster bench, in a process of its own. Argument: a `MemberSetting` as JSON. */
 
-import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
-import { createRuntime } from '#runtime/index.js'
-import { order } from '../order-machine.js'
-import { answering } from './peer.js'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
+import { createRuntime } from '#runtime/index.ts'
+import { order } from '../order-machine.ts'
+import { answering } from './peer.ts'
 
 export interface MemberSetting {
   readonly servers: string

@@ -2,7 +2,7 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
-import { halfOfTheCores } from '#runtime/tools/testing/nats-server/start-server.js'
+import { halfOfTheCores } from '#runtime/tools/testing/nats-server/start-server.ts'
 
 /** Called in the child process: registers a handler for each request name. */
 export function answering(answers: Readonly<Record<string, () => unknown>>): void {

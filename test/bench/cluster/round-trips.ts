@@ -2,11 +2,11 @@
  * The round-trips bench: a member and a client reach NATS through a link with a long delay, so that the time of a request counts its
  * round trips. The server has no replicas.
  */
-import { connect, createRuntime, defineStore, defineWorkflow, step } from '#runtime/index.js'
-import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { Link } from '#test/support/faults/link.js'
-import { memberLimits as limits } from '#test/support/timeouts.js'
-import type { Bench } from '../bench.js'
+import { connect, createRuntime, defineStore, defineWorkflow, step } from '#runtime/index.ts'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { Link } from '#test/support/faults/link.ts'
+import { memberLimits as limits } from '#test/support/timeouts.ts'
+import type { Bench } from '../bench.ts'
 
 const ROUND_TRIP_MS = 200
 const TRIES = 5

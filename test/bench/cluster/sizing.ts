@@ -7,17 +7,17 @@
  */
 import { join } from 'node:path'
 import { connect, type NatsConnection } from '@nats-io/transport-node'
-import { namesOf } from '#cluster/connection/names.js'
-import { halfOfTheCores, type NatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { managerOf } from '#test/support/nats/nats-fixture.js'
-import { startNatsCluster } from '#test/support/nats/start-cluster.js'
-import { REQUEST_TIMEOUT_MS, TIMEOUT_MS } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
-import type { Bench, BenchOptions, Line } from '../bench.js'
-import { round } from '../statistics.js'
-import { cpuSeconds } from './cluster.js'
-import { Peer } from './peer.js'
-import type { SizingSetting } from './sizing-peer.js'
+import { namesOf } from '#cluster/connection/names.ts'
+import { halfOfTheCores, type NatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { managerOf } from '#test/support/nats/nats-fixture.ts'
+import { startNatsCluster } from '#test/support/nats/start-cluster.ts'
+import { REQUEST_TIMEOUT_MS, TIMEOUT_MS } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
+import type { Bench, BenchOptions, Line } from '../bench.ts'
+import { round } from '../statistics.ts'
+import { cpuSeconds } from './cluster.ts'
+import { Peer } from './peer.ts'
+import type { SizingSetting } from './sizing-peer.ts'
 
 const { journalStream, commandsStream, eventsStream } = namesOf()
 
@@ -49,7 +49,7 @@ async function measured(
   const peers: Peer[] = []
   const start = async (path?: string) => {
     const peer = await Peer.start(
-      './sizing-peer.js',
+      './sizing-peer.ts',
       { order, servers: [other.url], shards, inFlight, count, path },
       undefined,
     )

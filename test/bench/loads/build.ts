@@ -1,6 +1,6 @@
 /** The build of Perdure that is measured. */
 import * as perdure from 'perdure'
-import type { Setting } from './cases.js'
+import type { Setting } from './cases.ts'
 
 export function start(
   { path, servers }: Setting,

@@ -5,16 +5,16 @@
 import { execFileSync } from 'node:child_process'
 import { cpSync, existsSync, mkdtempSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { ChildProgram } from '#test/support/child-program.js'
-import { sourceRoot } from '#test/support/source-root.js'
-import type { Bench, BenchOptions, Line } from '../bench.js'
-import { fill } from '../fill.js'
-import { median, round } from '../statistics.js'
-import { CASES, type Case, COMPARED, type Figures, type Setting } from './cases.js'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { ChildProgram } from '#test/support/child-program.ts'
+import { root } from '#test/support/root.ts'
+import type { Bench, BenchOptions, Line } from '../bench.ts'
+import { fill } from '../fill.ts'
+import { median, round } from '../statistics.ts'
+import { CASES, type Case, COMPARED, type Figures, type Setting } from './cases.ts'
 
 const ROUNDS = 3
-const THIS_BUILD = sourceRoot(import.meta.dirname)
+const THIS_BUILD = root
 
 export const loadsBench: Bench = {
   name: 'loads',
@@ -124,7 +124,7 @@ async function measure(setting: Setting): Promise<Figures> {
 
 /** Kills the program once it has printed its figures. */
 async function runProgram(setting: Setting): Promise<Figures> {
-  const child = new ChildProgram(new URL('./program.js', import.meta.url), [JSON.stringify(setting)])
+  const child = new ChildProgram(new URL('./program.ts', import.meta.url), [JSON.stringify(setting)])
   try {
     return JSON.parse(await child.ready())
   } finally {

@@ -3,10 +3,10 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { setTimeout as delay } from 'node:timers/promises'
-import { inFlight } from '../in-flight.js'
-import { Latencies } from '../statistics.js'
-import type { Figures, Setting } from './cases.js'
-import { WORK } from './work.js'
+import { inFlight } from '../in-flight.ts'
+import { Latencies } from '../statistics.ts'
+import type { Figures, Setting } from './cases.ts'
+import { WORK } from './work.ts'
 
 const IN_FLIGHT = 128
 /** Lets the journal catch up with the warm-up before a lighter load. */

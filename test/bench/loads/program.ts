@@ -2,7 +2,7 @@
 import { type ResolveHookSync, registerHooks } from 'node:module'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import type { Setting } from './cases.js'
+import type { Setting } from './cases.ts'
 
 const FROM_BUILD = ['perdure', 'xstate', '@xstate/store']
 
@@ -18,5 +18,5 @@ const resolve: ResolveHookSync = (specifier, context, next) => {
 }
 registerHooks({ resolve })
 
-const { measure } = await import('./measure.js')
+const { measure } = await import('./measure.ts')
 console.log(JSON.stringify(await measure(setting)))

@@ -4,12 +4,12 @@ import { setTimeout as delay } from 'node:timers/promises'
 import * as perdure from 'perdure'
 import { defineMachine, defineWorkflow } from 'perdure'
 import { assign, setup } from 'xstate'
-import { scattered } from '../scattered.js'
-import { services } from '../services.js'
-import { bareInserts, plainOrders } from './baselines.js'
-import { start } from './build.js'
-import type { Case, Setting, Work } from './cases.js'
-import { minimalOrders, oldOrders, orders, pendingCharges, recovery } from './orders.js'
+import { scattered } from '../scattered.ts'
+import { services } from '../services.ts'
+import { bareInserts, plainOrders } from './baselines.ts'
+import { start } from './build.ts'
+import type { Case, Setting, Work } from './cases.ts'
+import { minimalOrders, oldOrders, orders, pendingCharges, recovery } from './orders.ts'
 
 interface Order {
   readonly orderId: string

@@ -11,7 +11,7 @@ const main = inCheckout('dist/apps/orders/service/main.js')
 
 const resolve: ResolveHookSync = (specifier, context, next) => {
   if (!/^perdure(\/|$)/.test(specifier)) return next(specifier, context)
-  if (context.parentURL === main) return next(new URL('./probe.js', import.meta.url).href, context)
+  if (context.parentURL === main) return next(new URL('./probe.ts', import.meta.url).href, context)
   return next(specifier, { ...context, parentURL: inCheckout('package.json') })
 }
 registerHooks({ resolve })

@@ -8,17 +8,17 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { connect, type NatsConnection } from '@nats-io/transport-node'
-import { startNatsServer } from '#runtime/tools/testing/index.js'
-import { OrderService } from '#test/support/order-service.js'
-import { sourceRoot } from '#test/support/source-root.js'
-import { until, untilCostly } from '#test/support/until.js'
-import type { Bench, BenchOptions } from '../bench.js'
-import { inFlight } from '../in-flight.js'
-import { round } from '../statistics.js'
-import type { Probe } from './probe.js'
-import { Shop } from './shop.js'
+import { startNatsServer } from '#runtime/tools/testing/index.ts'
+import { OrderService } from '#test/support/order-service.ts'
+import { root } from '#test/support/root.ts'
+import { until, untilCostly } from '#test/support/until.ts'
+import type { Bench, BenchOptions } from '../bench.ts'
+import { inFlight } from '../in-flight.ts'
+import { round } from '../statistics.ts'
+import type { Probe } from './probe.ts'
+import { Shop } from './shop.ts'
 
-const MEMBER_PROGRAM = fileURLToPath(new URL('./member.js', import.meta.url))
+const MEMBER_PROGRAM = fileURLToPath(new URL('./member.ts', import.meta.url))
 const MEMBERS = [1, 2, 4, 8]
 const PER_MEMBER = { shards: 4, inFlight: 32, warmUpOrders: 500, orders: 300 }
 const CORES_PER_MEMBER = 2
@@ -51,7 +51,7 @@ export const membersBench: Bench = {
 }
 
 async function measure(members: number, options: BenchOptions): Promise<Measurement> {
-  const { directory, scale = 1, checkout = sourceRoot(import.meta.dirname), optimizers = true } = options
+  const { directory, scale = 1, checkout = root, optimizers = true } = options
   await using server = await startNatsServer()
   await using shop = new Shop()
   const nats = await connect({ servers: server.url })

@@ -8,9 +8,9 @@ import {
   type Runtime,
   type RuntimeOptions,
 } from 'perdure'
-import { CLUSTER_LEASE_MS } from '#actors/limits/limits.js'
-import { toMs } from '#actors/options/duration.js'
-import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
+import { CLUSTER_LEASE_MS } from '#actors/limits/limits.ts'
+import { toMs } from '#actors/options/duration.ts'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
 
 /** The totals of a member since its start, and the number of shards that it owns now. */
 export interface Probe {

@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import type { NatsConnection } from '@nats-io/transport-node'
 import { Agent, request } from 'undici'
-import { until } from '#test/support/until.js'
+import { until } from '#test/support/until.ts'
 
 const SUBJECTS = ['orders.enriched', 'orders.decisions']
 /** An order causes the webhooks DECIDED, CHARGED and BOOKED, and one entry on each of `SUBJECTS`. */

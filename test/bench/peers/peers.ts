@@ -12,14 +12,14 @@ import { once } from 'node:events'
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
-import { freePort } from '#runtime/tools/testing/nats-server/start-server.js'
-import { ChildProgram } from '#test/support/child-program.js'
-import { startPostgres } from '#test/support/postgres.js'
-import { cachedProgram, onPath } from '#test/support/programs.js'
-import { until } from '#test/support/until.js'
-import type { Bench } from '../bench.js'
-import { median, round } from '../statistics.js'
-import type { ProgramName, Settings } from './programs.js'
+import { freePort } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { ChildProgram } from '#test/support/child-program.ts'
+import { startPostgres } from '#test/support/postgres.ts'
+import { cachedProgram, onPath } from '#test/support/programs.ts'
+import { until } from '#test/support/until.ts'
+import type { Bench } from '../bench.ts'
+import { median, round } from '../statistics.ts'
+import type { ProgramName, Settings } from './programs.ts'
 
 const ROUNDS = 3
 const PACKAGES = {
@@ -167,7 +167,7 @@ async function rateOf(name: ProgramName, settings: Omit<Settings, 'peers'>): Pro
 
 async function start(name: ProgramName, settings: Omit<Settings, 'peers'>) {
   const args = [name, JSON.stringify({ peers, ...settings })]
-  const child = await ChildProgram.start(new URL('./programs.js', import.meta.url), args, {
+  const child = await ChildProgram.start(new URL('./programs.ts', import.meta.url), args, {
     env: { RESTATE_LOGGING: 'ERROR' },
   })
   return { result: Number(await child.ready()), [Symbol.asyncDispose]: () => child.end() }

@@ -1,5 +1,5 @@
 /**
- * The programs of the peers bench, each written as its users would write it: `node programs.js NAME JSON`. A program
+ * The programs of the peers bench, each written as its users would write it: `node programs.ts NAME JSON`. A program
  * prints one line: a server its port, any other its rate a second.
  */
 import { once } from 'node:events'
@@ -9,11 +9,11 @@ import { createRequire } from 'node:module'
 import type { AddressInfo, Server } from 'node:net'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { randomBits } from '#machines/common/random.js'
-import type * as Perdure from '#runtime/index.js'
-import { inFlight } from '../in-flight.js'
-import { services } from '../services.js'
-import { stepsMachine } from './steps-machine.js'
+import { randomBits } from '#machines/common/random.ts'
+import type * as Perdure from '#runtime/index.ts'
+import { inFlight } from '../in-flight.ts'
+import { services } from '../services.ts'
+import { stepsMachine } from './steps-machine.ts'
 
 export interface Settings {
   /** Where the peers' packages are installed. */
@@ -45,7 +45,7 @@ const JOBS = Math.ceil(scale * 20_000)
 const requirePeer = createRequire(join(peers, 'package.json'))
 /** The bundle, which is what users load. */
 const loadPerdure = (): Promise<typeof Perdure> =>
-  import(new URL('../../../bundle/index.js', import.meta.url).href)
+  import(new URL('../../../dist/bundle/index.js', import.meta.url).href)
 
 const bits = randomBits(1)
 /** Scattered, as users' keys are: numbered ones would make the writes to indexes cheaper. */

@@ -1,6 +1,6 @@
 /** The four steps of the peers bench as an XState machine, which Perdure and Restate's adapter both run. */
 import type * as XState from 'xstate'
-import { services } from '../services.js'
+import { services } from '../services.ts'
 
 /** Makes a system's own kind of promise logic, whose result that system records. */
 type Durable = <Output>(

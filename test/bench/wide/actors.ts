@@ -1,6 +1,6 @@
 /** The actors of the wide bench. They have default options, except for what a row measures. */
 import { type AnyEventObject, assign, createMachine, emit, sendTo, spawnChild } from 'xstate'
-import { activity, defineMachine, defineWorkflow, each, saga, step, undo } from '#runtime/index.js'
+import { activity, defineMachine, defineWorkflow, each, saga, step, undo } from '#runtime/index.ts'
 
 export const range = (length: number) => Array.from({ length }, (_, n) => n)
 

@@ -1,8 +1,8 @@
 /** The rows of the wide bench. A row's name says for which unit of work its time is given. */
 import { setTimeout as delay } from 'node:timers/promises'
-import { sendUnawaited } from '#test/support/engine-fixture.js'
-import { booking, gate, meter, payment, sequence, spread, ticket, ticketOf } from './actors.js'
-import { type Group, type Survey, take, times } from './survey.js'
+import { sendUnawaited } from '#test/support/engine-fixture.ts'
+import { booking, gate, meter, payment, sequence, spread, ticket, ticketOf } from './actors.ts'
+import { type Group, type Survey, take, times } from './survey.ts'
 
 async function until(isMet: () => Promise<boolean> | boolean): Promise<void> {
   // A shorter interval would add to the measured CPU time.

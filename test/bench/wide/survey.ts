@@ -1,9 +1,9 @@
 /** What a group of the wide bench works with: a runtime, its command line, and the measurement of one row. */
-import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
-import { createRuntime } from '#runtime/index.js'
-import { call } from '#test/scenarios/cli/in-process.js'
-import { inFlight } from '../in-flight.js'
-import { actors } from './actors.js'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
+import { createRuntime } from '#runtime/index.ts'
+import { call } from '#test/scenarios/cli/in-process.ts'
+import { inFlight } from '../in-flight.ts'
+import { actors } from './actors.ts'
 
 export interface Group {
   readonly name: string

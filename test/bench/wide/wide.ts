@@ -3,10 +3,10 @@
  * costs that grow faster than their work, and for costs far above a baseline that does comparable work.
  */
 import { join } from 'node:path'
-import type { Bench } from '../bench.js'
-import { round } from '../statistics.js'
-import { GROUPS } from './groups.js'
-import { type Group, type Row, SIZE_FACTOR, Survey } from './survey.js'
+import type { Bench } from '../bench.ts'
+import { round } from '../statistics.ts'
+import { GROUPS } from './groups.ts'
+import { type Group, type Row, SIZE_FACTOR, Survey } from './survey.ts'
 
 /** A row is marked above these ratios. */
 const GROWTH_MAX = 2.5

@@ -7,7 +7,7 @@ import {
   checkpointId,
   predecessorOf,
   readManifest,
-} from '#cluster/checkpoints/checkpoint-store.js'
+} from '#cluster/checkpoints/checkpoint-store.ts'
 
 const PLAIN = { noNullPrototype: true } as const
 const count = fc.nat(Number.MAX_SAFE_INTEGER)

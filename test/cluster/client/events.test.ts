@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { headers } from '@nats-io/transport-node'
-import { PublishedEvents } from '#cluster/client/events.js'
+import { PublishedEvents } from '#cluster/client/events.ts'
 
 function heard(...sources: (string | undefined)[]): boolean[] {
   const published = new PublishedEvents()

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { StalledServer } from '#cluster/connection/connection.js'
+import { StalledServer } from '#cluster/connection/connection.ts'
 
 const TERM_MS = 100
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { addressOf, childAddress } from '#actors/model/address.js'
-import { shardOf } from '#cluster/connection/names.js'
+import { addressOf, childAddress } from '#actors/model/address.ts'
+import { shardOf } from '#cluster/connection/names.ts'
 
 suite('the shard of an address', () => {
   test('equals the partition that nats-server 2.15.1 computes', () => {

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import { SetupError } from '#actors/errors/errors.js'
-import { addressOf, childAddress } from '#actors/model/address.js'
-import { journalSubject, namesOf } from '#cluster/connection/names.js'
+import { SetupError } from '#actors/errors/errors.ts'
+import { addressOf, childAddress } from '#actors/model/address.ts'
+import { journalSubject, namesOf } from '#cluster/connection/names.ts'
 
 test('the name of the cluster is the prefix of everything', () => {
   const names = namesOf('shop-2')

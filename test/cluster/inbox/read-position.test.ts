@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { hashOf, ReadPosition } from '#cluster/inbox/read-position.js'
+import { hashOf, ReadPosition } from '#cluster/inbox/read-position.ts'
 
 const message = {
   subject: 'perdure.shard.0.order.o-1',

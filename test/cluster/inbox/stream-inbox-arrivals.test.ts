@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import * as fc from 'fast-check'
-import { InvalidEventError, type PerdureError } from '#actors/errors/errors.js'
-import type { Delivery } from '#actors/ports/inbox.js'
-import { Arrivals } from '#cluster/inbox/stream-inbox.js'
-import { runs } from '#test/support/effort.js'
+import { InvalidEventError, type PerdureError } from '#actors/errors/errors.ts'
+import type { Delivery } from '#actors/ports/inbox.ts'
+import { Arrivals } from '#cluster/inbox/stream-inbox.ts'
+import { runs } from '#test/support/effort.ts'
 
 function delivery(number: number): Delivery {
   return {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import * as fc from 'fast-check'
-import { encode } from '#actors/codec/codec.js'
-import type { Command } from '#actors/model/command.js'
-import { readSentCommands } from '#cluster/inbox/stream-inbox.js'
-import { anyPublicCommand } from '#test/support/commands.js'
-import { runs } from '#test/support/effort.js'
+import { encode } from '#actors/codec/codec.ts'
+import type { Command } from '#actors/model/command.ts'
+import { readSentCommands } from '#cluster/inbox/stream-inbox.ts'
+import { anyPublicCommand } from '#test/support/commands.ts'
+import { runs } from '#test/support/effort.ts'
 
 const result: Command = {
   kind: 'result',

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import { LogMismatchError } from '#actors/errors/errors.js'
-import { CommitAssembly, type ReadCommit } from '#cluster/log/commit-reader.js'
-import type { StoredLogMessage } from '#cluster/log/log-message.js'
-import { commitsOf, form } from '#test/support/cluster-log.js'
+import { LogMismatchError } from '#actors/errors/errors.ts'
+import { CommitAssembly, type ReadCommit } from '#cluster/log/commit-reader.ts'
+import type { StoredLogMessage } from '#cluster/log/log-message.ts'
+import { commitsOf, form } from '#test/support/cluster-log.ts'
 
 /** Messages of commits with the given numbers of chunks (0: a claim). `gaps` are sequences used by other shards. */
 function messagesOf(chunkCounts: readonly number[], gaps: readonly number[]): StoredLogMessage[] {

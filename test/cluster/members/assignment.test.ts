@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import { assign, type Candidate, successorOf } from '#cluster/members/assignment.js'
+import { assign, type Candidate, successorOf } from '#cluster/members/assignment.ts'
 
 const SHARDS = 256
 const idArb = fc.string({ minLength: 1, maxLength: 40 })

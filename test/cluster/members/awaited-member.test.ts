@@ -1,11 +1,11 @@
 /** What begins and ends the wait for a restarting member. test/integration/cluster/restart-wait.test.ts has real members. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { limitsWith } from '#actors/limits/limits.js'
-import { assign } from '#cluster/members/assignment.js'
-import { AwaitedMember } from '#cluster/members/awaited-member.js'
-import type { LiveMember } from '#cluster/members/failure-detector.js'
-import { VirtualClock } from '#runtime/tools/testing/virtual-clock.js'
+import { limitsWith } from '#actors/limits/limits.ts'
+import { assign } from '#cluster/members/assignment.ts'
+import { AwaitedMember } from '#cluster/members/awaited-member.ts'
+import type { LiveMember } from '#cluster/members/failure-detector.ts'
+import { VirtualClock } from '#runtime/tools/testing/virtual-clock.ts'
 
 function live(id: string, about: object = {}, session = `${id}-1`): LiveMember {
   const record = { id, weight: 1, ...about }

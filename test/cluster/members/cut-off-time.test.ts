@@ -1,8 +1,8 @@
 /** When a member without its main connection stops renewing its lease. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { limits } from '#actors/limits/limits.js'
-import { CutOffTime } from '#cluster/members/cut-off-time.js'
+import { limits } from '#actors/limits/limits.ts'
+import { CutOffTime } from '#cluster/members/cut-off-time.ts'
 
 /** A member that has just lost its main connection. `beat` sends a heartbeat each second. */
 function cutOffMember(memberAwayMsMax = limits.memberAwayMsMax) {

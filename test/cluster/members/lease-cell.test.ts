@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Worker } from 'node:worker_threads'
-import { type Instant, instant, LeaseCell } from '#cluster/members/lease-cell.js'
+import { type Instant, instant, LeaseCell } from '#cluster/members/lease-cell.ts'
 
 const TERM_MS = 3_000
 const at = (steadyMs: number, wallMs = steadyMs): Instant => ({
@@ -39,7 +39,7 @@ test('after a loss a lease is fresh only once renewed, and for callers that know
 
 test('both threads see the same cell, and read the same steady clock', async () => {
   const cell = new LeaseCell()
-  const source = new URL('../../../cluster/members/lease-cell.js', import.meta.url).href
+  const source = new URL('../../../cluster/members/lease-cell.ts', import.meta.url).href
   const before = instant()
   const worker = new Worker(
     `import('${source}').then(({ LeaseCell, instant }) =>

@@ -1,7 +1,7 @@
 /** Parsing of records in the members bucket, and comparison of member sessions. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { beganBy, readMember, sessionOf } from '#cluster/members/member-record.js'
+import { beganBy, readMember, sessionOf } from '#cluster/members/member-record.ts'
 
 const bytes = (text: string): Buffer => Buffer.from(text)
 

@@ -1,8 +1,8 @@
 /** When a shard may be claimed. test/integration/cluster/members-faults.test.ts has the claims on a real server. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { limits } from '#actors/limits/limits.js'
-import { OwnedShards, type OwnedShardsDeps } from '#cluster/members/owned-shards.js'
+import { limits } from '#actors/limits/limits.ts'
+import { OwnedShards, type OwnedShardsDeps } from '#cluster/members/owned-shards.ts'
 
 test('a shard whose owner was in a lost members bucket is free only at a heartbeat after two leases', () => {
   const observedMs = 1_000

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import * as fc from 'fast-check'
-import { packReplies, replyBytes, unpackReplies } from '#cluster/requests/pending-request.js'
-import { runs } from '#test/support/effort.js'
+import { packReplies, replyBytes, unpackReplies } from '#cluster/requests/pending-request.ts'
+import { runs } from '#test/support/effort.ts'
 
 const answer = fc.record({
   token: fc.stringMatching(/^\+[0-9a-z]{1,12}$/),

@@ -1,10 +1,10 @@
 /** Parsing of public requests from messages that any NATS client may have written. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { encode } from '#actors/codec/codec.js'
-import { PerdureError } from '#actors/errors/errors.js'
-import { limits } from '#actors/limits/limits.js'
-import { type PublicVerb, readRequest } from '#cluster/service/read-request.js'
+import { encode } from '#actors/codec/codec.ts'
+import { PerdureError } from '#actors/errors/errors.ts'
+import { limits } from '#actors/limits/limits.ts'
+import { type PublicVerb, readRequest } from '#cluster/service/read-request.ts'
 
 function read(verb: PublicVerb, tokens: string, headers: Record<string, string> = {}, body: unknown = '') {
   const bytes = body instanceof Uint8Array ? body : Buffer.from(body === '' ? '' : JSON.stringify(body))

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { JetStreamManager } from '@nats-io/jetstream'
-import { accountCapacity, assertSpace } from '#cluster/streams/account-limits.js'
+import { accountCapacity, assertSpace } from '#cluster/streams/account-limits.ts'
 
 const GIB = 1024 ** 3
 const usage = (max: number, reserved: number, used = 0) => ({

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import * as fc from 'fast-check'
-import { limits } from '#actors/limits/limits.js'
-import { addressOf, rootOf } from '#actors/model/address.js'
-import type { Command } from '#actors/model/command.js'
-import { namesOf, shardOf } from '#cluster/connection/names.js'
+import { limits } from '#actors/limits/limits.ts'
+import { addressOf, rootOf } from '#actors/model/address.ts'
+import type { Command } from '#actors/model/command.ts'
+import { namesOf, shardOf } from '#cluster/connection/names.ts'
 import {
   commandGroupAddress,
   commandGroupSubject,
@@ -13,10 +13,10 @@ import {
   itemBytes,
   packCommands,
   unpackCommands,
-} from '#cluster/wire/command-message.js'
-import { readCommand } from '#cluster/wire/read-command.js'
-import { anyPublicCommand } from '#test/support/commands.js'
-import { runs } from '#test/support/effort.js'
+} from '#cluster/wire/command-message.ts'
+import { readCommand } from '#cluster/wire/read-command.ts'
+import { anyPublicCommand } from '#test/support/commands.ts'
+import { runs } from '#test/support/effort.ts'
 
 const names = namesOf()
 const deps = { name: 'perdure', identity: 'stream-1', limits }

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { headers } from '@nats-io/transport-node'
-import { namesOf } from '#cluster/connection/names.js'
-import { commandMessage } from '#cluster/wire/command-message.js'
-import { EncodedHeaders } from '#cluster/wire/header.js'
+import { namesOf } from '#cluster/connection/names.ts'
+import { commandMessage } from '#cluster/wire/command-message.ts'
+import { EncodedHeaders } from '#cluster/wire/header.ts'
 
 test('the headers of a command are encoded exactly as the NATS client encodes them', () => {
   const { headers: fields } = commandMessage(

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import * as fc from 'fast-check'
-import { encode } from '#actors/codec/codec.js'
-import { TimeoutError } from '#actors/errors/errors.js'
-import type { AppliedCommand, CommandOutcome } from '#actors/ports/inbox.js'
-import { encodeReply, packFrame, readReply } from '#cluster/wire/reply.js'
-import { runs } from '#test/support/effort.js'
+import { encode } from '#actors/codec/codec.ts'
+import { TimeoutError } from '#actors/errors/errors.ts'
+import type { AppliedCommand, CommandOutcome } from '#actors/ports/inbox.ts'
+import { encodeReply, packFrame, readReply } from '#cluster/wire/reply.ts'
+import { runs } from '#test/support/effort.ts'
 
 const applied: AppliedCommand = {
   commandId: 'c1',

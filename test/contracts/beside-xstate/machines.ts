@@ -7,7 +7,7 @@ import {
   fromPromise,
   setup,
 } from 'xstate'
-import { Random } from '#test/simulation/random.js'
+import { Random } from '#test/simulation/random.ts'
 
 export const EVENTS = ['A', 'B', 'C', 'D'] as const
 

@@ -12,13 +12,13 @@ import {
   createActor,
   type Snapshot,
 } from 'xstate'
-import { defineMachine } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { Random } from '#test/simulation/random.js'
-import { isSoak } from '#test/support/effort.js'
-import { assertReplays } from '#test/support/engine-fixture.js'
-import { SteadyClock } from '../families/walks.js'
-import { EVENTS, machineOf, Outside } from './machines.js'
+import { defineMachine } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { Random } from '#test/simulation/random.ts'
+import { isSoak } from '#test/support/effort.ts'
+import { assertReplays } from '#test/support/engine-fixture.ts'
+import { SteadyClock } from '../families/walks.ts'
+import { EVENTS, machineOf, Outside } from './machines.ts'
 
 const COUNT = Number(process.env.PERDURE_WALKS ?? (isSoak ? 5_000 : 20))
 const FROM = Number(process.env.PERDURE_WALKS_SEED ?? 1)

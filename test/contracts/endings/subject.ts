@@ -8,7 +8,7 @@ import {
   defineWorkflow,
   type RuntimeOptions,
   type Step,
-} from '#runtime/index.js'
+} from '#runtime/index.ts'
 
 /** Where the attempt runs, and what the code does when it gets `GO`. */
 export type Shape =

@@ -2,9 +2,9 @@
  * Runs actors without an engine: effects are carried out at once, and time passes only in `advance`. Each actor runs under
  * both executors side by side.
  */
-import { childAddress, parentOf } from '#actors/model/address.js'
-import type { Effect, Stimulus } from '#actors/model/logic.js'
-import { type Executors, SideBySide } from './side-by-side.js'
+import { childAddress, parentOf } from '#actors/model/address.ts'
+import type { Effect, Stimulus } from '#actors/model/logic.ts'
+import { type Executors, SideBySide } from './side-by-side.ts'
 
 interface Actor {
   readonly address: string

@@ -2,11 +2,11 @@
  * Random walks over random statecharts, both executors side by side.
  */
 import * as fc from 'fast-check'
-import type { Effect, Stimulus } from '#actors/model/logic.js'
-import { chosenLogic } from '#machines/statechart/machine-logic.js'
-import type { Statechart } from './drawings.js'
-import { executorsOf, SideBySide } from './side-by-side.js'
-import { events, machineOf } from './statecharts.js'
+import type { Effect, Stimulus } from '#actors/model/logic.ts'
+import { chosenLogic } from '#machines/statechart/machine-logic.ts'
+import type { Statechart } from './drawings.ts'
+import { executorsOf, SideBySide } from './side-by-side.ts'
+import { events, machineOf } from './statecharts.ts'
 
 /** Statistics of the walks, so that a test can assert that they were not trivial. */
 export interface Tally {

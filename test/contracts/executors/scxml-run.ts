@@ -1,10 +1,10 @@
 /** Runs an SCXML fixture: converts it, runs it under both executors, and compares its states with the expected ones. */
-import { machineFromScxml } from '#test/support/scxml/convert.js'
-import type { Fixture } from '#test/support/scxml/fixtures.js'
-import { stateId } from '#test/support/scxml/names.js'
-import { NotConvertible } from '#test/support/scxml/not-convertible.js'
-import { ActorSystem } from './actor-system.js'
-import { executorsOf } from './side-by-side.js'
+import { machineFromScxml } from '#test/support/scxml/convert.ts'
+import type { Fixture } from '#test/support/scxml/fixtures.ts'
+import { stateId } from '#test/support/scxml/names.ts'
+import { NotConvertible } from '#test/support/scxml/not-convertible.ts'
+import { ActorSystem } from './actor-system.ts'
+import { executorsOf } from './side-by-side.ts'
 
 /** How a fixture ended. `differs`: both executors agree with each other, but not with what SCXML expects. */
 export type Outcome =

@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { differences } from '#test/support/scxml/differences.js'
-import { enabledInXState } from '#test/support/scxml/enabled-in-xstate.js'
-import { fixtures } from '#test/support/scxml/fixtures.js'
-import { type Outcome, runFixture } from './scxml-run.js'
+import { differences } from '#test/support/scxml/differences.ts'
+import { enabledInXState } from '#test/support/scxml/enabled-in-xstate.ts'
+import { fixtures } from '#test/support/scxml/fixtures.ts'
+import { type Outcome, runFixture } from './scxml-run.ts'
 
 const outcomes = new Map<string, Outcome>()
 for (const fixture of fixtures())

@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import type { AnyMachineSnapshot, AnyStateMachine } from 'xstate'
-import type { ActorLogic, Effect, Step, StepContext, Stimulus } from '#actors/model/logic.js'
-import { machineLogic, referenceLogic } from '#machines/index.js'
+import type { ActorLogic, Effect, Step, StepContext, Stimulus } from '#actors/model/logic.ts'
+import { machineLogic, referenceLogic } from '#machines/index.ts'
 
 /** Calls recorded by user code of the machines under test; cleared for each step of each executor. */
 export const heard: unknown[] = []

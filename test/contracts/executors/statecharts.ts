@@ -22,9 +22,9 @@ import {
   stateIn,
   stopChild,
 } from 'xstate'
-import { ref } from '#machines/index.js'
-import type { ActionDrawing, GuardDrawing, Statechart, StateDrawing, TransitionDrawing } from './drawings.js'
-import { heard } from './side-by-side.js'
+import { ref } from '#machines/index.ts'
+import type { ActionDrawing, GuardDrawing, Statechart, StateDrawing, TransitionDrawing } from './drawings.ts'
+import { heard } from './side-by-side.ts'
 
 export const events = ['A', 'B', 'C', 'p.q', 'p.q.r', 'z'] as const
 const descriptors = ['A', 'B', 'C', 'A', 'B', 'p.q', 'p.*', 'p.q.*', '*', 'q.*', 'x.*.*'] as const

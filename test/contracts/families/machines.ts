@@ -14,7 +14,7 @@ import {
   spawnChild,
   stopChild,
 } from 'xstate'
-import type { Random } from '#test/simulation/random.js'
+import type { Random } from '#test/simulation/random.ts'
 
 export const outside = ['A', 'B', 'C', 'D'] as const
 

@@ -1,7 +1,7 @@
 /** Runs the walks as a program: `--seeds 1000 --from 1`. Prints which seeds differ, and how. */
 import { inspect, parseArgs } from 'node:util'
-import '#test/support/distinct-clocks.js'
-import { walk } from './walks.js'
+import '#test/support/distinct-clocks.ts'
+import { walk } from './walks.ts'
 
 const { values } = parseArgs({
   options: { seeds: { type: 'string', default: '1000' }, from: { type: 'string', default: '1' } },

@@ -1,8 +1,8 @@
 /** A sample of the walks of `npm run soak`. `PERDURE_WALKS_SEED` sets the first seed, `PERDURE_WALKS` their number. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { runs } from '#test/support/effort.js'
-import { walk } from './walks.js'
+import { runs } from '#test/support/effort.ts'
+import { walk } from './walks.ts'
 
 const count = Number(process.env.PERDURE_WALKS ?? runs(100))
 const seed = Number(process.env.PERDURE_WALKS_SEED ?? 1)

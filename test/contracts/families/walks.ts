@@ -4,13 +4,13 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { type AnyActor, type AnyMachineSnapshot, type AnyStateMachine, createActor } from 'xstate'
-import { childAddress } from '#actors/model/address.js'
-import { snapshotOf } from '#runtime/core/engine/step/actor-instance.js'
-import { defineMachine } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { Random } from '#test/simulation/random.js'
-import { listeningLogger } from '#test/support/engine-fixture.js'
-import { familyOf, outside } from './machines.js'
+import { childAddress } from '#actors/model/address.ts'
+import { snapshotOf } from '#runtime/core/engine/step/actor-instance.ts'
+import { defineMachine } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { Random } from '#test/simulation/random.ts'
+import { listeningLogger } from '#test/support/engine-fixture.ts'
+import { familyOf, outside } from './machines.ts'
 
 const STEPS = 14
 /** Walks per runtime. They step together to share commits and fsyncs; a seed behaves the same when it runs alone. */

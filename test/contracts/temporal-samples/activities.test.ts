@@ -5,12 +5,12 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { type ActivityArguments, activity, createWorker, defineWorkflow } from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { listeningLogger } from '#test/support/engine-fixture.js'
-import { ownServices } from '#test/support/own-services.js'
-import { createRuntime } from '#test/support/runtime-here.js'
-import { TIMEOUT_MS, testLimits } from '#test/support/timeouts.js'
+import { type ActivityArguments, activity, createWorker, defineWorkflow } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { listeningLogger } from '#test/support/engine-fixture.ts'
+import { ownServices } from '#test/support/own-services.ts'
+import { createRuntime } from '#test/support/runtime-here.ts'
+import { TIMEOUT_MS, testLimits } from '#test/support/timeouts.ts'
 
 test("a queue for one worker's machine: a file is processed where it was downloaded", async t => {
   type Machine = { host: string; disk: Map<string, string> }

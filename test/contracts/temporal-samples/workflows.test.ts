@@ -1,8 +1,8 @@
 /** What Temporal's samples about workflow code show, as Perdure workflows. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, type BackgroundTask, defineWorkflow } from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
+import { activity, type BackgroundTask, defineWorkflow } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
 
 const step = activity(async ({ input }: { input: string }) => input)
 

@@ -1,15 +1,15 @@
 /**
- * Compares workflows with the reference interpreter. Many seeds: `node dist/test/contracts/workflow-model/compare.js 50000`,
+ * Compares workflows with the reference interpreter. Many seeds: `node test/contracts/workflow-model/compare.ts 50000`,
  * optionally followed by the first seed.
  */
 import assert from 'node:assert/strict'
 import { fileURLToPath } from 'node:url'
-import { CURRENT_FORMAT, OLDEST_WRITTEN_FORMAT } from '#actors/model/formats.js'
-import { Random } from '#test/simulation/random.js'
-import { bindingsOf, EngineSystem } from './engine-system.js'
-import { type ActorView, MISTAKES, met, ReferenceSystem, type System } from './interpreter.js'
-import { charges, generateOrder } from './money.js'
-import { EVENT_TYPES, generateProgram, type Program, sourceOf } from './programs.js'
+import { CURRENT_FORMAT, OLDEST_WRITTEN_FORMAT } from '#actors/model/formats.ts'
+import { Random } from '#test/simulation/random.ts'
+import { bindingsOf, EngineSystem } from './engine-system.ts'
+import { type ActorView, MISTAKES, met, ReferenceSystem, type System } from './interpreter.ts'
+import { charges, generateOrder } from './money.ts'
+import { EVENT_TYPES, generateProgram, type Program, sourceOf } from './programs.ts'
 
 const INPUTS_MAX = 24
 const INPUTS_AFTER_CANCEL_MAX = 12

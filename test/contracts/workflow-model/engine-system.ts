@@ -1,23 +1,23 @@
 /** Runs a generated program as real workflows, through the engine's step function. */
 
 import assert from 'node:assert/strict'
-import { decode, encode } from '#actors/codec/codec.js'
-import { joined } from '#actors/codec/split-bytes.js'
-import type { TracedErrorValue } from '#actors/errors/errors.js'
-import { limits } from '#actors/limits/limits.js'
-import type { Command, InvocationToken } from '#actors/model/command.js'
-import { CURRENT_FORMAT } from '#actors/model/formats.js'
-import { isOfCompensation } from '#actors/model/problem.js'
-import { type ActorRecord, endOf, type Invocation, taskAt } from '#actors/model/record.js'
-import { itemsOf } from '#actors/util/shared-list.js'
-import { readWorkflowState } from '#machines/workflow/stored-workflow.js'
-import type { WorkflowData } from '#machines/workflow/workflow-data.js'
-import { type ActorInstance, recordBytesOf, revive } from '#runtime/core/engine/step/actor-instance.js'
-import { applyCommand } from '#runtime/core/engine/step/apply-command.js'
-import { Bindings } from '#runtime/core/engine/step/bindings.js'
-import { holdInstead } from '#runtime/core/engine/step/held-commands.js'
-import { stoppedTasks } from '#runtime/core/engine/step/stopped-calls.js'
-import { timerCommand } from '#runtime/core/engine/step/timer-command.js'
+import { decode, encode } from '#actors/codec/codec.ts'
+import { joined } from '#actors/codec/split-bytes.ts'
+import type { TracedErrorValue } from '#actors/errors/errors.ts'
+import { limits } from '#actors/limits/limits.ts'
+import type { Command, InvocationToken } from '#actors/model/command.ts'
+import { CURRENT_FORMAT } from '#actors/model/formats.ts'
+import { isOfCompensation } from '#actors/model/problem.ts'
+import { type ActorRecord, endOf, type Invocation, taskAt } from '#actors/model/record.ts'
+import { itemsOf } from '#actors/util/shared-list.ts'
+import { readWorkflowState } from '#machines/workflow/stored-workflow.ts'
+import type { WorkflowData } from '#machines/workflow/workflow-data.ts'
+import { type ActorInstance, recordBytesOf, revive } from '#runtime/core/engine/step/actor-instance.ts'
+import { applyCommand } from '#runtime/core/engine/step/apply-command.ts'
+import { Bindings } from '#runtime/core/engine/step/bindings.ts'
+import { holdInstead } from '#runtime/core/engine/step/held-commands.ts'
+import { stoppedTasks } from '#runtime/core/engine/step/stopped-calls.ts'
+import { timerCommand } from '#runtime/core/engine/step/timer-command.ts'
 import {
   type AnyDefinition,
   activity,
@@ -27,11 +27,11 @@ import {
   starts,
   step,
   undo,
-} from '#runtime/index.js'
-import type { Random } from '#test/simulation/random.js'
-import { type ActorView, type Event, isCall, MISTAKES, type System } from './interpreter.js'
-import { Money } from './money.js'
-import { type Program, sourceOf } from './programs.js'
+} from '#runtime/index.ts'
+import type { Random } from '#test/simulation/random.ts'
+import { type ActorView, type Event, isCall, MISTAKES, type System } from './interpreter.ts'
+import { Money } from './money.ts'
+import { type Program, sourceOf } from './programs.ts'
 
 const work = activity(async () => {})
 const awaitedWork = activity(async () => {}, { onStop: 'wait' })

@@ -10,7 +10,7 @@ import {
   type Program,
   ROUNDS,
   type Statement,
-} from './programs.js'
+} from './programs.ts'
 
 /** What both the product and this interpreter offer to the test. */
 export interface System {

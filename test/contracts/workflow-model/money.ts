@@ -3,8 +3,8 @@
  * is refunded after it has ended, or is listed as in doubt. The charge `charge7` has the refund `refund7`.
  */
 import assert from 'node:assert/strict'
-import type { Random } from '#test/simulation/random.js'
-import { type Block, EVENT_TYPES, type Operation, type Program, type Statement } from './programs.js'
+import type { Random } from '#test/simulation/random.ts'
+import { type Block, EVENT_TYPES, type Operation, type Program, type Statement } from './programs.ts'
 
 export function generateOrder(random: Random): Program {
   let labels = 0

@@ -1,5 +1,5 @@
 /** Workflows as data: generated from a seed, and printed as the source of a generator function. */
-import type { Random } from '#test/simulation/random.js'
+import type { Random } from '#test/simulation/random.ts'
 
 export type Block = readonly Statement[]
 export type Cancel = 'wait' | 'request' | 'abandon'

@@ -11,18 +11,18 @@ import {
   tool,
 } from 'ai'
 import { z } from 'zod'
-import { callsTools, modelAt, says, startModelServer, status } from '#examples/agents/model-server.js'
+import { callsTools, modelAt, says, startModelServer, status } from '#examples/agents/model-server.ts'
 import {
   type ChatResponseOptions,
   chatMessages,
   chatResponse,
   chatStream,
   defineAgent,
-} from '#machines/agent/index.js'
-import { defineWorkflow } from '#runtime/index.js'
-import { agentFixture, SHOW_ALL, StreamReader, type TestSettings } from '#test/support/agent-fixture.js'
-import { ChatPage } from '#test/support/chat-page.js'
-import { until } from '#test/support/until.js'
+} from '#machines/agent/index.ts'
+import { defineWorkflow } from '#runtime/index.ts'
+import { agentFixture, SHOW_ALL, StreamReader, type TestSettings } from '#test/support/agent-fixture.ts'
+import { ChatPage } from '#test/support/chat-page.ts'
+import { until } from '#test/support/until.ts'
 
 class Money {
   readonly #amount: number

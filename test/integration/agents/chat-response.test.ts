@@ -11,12 +11,12 @@ import {
   type UIMessage,
 } from 'ai'
 import { z } from 'zod'
-import { type Answer, callsTools, hangs, type Script, says, status } from '#examples/agents/model-server.js'
-import { type ChatResponseOptions, chatMessages, chatResponse, toolScope } from '#machines/agent/index.js'
-import { asJson } from '#machines/agent/messages.js'
-import { agentFixture, haltAfter, SHOW_ALL, type TestSettings } from '#test/support/agent-fixture.js'
-import { ChatPage, textOfMessages } from '#test/support/chat-page.js'
-import { until } from '#test/support/until.js'
+import { type Answer, callsTools, hangs, type Script, says, status } from '#examples/agents/model-server.ts'
+import { type ChatResponseOptions, chatMessages, chatResponse, toolScope } from '#machines/agent/index.ts'
+import { asJson } from '#machines/agent/messages.ts'
+import { agentFixture, haltAfter, SHOW_ALL, type TestSettings } from '#test/support/agent-fixture.ts'
+import { ChatPage, textOfMessages } from '#test/support/chat-page.ts'
+import { until } from '#test/support/until.ts'
 
 const URL = 'http://127.0.0.1/api/chat'
 const sendAutomaticallyWhen = (state: { messages: UIMessage[] }) =>

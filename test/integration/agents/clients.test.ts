@@ -1,14 +1,14 @@
 /** Streams and limits of agents, through every kind of client. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { modelAt, says, startModelServer } from '#examples/agents/model-server.js'
-import { chatMessages, chatResponse, chatStream, defineAgent } from '#machines/agent/index.js'
-import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { localFixture, remoteFixture } from '#test/contracts/client-fixtures.js'
-import { haltAfter, SHOW_ALL, StreamReader } from '#test/support/agent-fixture.js'
-import { ChatPage } from '#test/support/chat-page.js'
-import { clusterFixture } from '#test/support/cluster-fixture.js'
-import { until } from '#test/support/until.js'
+import { modelAt, says, startModelServer } from '#examples/agents/model-server.ts'
+import { chatMessages, chatResponse, chatStream, defineAgent } from '#machines/agent/index.ts'
+import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { localFixture, remoteFixture } from '#test/contracts/client-fixtures.ts'
+import { haltAfter, SHOW_ALL, StreamReader } from '#test/support/agent-fixture.ts'
+import { ChatPage } from '#test/support/chat-page.ts'
+import { clusterFixture } from '#test/support/cluster-fixture.ts'
+import { until } from '#test/support/until.ts'
 
 let nats: NatsServer
 before(async () => {

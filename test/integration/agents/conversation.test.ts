@@ -3,11 +3,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isLoopFinished, tool, type UIMessage } from 'ai'
 import { z } from 'zod'
-import { type Answer, broken, callsTools, hangs, says, status } from '#examples/agents/model-server.js'
-import { chatMessages, chatStream } from '#machines/agent/index.js'
-import { textOf } from '#machines/agent/messages.js'
-import { agentFixture, haltAfter, SHOW_ALL, StreamReader } from '#test/support/agent-fixture.js'
-import { until } from '#test/support/until.js'
+import { type Answer, broken, callsTools, hangs, says, status } from '#examples/agents/model-server.ts'
+import { chatMessages, chatStream } from '#machines/agent/index.ts'
+import { textOf } from '#machines/agent/messages.ts'
+import { agentFixture, haltAfter, SHOW_ALL, StreamReader } from '#test/support/agent-fixture.ts'
+import { until } from '#test/support/until.ts'
 
 const texts = (messages: readonly UIMessage[]) => messages.map(one => textOf(one.parts))
 const posted = (id: string, text: string, ...parts: object[]) =>

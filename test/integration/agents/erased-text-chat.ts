@@ -5,9 +5,9 @@
  */
 import { getHeapSnapshot } from 'node:v8'
 import { APICallError, type LanguageModel } from 'ai'
-import { chatResponse, defineAgent } from '#machines/agent/index.js'
-import { createRuntime } from '#runtime/index.js'
-import { until } from '#test/support/until.js'
+import { chatResponse, defineAgent } from '#machines/agent/index.ts'
+import { createRuntime } from '#runtime/index.ts'
+import { until } from '#test/support/until.ts'
 
 const CHATS = ['streaming', 'between attempts', 'stopped between attempts', 'failed', 'prepared'] as const
 type Chat = (typeof CHATS)[number]

@@ -3,22 +3,22 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { assign } from '#cluster/members/assignment.js'
-import { callsTools, modelAt, says, startModelServer } from '#examples/agents/model-server.js'
-import { refunds } from '#examples/agents/refunds.js'
-import { chatMessages, chatResponse } from '#machines/agent/index.js'
-import { asJson } from '#machines/agent/messages.js'
-import { connect } from '#runtime/index.js'
-import { withCluster } from '#runtime/tools/cli/sources/source.js'
-import { haltAfter, SHOW_ALL } from '#test/support/agent-fixture.js'
-import { ChatPage } from '#test/support/chat-page.js'
-import { ChildMembers } from '#test/support/child-members.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { testLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { assign } from '#cluster/members/assignment.ts'
+import { callsTools, modelAt, says, startModelServer } from '#examples/agents/model-server.ts'
+import { refunds } from '#examples/agents/refunds.ts'
+import { chatMessages, chatResponse } from '#machines/agent/index.ts'
+import { asJson } from '#machines/agent/messages.ts'
+import { connect } from '#runtime/index.ts'
+import { withCluster } from '#runtime/tools/cli/sources/source.ts'
+import { haltAfter, SHOW_ALL } from '#test/support/agent-fixture.ts'
+import { ChatPage } from '#test/support/chat-page.ts'
+import { ChildMembers } from '#test/support/child-members.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { testLimits } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 const MEMBERS = ['a', 'b', 'c']
-const PROGRAM = new URL('../../support/chat-member.js', import.meta.url)
+const PROGRAM = new URL('../../support/chat-member.ts', import.meta.url)
 
 test('a page gets one complete answer through its one request, and no recorded call is repeated', async t => {
   const halt = haltAfter(2)

@@ -4,12 +4,12 @@ import { test } from 'node:test'
 import { deflateSync } from 'node:zlib'
 import { isLoopFinished, tool, type UIMessage, wrapLanguageModel } from 'ai'
 import { z } from 'zod'
-import { type ChatRequest, callsTools, hangs, says, status } from '#examples/agents/model-server.js'
-import { chatMessages } from '#machines/agent/index.js'
-import { noUsage } from '#machines/agent/state.js'
-import { costOf } from '#machines/agent/tokens.js'
-import { agentFixture } from '#test/support/agent-fixture.js'
-import { until } from '#test/support/until.js'
+import { type ChatRequest, callsTools, hangs, says, status } from '#examples/agents/model-server.ts'
+import { chatMessages } from '#machines/agent/index.ts'
+import { noUsage } from '#machines/agent/state.ts'
+import { costOf } from '#machines/agent/tokens.ts'
+import { agentFixture } from '#test/support/agent-fixture.ts'
+import { until } from '#test/support/until.ts'
 
 const bytesOf = (length: number) => Buffer.alloc(length, `${length} bytes \xff`, 'latin1')
 const tooLong = status(400, {}, 'prompt is too long: 250000 tokens > 200000 maximum')

@@ -9,15 +9,15 @@ import {
   says,
   startModelServer,
   status,
-} from '#examples/agents/model-server.js'
-import { chatMessages, chatStream } from '#machines/agent/index.js'
-import { connect } from '#runtime/index.js'
-import { haltAfter, SHOW_ALL, StreamReader } from '#test/support/agent-fixture.js'
-import { agentsAt } from '#test/support/agent-program.js'
-import { ChildProgram } from '#test/support/child-program.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { testLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+} from '#examples/agents/model-server.ts'
+import { chatMessages, chatStream } from '#machines/agent/index.ts'
+import { connect } from '#runtime/index.ts'
+import { haltAfter, SHOW_ALL, StreamReader } from '#test/support/agent-fixture.ts'
+import { agentsAt } from '#test/support/agent-program.ts'
+import { ChildProgram } from '#test/support/child-program.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { testLimits } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 const succeeds: Answer = response => response.end('ok')
 const script: Record<string, Answer[]> = {
@@ -42,7 +42,7 @@ test('only the call that a kill interrupted is repeated, a tool call under the s
   })
   const counts = () => Object.fromEntries(Object.entries(calls).map(([name, all]) => [name, all.length]))
   const start = () =>
-    ChildProgram.start(new URL('../../support/agent-program.js', import.meta.url), [path, server.url])
+    ChildProgram.start(new URL('../../support/agent-program.ts', import.meta.url), [path, server.url])
   let child = await start()
   t.after(() => child.end().then(remove))
   const killAt = async (expected: Record<string, number>) => {
@@ -84,7 +84,7 @@ test('the long conversation of the examples continues after a kill', async t => 
   t.after(remove)
   const script: Answer[] = Array(101).fill(says('x'.repeat(1_000)))
   await using server = await startModelServer(script.with(80, () => first.end()))
-  const program = new URL('../../../examples/agents/long-conversation.js', import.meta.url)
+  const program = new URL('../../../examples/agents/long-conversation.ts', import.meta.url)
   const start = () => new ChildProgram(program, ['--data', path, '--model-url', server.url])
   const first: ChildProgram = start()
   assert.equal(await first.ended(), 'SIGKILL')

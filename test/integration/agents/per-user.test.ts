@@ -3,19 +3,19 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Output, type OutputInterface, type ToolSet, tool, type UIMessage } from 'ai'
 import { z } from 'zod'
-import { callsTools, hangs, modelAt, says, startModelServer } from '#examples/agents/model-server.js'
+import { callsTools, hangs, modelAt, says, startModelServer } from '#examples/agents/model-server.ts'
 import {
   type AgentSettings,
   chatMessages,
   chatResponse,
   defineAgent,
   toolScope,
-} from '#machines/agent/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { SHOW_ALL } from '#test/support/agent-fixture.js'
-import { ChatPage } from '#test/support/chat-page.js'
-import { ownServices } from '#test/support/own-services.js'
-import { until } from '#test/support/until.js'
+} from '#machines/agent/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { SHOW_ALL } from '#test/support/agent-fixture.ts'
+import { ChatPage } from '#test/support/chat-page.ts'
+import { ownServices } from '#test/support/own-services.ts'
+import { until } from '#test/support/until.ts'
 
 test('prepareCall chooses model, instructions and tools once for each answer', async () => {
   await using server = await startModelServer([callsTools(['who', {}]), says('Ann'), says('Hi')])

@@ -4,11 +4,11 @@ import { test } from 'node:test'
 import { dynamicTool, isToolUIPart, simulateReadableStream, tool, type UIMessage } from 'ai'
 import { MockLanguageModelV4 } from 'ai/test'
 import { z } from 'zod'
-import { callsTools, says, status } from '#examples/agents/model-server.js'
-import { chatMessages, chatStream, defineAgent, toolScope } from '#machines/agent/index.js'
-import { agentFixture, haltAfter, StreamReader } from '#test/support/agent-fixture.js'
-import { textOfMessages } from '#test/support/chat-page.js'
-import { routeFixture, routeOf, staffReply, written } from '#test/support/chat-route.js'
+import { callsTools, says, status } from '#examples/agents/model-server.ts'
+import { chatMessages, chatStream, defineAgent, toolScope } from '#machines/agent/index.ts'
+import { agentFixture, haltAfter, StreamReader } from '#test/support/agent-fixture.ts'
+import { textOfMessages } from '#test/support/chat-page.ts'
+import { routeFixture, routeOf, staffReply, written } from '#test/support/chat-route.ts'
 
 const IDLE = { until: 'idle' }
 const PRIVATE = { privateTools: ['refund', 'askSupervisor'] }

@@ -3,19 +3,19 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { assign } from '#cluster/members/assignment.js'
-import { defineSupport, PUBLIC_TOOLS } from '#examples/agents/chat/actors.js'
-import { callsTools, hangs, modelAt, reasons, says, startModelServer } from '#examples/agents/model-server.js'
-import { connect } from '#runtime/index.js'
-import { withCluster } from '#runtime/tools/cli/sources/source.js'
-import { routeOf, staffReply, written } from '#test/support/chat-route.js'
-import { ChildMembers } from '#test/support/child-members.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { testLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { assign } from '#cluster/members/assignment.ts'
+import { defineSupport, PUBLIC_TOOLS } from '#examples/agents/chat/actors.ts'
+import { callsTools, hangs, modelAt, reasons, says, startModelServer } from '#examples/agents/model-server.ts'
+import { connect } from '#runtime/index.ts'
+import { withCluster } from '#runtime/tools/cli/sources/source.ts'
+import { routeOf, staffReply, written } from '#test/support/chat-route.ts'
+import { ChildMembers } from '#test/support/child-members.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { testLimits } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 const MEMBERS = ['a', 'b']
-const PROGRAM = new URL('../../support/staffed-chat-member.js', import.meta.url)
+const PROGRAM = new URL('../../support/staffed-chat-member.ts', import.meta.url)
 const VIEW = { publicTools: PUBLIC_TOOLS }
 
 async function startSettledCluster(t: TestContext, modelUrl: string) {

@@ -8,18 +8,18 @@ import {
   hangs,
   startModelServer,
   status,
-} from '#examples/agents/model-server.js'
-import { scriptedAnswer } from '#examples/agents/scripted-answers.js'
-import { connect, createRuntime } from '#runtime/index.js'
-import { createTestRuntime, explore } from '#runtime/tools/testing/index.js'
-import { Listener } from '#test/runtime/addons/inspector/orders.js'
-import { ChildProgram } from '#test/support/child-program.js'
-import { listeningLogger } from '#test/support/engine-fixture.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { connectionTo, jetstreamOf, serverFor } from '#test/support/nats/nats-fixture.js'
-import { COMPLAINT, supportAt, THANKS } from '#test/support/support-agent.js'
-import { TIMEOUT_MS, testLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+} from '#examples/agents/model-server.ts'
+import { scriptedAnswer } from '#examples/agents/scripted-answers.ts'
+import { connect, createRuntime } from '#runtime/index.ts'
+import { createTestRuntime, explore } from '#runtime/tools/testing/index.ts'
+import { Listener } from '#test/runtime/addons/inspector/orders.ts'
+import { ChildProgram } from '#test/support/child-program.ts'
+import { listeningLogger } from '#test/support/engine-fixture.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { connectionTo, jetstreamOf, serverFor } from '#test/support/nats/nats-fixture.ts'
+import { COMPLAINT, supportAt, THANKS } from '#test/support/support-agent.ts'
+import { TIMEOUT_MS, testLimits } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 /** @param override may answer in place of the script, for a request such as `model 1` or `refund 2` */
 async function startWorld(t: TestContext, override: (request: string) => Answer | false = () => false) {
@@ -117,7 +117,7 @@ test('kills repeat only the interrupted calls, and keep a deferred message', asy
     request => ['model 2', 'refund 1'].includes(request) && hangs,
   )
   const start = () =>
-    ChildProgram.start(new URL('../../support/support-agent.js', import.meta.url), [path, url])
+    ChildProgram.start(new URL('../../support/support-agent.ts', import.meta.url), [path, url])
   let child = await start()
   t.after(() => child.end().then(remove))
   await using client = await connect({ actors: [support], path, limits: testLimits })

@@ -5,10 +5,10 @@ import { createMCPClient } from '@ai-sdk/mcp'
 import { isLoopFinished, ToolLoopAgent, tool } from 'ai'
 import { createMachine } from 'xstate'
 import { z } from 'zod'
-import { callsTools, modelAt, says, startModelServer } from '#examples/agents/model-server.js'
-import { defineAgent, eventTools } from '#machines/agent/index.js'
-import { type Client, defineMachine, defineWorkflow } from '#runtime/index.js'
-import { agentFixture, type TestSettings } from '#test/support/agent-fixture.js'
+import { callsTools, modelAt, says, startModelServer } from '#examples/agents/model-server.ts'
+import { defineAgent, eventTools } from '#machines/agent/index.ts'
+import { type Client, defineMachine, defineWorkflow } from '#runtime/index.ts'
+import { agentFixture, type TestSettings } from '#test/support/agent-fixture.ts'
 
 const delegate = tool({ inputSchema: z.object({ prompt: z.string() }) })
 const pay = tool({ inputSchema: z.object({}), execute: () => 'paid' })

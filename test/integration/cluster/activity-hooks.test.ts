@@ -1,16 +1,16 @@
 /** Services, hooks and the grace period of a stop on the members of a cluster and on its workers. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { limitsWith } from '#actors/limits/limits.js'
-import { activity, connect, createWorker } from '#runtime/index.js'
-import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { gate, listeningLogger } from '#test/support/engine-fixture.js'
-import { between } from '#test/support/faults/link.js'
-import { ownServices } from '#test/support/own-services.js'
-import { queuedJob, startJobs, type Work } from '#test/support/queued-job.js'
-import { runningMember } from '#test/support/running-member.js'
-import { memberLimits, TIMEOUT_MS, testLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { limitsWith } from '#actors/limits/limits.ts'
+import { activity, connect, createWorker } from '#runtime/index.ts'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { gate, listeningLogger } from '#test/support/engine-fixture.ts'
+import { between } from '#test/support/faults/link.ts'
+import { ownServices } from '#test/support/own-services.ts'
+import { queuedJob, startJobs, type Work } from '#test/support/queued-job.ts'
+import { runningMember } from '#test/support/running-member.ts'
+import { memberLimits, TIMEOUT_MS, testLimits } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 const server = await startNatsServer()
 after(() => server.stop())

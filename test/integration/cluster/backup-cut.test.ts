@@ -4,13 +4,13 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { encode } from '#actors/codec/codec.js'
-import { limits } from '#actors/limits/limits.js'
-import type { InboxPosition } from '#actors/model/commit.js'
-import { ClusterCut } from '#cluster/backup/cut.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
-import { eventsFor, type InboxFixture, inboxFixture } from '#test/support/nats/inbox-fixture.js'
-import { untilEqual } from '#test/support/until.js'
+import { encode } from '#actors/codec/codec.ts'
+import { limits } from '#actors/limits/limits.ts'
+import type { InboxPosition } from '#actors/model/commit.ts'
+import { ClusterCut } from '#cluster/backup/cut.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import { eventsFor, type InboxFixture, inboxFixture } from '#test/support/nats/inbox-fixture.ts'
+import { untilEqual } from '#test/support/until.ts'
 
 function makeCut({ connection, layout }: InboxFixture): Promise<ClusterCut> {
   return ClusterCut.make({ connection, layout, clock: new SystemClock(), limits })

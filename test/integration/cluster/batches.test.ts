@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setup } from 'xstate'
-import { shardOf } from '#cluster/connection/names.js'
-import { BATCH_TYPE } from '#runtime/features/batches/batch-workflow.js'
-import { activity, connect, defineMachine, defineStore, defineWorkflow } from '#runtime/index.js'
-import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { gate } from '#test/support/engine-fixture.js'
-import { runningMember } from '#test/support/running-member.js'
-import { testLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { shardOf } from '#cluster/connection/names.ts'
+import { BATCH_TYPE } from '#runtime/features/batches/batch-workflow.ts'
+import { activity, connect, defineMachine, defineStore, defineWorkflow } from '#runtime/index.ts'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { gate } from '#test/support/engine-fixture.ts'
+import { runningMember } from '#test/support/running-member.ts'
+import { testLimits } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 const SHARDS = 4
 const ACTORS = 250

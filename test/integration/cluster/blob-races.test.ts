@@ -1,13 +1,13 @@
 /** A sender finds a blob in the object store. Before its command arrives, the blob's last holder expires, and the store is swept. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { BlobBucket } from '#cluster/blobs/blob-bucket.js'
-import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
-import { activity, connect, createWorker, defineWorkflow } from '#runtime/index.js'
-import { gone, shelf, shelfWith } from '#test/support/blob-actors.js'
-import { RepairFixture } from '#test/support/repair-fixture.js'
-import { TIMEOUT_MS, testLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { BlobBucket } from '#cluster/blobs/blob-bucket.ts'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
+import { activity, connect, createWorker, defineWorkflow } from '#runtime/index.ts'
+import { gone, shelf, shelfWith } from '#test/support/blob-actors.ts'
+import { RepairFixture } from '#test/support/repair-fixture.ts'
+import { TIMEOUT_MS, testLimits } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 const LIMITS = { retentionSweepMs: 10, blobSweepMs: 50 }
 const brief = shelfWith({ type: 'brief', retainMs: 1 })

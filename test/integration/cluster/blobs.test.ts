@@ -3,23 +3,23 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { after, before, type TestContext, test } from 'node:test'
-import { Wakeup } from '#actors/util/listeners.js'
-import { namesOf } from '#cluster/connection/names.js'
-import { ClusterMetadata, Reservation } from '#cluster/index.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
-import { activity, connect, createWorker, defineWorkflow } from '#runtime/index.js'
-import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { clientBlobsContract } from '#test/contracts/client-blobs.contract.js'
-import { bytesOf, gone, report, sha256, shelf, shelfWith } from '#test/support/blob-actors.js'
-import { ChildMembers } from '#test/support/child-members.js'
-import { clusterFixture } from '#test/support/cluster-fixture.js'
-import { connectionFor } from '#test/support/cluster-log.js'
-import { isSoak } from '#test/support/effort.js'
-import { connectionTo, jetstreamOf, managerOf } from '#test/support/nats/nats-fixture.js'
-import { RepairFixture } from '#test/support/repair-fixture.js'
-import { filesWith } from '#test/support/stored-text.js'
-import { testLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { Wakeup } from '#actors/util/listeners.ts'
+import { namesOf } from '#cluster/connection/names.ts'
+import { ClusterMetadata, Reservation } from '#cluster/index.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import { activity, connect, createWorker, defineWorkflow } from '#runtime/index.ts'
+import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { clientBlobsContract } from '#test/contracts/client-blobs.contract.ts'
+import { bytesOf, gone, report, sha256, shelf, shelfWith } from '#test/support/blob-actors.ts'
+import { ChildMembers } from '#test/support/child-members.ts'
+import { clusterFixture } from '#test/support/cluster-fixture.ts'
+import { connectionFor } from '#test/support/cluster-log.ts'
+import { isSoak } from '#test/support/effort.ts'
+import { connectionTo, jetstreamOf, managerOf } from '#test/support/nats/nats-fixture.ts'
+import { RepairFixture } from '#test/support/repair-fixture.ts'
+import { filesWith } from '#test/support/stored-text.ts'
+import { testLimits } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 let server: NatsServer
 before(async () => {
@@ -41,7 +41,7 @@ async function storeOf(t: TestContext, fixture: RepairFixture) {
 test('a large file passes three steps and a failover, is stored once, and is erased from all files', async t => {
   const size = isSoak ? 50_000_000 : 5_000_000
   const fixture = await RepairFixture.open(t, [report])
-  const children = new ChildMembers(t, new URL('../../support/blob-member.js', import.meta.url))
+  const children = new ChildMembers(t, new URL('../../support/blob-member.ts', import.meta.url))
   const servers = fixture.server.url
   await children.start('a', {
     path: join(children.directory, 'a'),

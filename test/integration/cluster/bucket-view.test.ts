@@ -1,11 +1,11 @@
 /** The watch behind a member's copy of a bucket. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { BucketView } from '#cluster/members/bucket-view.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
-import { connectionTo, managerOf, serverFor } from '#test/support/nats/nats-fixture.js'
-import { NEVER_MS } from '#test/support/timeouts.js'
-import { until, untilEqual } from '#test/support/until.js'
+import { BucketView } from '#cluster/members/bucket-view.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import { connectionTo, managerOf, serverFor } from '#test/support/nats/nats-fixture.ts'
+import { NEVER_MS } from '#test/support/timeouts.ts'
+import { until, untilEqual } from '#test/support/until.ts'
 
 async function viewOn(t: TestContext) {
   const nc = await connectionTo(t, (await serverFor(t)).url)

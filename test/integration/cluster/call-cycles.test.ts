@@ -1,13 +1,13 @@
 /** Actors in different shards that wait for each other's replies. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { STUCK_MS } from '#actors/model/settlement.js'
-import { shardOf } from '#cluster/connection/names.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
-import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { account } from '#test/support/paying-accounts.js'
-import { runningMember } from '#test/support/running-member.js'
-import { until } from '#test/support/until.js'
+import { STUCK_MS } from '#actors/model/settlement.ts'
+import { shardOf } from '#cluster/connection/names.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { account } from '#test/support/paying-accounts.ts'
+import { runningMember } from '#test/support/running-member.ts'
+import { until } from '#test/support/until.ts'
 
 /** Runs the checks of each minute at once, as if 15 minutes had passed. All else needs the server's time. */
 class HurriedClock extends SystemClock {

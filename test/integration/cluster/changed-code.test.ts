@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign } from 'xstate'
-import { attempts, paymentWith } from '#test/support/changing-code.js'
-import { deployments, keyOn, owningAll } from '#test/support/deployments.js'
-import { LARGE, orderWith } from '#test/support/edited-code.js'
-import { JOBS, jobsWith } from '#test/support/limited-jobs.js'
-import { until } from '#test/support/until.js'
+import { attempts, paymentWith } from '#test/support/changing-code.ts'
+import { deployments, keyOn, owningAll } from '#test/support/deployments.ts'
+import { LARGE, orderWith } from '#test/support/edited-code.ts'
+import { JOBS, jobsWith } from '#test/support/limited-jobs.ts'
+import { until } from '#test/support/until.ts'
 
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f']
 

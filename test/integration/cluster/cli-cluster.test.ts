@@ -8,15 +8,15 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { after, before, type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { assign } from '#cluster/members/assignment.js'
-import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { assertGolden } from '#test/scenarios/cli/golden.js'
-import { perdure as call } from '#test/scenarios/cli/in-process.js'
-import { Running } from '#test/scenarios/cli/terminal.js'
-import { untilCostly } from '#test/support/until.js'
+import { assign } from '#cluster/members/assignment.ts'
+import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { assertGolden } from '#test/scenarios/cli/golden.ts'
+import { perdure as call } from '#test/scenarios/cli/in-process.ts'
+import { Running } from '#test/scenarios/cli/terminal.ts'
+import { untilCostly } from '#test/support/until.ts'
 
-const cli = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
-const definitions = new URL('../../support/http-fixture.js', import.meta.url).href
+const cli = fileURLToPath(new URL('../../../dist/bundle/main.js', import.meta.url))
+const definitions = new URL('../../support/http-fixture.ts', import.meta.url).href
 
 interface Printed {
   readonly code: number | null

@@ -1,10 +1,10 @@
 /** A member tries its code on the runs that wait at the owners of the shards, before it joins. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, defineWorkflow } from '#runtime/index.js'
-import { deployments, owningAll } from '#test/support/deployments.js'
-import { parcelWith, shipped, startParcels } from '#test/support/parcels.js'
-import { until } from '#test/support/until.js'
+import { activity, defineWorkflow } from '#runtime/index.ts'
+import { deployments, owningAll } from '#test/support/deployments.ts'
+import { parcelWith, shipped, startParcels } from '#test/support/parcels.ts'
+import { until } from '#test/support/until.ts'
 
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f']
 

@@ -5,13 +5,13 @@
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { test } from 'node:test'
-import { LogFloors } from '#cluster/checkpoints/log-floor.js'
-import { namesOf } from '#cluster/connection/names.js'
-import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
-import { connectionFor } from '#test/support/cluster-log.js'
-import { tally, tillOf } from '#test/support/faults/till.js'
-import { RepairFixture } from '#test/support/repair-fixture.js'
-import { until } from '#test/support/until.js'
+import { LogFloors } from '#cluster/checkpoints/log-floor.ts'
+import { namesOf } from '#cluster/connection/names.ts'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
+import { connectionFor } from '#test/support/cluster-log.ts'
+import { tally, tillOf } from '#test/support/faults/till.ts'
+import { RepairFixture } from '#test/support/repair-fixture.ts'
+import { until } from '#test/support/until.ts'
 
 const SHARDS = 4
 const TILLS = 6

@@ -11,24 +11,24 @@ import { type TestContext, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { JetStreamClient, JetStreamManager } from '@nats-io/jetstream'
 import { headers } from '@nats-io/transport-node'
-import { type Limits, limits as usual } from '#actors/limits/limits.js'
-import { CheckpointStore } from '#cluster/checkpoints/checkpoint-store.js'
-import { LogFloors } from '#cluster/checkpoints/log-floor.js'
-import type { ClusterConnection } from '#cluster/connection/connection.js'
-import { namesOf } from '#cluster/connection/names.js'
-import { assign } from '#cluster/members/assignment.js'
-import { Bindings } from '#runtime/core/engine/step/bindings.js'
-import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
-import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
-import { connect } from '#runtime/index.js'
-import { perdure } from '#test/scenarios/cli/in-process.js'
-import { ChildProgram } from '#test/support/child-program.js'
-import { connectionFor } from '#test/support/cluster-log.js'
-import { parcel, strict } from '#test/support/http-fixture.js'
-import { jetstreamOf } from '#test/support/nats/nats-fixture.js'
-import { add, RepairFixture, totalOf } from '#test/support/repair-fixture.js'
-import { until } from '#test/support/until.js'
+import { type Limits, limits as usual } from '#actors/limits/limits.ts'
+import { CheckpointStore } from '#cluster/checkpoints/checkpoint-store.ts'
+import { LogFloors } from '#cluster/checkpoints/log-floor.ts'
+import type { ClusterConnection } from '#cluster/connection/connection.ts'
+import { namesOf } from '#cluster/connection/names.ts'
+import { assign } from '#cluster/members/assignment.ts'
+import { Bindings } from '#runtime/core/engine/step/bindings.ts'
+import { verifyJournal } from '#runtime/core/engine/verify/verify.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
+import { connect } from '#runtime/index.ts'
+import { perdure } from '#test/scenarios/cli/in-process.ts'
+import { ChildProgram } from '#test/support/child-program.ts'
+import { connectionFor } from '#test/support/cluster-log.ts'
+import { parcel, strict } from '#test/support/http-fixture.ts'
+import { jetstreamOf } from '#test/support/nats/nats-fixture.ts'
+import { add, RepairFixture, totalOf } from '#test/support/repair-fixture.ts'
+import { until } from '#test/support/until.ts'
 
 const LIMITS: Partial<Limits> = {
   checkpointCheckMs: 50,
@@ -36,7 +36,7 @@ const LIMITS: Partial<Limits> = {
   logPurgeSpan: 1,
   commandsPurgeMs: 100,
 }
-const PROGRAM = new URL('../../support/strict-member.js', import.meta.url)
+const PROGRAM = new URL('../../support/strict-member.ts', import.meta.url)
 const SHARD = 0
 const names = namesOf()
 const JOURNAL = names.journalStream

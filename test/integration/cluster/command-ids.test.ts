@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { type Client, connect, defineStore } from '#runtime/index.js'
-import { BackupFixture, report } from '#test/support/bank.js'
-import { connectionTo, managerOf, serverFor } from '#test/support/nats/nats-fixture.js'
-import { RepairFixture } from '#test/support/repair-fixture.js'
-import { restoreAndResume } from '#test/support/restores.js'
-import { inspectionLimits, testLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { type Client, connect, defineStore } from '#runtime/index.ts'
+import { BackupFixture, report } from '#test/support/bank.ts'
+import { connectionTo, managerOf, serverFor } from '#test/support/nats/nats-fixture.ts'
+import { RepairFixture } from '#test/support/repair-fixture.ts'
+import { restoreAndResume } from '#test/support/restores.ts'
+import { inspectionLimits, testLimits } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 let centsMax = 100
 const purse = defineStore({

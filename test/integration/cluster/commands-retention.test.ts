@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { JetStreamManager } from '@nats-io/jetstream'
-import { connectionTo, managerOf } from '#test/support/nats/nats-fixture.js'
-import { add, RepairFixture, totalOf } from '#test/support/repair-fixture.js'
-import { until } from '#test/support/until.js'
+import { connectionTo, managerOf } from '#test/support/nats/nats-fixture.ts'
+import { add, RepairFixture, totalOf } from '#test/support/repair-fixture.ts'
+import { until } from '#test/support/until.ts'
 
 const SHARDS = 4
 const KEYS = Array.from({ length: 12 }, (_, number) => `s-${number}`)

@@ -10,20 +10,20 @@ import {
   LogMismatchError,
   SetupError,
   UnavailableError,
-} from '#actors/errors/errors.js'
-import type { Command } from '#actors/model/command.js'
-import { shardOf } from '#cluster/connection/names.js'
-import { ClusterCommitLog, type ShardLog } from '#cluster/log/commit-log.js'
-import { COMPRESSED_MARKER, compressed } from '#journal/segment/compression.js'
-import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { commitsOf, type LogMember, memberFor } from '#test/support/cluster-log.js'
-import { Link } from '#test/support/faults/link.js'
-import { CommitMaker } from '#test/support/journal-commits.js'
-import { commitBatch, openBatch } from '#test/support/nats/atomic-batch.js'
-import { connectionTo, serverFor } from '#test/support/nats/nats-fixture.js'
-import { filesWith } from '#test/support/stored-text.js'
-import { TIMEOUT_MS } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+} from '#actors/errors/errors.ts'
+import type { Command } from '#actors/model/command.ts'
+import { shardOf } from '#cluster/connection/names.ts'
+import { ClusterCommitLog, type ShardLog } from '#cluster/log/commit-log.ts'
+import { COMPRESSED_MARKER, compressed } from '#journal/segment/compression.ts'
+import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { commitsOf, type LogMember, memberFor } from '#test/support/cluster-log.ts'
+import { Link } from '#test/support/faults/link.ts'
+import { CommitMaker } from '#test/support/journal-commits.ts'
+import { commitBatch, openBatch } from '#test/support/nats/atomic-batch.ts'
+import { connectionTo, serverFor } from '#test/support/nats/nats-fixture.ts'
+import { filesWith } from '#test/support/stored-text.ts'
+import { TIMEOUT_MS } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 let server: NatsServer
 before(async () => {

@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { setup } from 'xstate'
-import { PerdureError, SetupError } from '#actors/errors/errors.js'
-import { connect, defineMachine } from '#runtime/index.js'
-import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { parcel, strict } from '#test/support/http-fixture.js'
-import { connectionTo, managerOf } from '#test/support/nats/nats-fixture.js'
-import { runningMember } from '#test/support/running-member.js'
-import { testLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { PerdureError, SetupError } from '#actors/errors/errors.ts'
+import { connect, defineMachine } from '#runtime/index.ts'
+import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { parcel, strict } from '#test/support/http-fixture.ts'
+import { connectionTo, managerOf } from '#test/support/nats/nats-fixture.ts'
+import { runningMember } from '#test/support/running-member.ts'
+import { testLimits } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 let server: NatsServer
 before(async () => {

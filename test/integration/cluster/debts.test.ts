@@ -1,11 +1,11 @@
 import { test } from 'node:test'
-import { connect } from '#runtime/index.js'
-import { DEBTORS, debtsContract } from '#test/contracts/debts.contract.js'
-import { keptLines } from '#test/support/debtors.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { startRuntime } from '#test/support/members.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { memberLimits, testLimits } from '#test/support/timeouts.js'
+import { connect } from '#runtime/index.ts'
+import { DEBTORS, debtsContract } from '#test/contracts/debts.contract.ts'
+import { keptLines } from '#test/support/debtors.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { startRuntime } from '#test/support/members.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { memberLimits, testLimits } from '#test/support/timeouts.ts'
 
 test('the debts of a cluster', async t => {
   const { path, remove } = temporaryDirectory()

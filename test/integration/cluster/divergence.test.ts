@@ -3,13 +3,13 @@ import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import type { VerifyReport } from '#runtime/core/engine/verify/verify.js'
-import { counter, dice } from '#test/support/faulty-actors.js'
-import { FaultyMembers } from '#test/support/faulty-members.js'
-import { until } from '#test/support/until.js'
+import type { VerifyReport } from '#runtime/core/engine/verify/verify.ts'
+import { counter, dice } from '#test/support/faulty-actors.ts'
+import { FaultyMembers } from '#test/support/faulty-members.ts'
+import { until } from '#test/support/until.ts'
 
-const CLI = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
-const ACTORS = fileURLToPath(new URL('../../support/faulty-actors.js', import.meta.url))
+const CLI = fileURLToPath(new URL('../../../dist/bundle/main.js', import.meta.url))
+const ACTORS = fileURLToPath(new URL('../../support/faulty-actors.ts', import.meta.url))
 /** The members run the build that `verify` loads. It would take another build for an edit, which may change what a step does. */
 const FLEET = { shards: 1, isBundled: false }
 

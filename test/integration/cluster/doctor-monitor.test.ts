@@ -1,7 +1,7 @@
 /** The URLs at which the doctor finds a server's monitoring pages. */
 import { test } from 'node:test'
-import { shelf } from '#test/support/blob-actors.js'
-import { OperatedCluster } from '#test/support/operated-cluster.js'
+import { shelf } from '#test/support/blob-actors.ts'
+import { OperatedCluster } from '#test/support/operated-cluster.ts'
 
 test("the doctor reads the pages under a server's http_base_path", async t => {
   const cluster = await OperatedCluster.open(t, [shelf], { name: 'one', monitorPath: '/ops/nats' })

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
-import { limits } from '#actors/limits/limits.js'
-import { Requests } from '#cluster/requests/requests.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
-import { connectionTo, serverFor } from '#test/support/nats/nats-fixture.js'
+import { limits } from '#actors/limits/limits.ts'
+import { Requests } from '#cluster/requests/requests.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import { connectionTo, serverFor } from '#test/support/nats/nats-fixture.ts'
 
 test('replies do not throw at any moment of a drain', async t => {
   const nc = await connectionTo(t, (await serverFor(t)).url)

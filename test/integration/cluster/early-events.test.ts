@@ -4,19 +4,19 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { headers } from '@nats-io/transport-node'
-import { streamSource } from '#runtime/addons/source/index.js'
-import { type Client, createRuntime } from '#runtime/index.js'
-import { ChildMembers } from '#test/support/child-members.js'
-import { connectionFor } from '#test/support/cluster-log.js'
-import { bookingWith } from '#test/support/early-booking.js'
-import { bookingIn, drawStory, paymentsOf } from '#test/support/early-stories.js'
-import { isSoak } from '#test/support/effort.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { connectionTo, serverFor } from '#test/support/nats/nats-fixture.js'
-import { OperatedCluster } from '#test/support/operated-cluster.js'
-import { runningMember } from '#test/support/running-member.js'
-import { TIMEOUT_MS } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { streamSource } from '#runtime/addons/source/index.ts'
+import { type Client, createRuntime } from '#runtime/index.ts'
+import { ChildMembers } from '#test/support/child-members.ts'
+import { connectionFor } from '#test/support/cluster-log.ts'
+import { bookingWith } from '#test/support/early-booking.ts'
+import { bookingIn, drawStory, paymentsOf } from '#test/support/early-stories.ts'
+import { isSoak } from '#test/support/effort.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { connectionTo, serverFor } from '#test/support/nats/nats-fixture.ts'
+import { OperatedCluster } from '#test/support/operated-cluster.ts'
+import { runningMember } from '#test/support/running-member.ts'
+import { TIMEOUT_MS } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 const stories = await Promise.all(Array.from({ length: isSoak ? 200 : 24 }, (_, seed) => drawStory(seed)))
 const endings = stories.map(({ ending }) => ending)
@@ -94,7 +94,7 @@ test('without the option, a possible second click is a dead letter, and a metric
 })
 
 test('after an outage in which one of two members is killed', async t => {
-  const members = new ChildMembers(t, new URL('../../support/early-member.js', import.meta.url))
+  const members = new ChildMembers(t, new URL('../../support/early-member.ts', import.meta.url))
   const { directory } = members
   const { url } = await serverFor(t)
   const cluster = { servers: url, shards: 2 }

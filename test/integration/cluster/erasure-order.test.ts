@@ -1,15 +1,15 @@
 /** An erasure purges the streams that all actors share, so it first waits for everyone who has yet to read them. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Wakeup } from '#actors/util/listeners.js'
-import { Arrivals } from '#cluster/inbox/stream-inbox.js'
-import { LogFloors, StreamErasure } from '#cluster/index.js'
-import { CheckpointKeeper } from '#runtime/hosts/member/shards/checkpoint-keeper.js'
-import { owningAll } from '#test/support/members.js'
-import { person } from '#test/support/note-taker.js'
-import { RepairFixture } from '#test/support/repair-fixture.js'
-import { inspectionLimits, TIMEOUT_MS } from '#test/support/timeouts.js'
-import { until, untilTrue } from '#test/support/until.js'
+import { Wakeup } from '#actors/util/listeners.ts'
+import { Arrivals } from '#cluster/inbox/stream-inbox.ts'
+import { LogFloors, StreamErasure } from '#cluster/index.ts'
+import { CheckpointKeeper } from '#runtime/hosts/member/shards/checkpoint-keeper.ts'
+import { owningAll } from '#test/support/members.ts'
+import { person } from '#test/support/note-taker.ts'
+import { RepairFixture } from '#test/support/repair-fixture.ts'
+import { inspectionLimits, TIMEOUT_MS } from '#test/support/timeouts.ts'
+import { until, untilTrue } from '#test/support/until.ts'
 
 /** An erasure polls what it waits for. After this many polls it is clearly waiting. */
 const POLLS = 10

@@ -1,16 +1,16 @@
 /** The ids of events and the values of `crypto`, across the release of a held format and across a restore. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { OLDEST_WRITTEN_FORMAT } from '#actors/model/formats.js'
-import { namesOf } from '#cluster/connection/names.js'
-import { WRITTEN_FORMAT } from '#cluster/members/operator-settings.js'
-import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
-import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
-import { type Client, defineWorkflow } from '#runtime/index.js'
-import { perdure } from '#test/scenarios/cli/in-process.js'
-import { OperatedCluster } from '#test/support/operated-cluster.js'
-import { createRuntime } from '#test/support/runtime-here.js'
-import { until } from '#test/support/until.js'
+import { OLDEST_WRITTEN_FORMAT } from '#actors/model/formats.ts'
+import { namesOf } from '#cluster/connection/names.ts'
+import { WRITTEN_FORMAT } from '#cluster/members/operator-settings.ts'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
+import { type Client, defineWorkflow } from '#runtime/index.ts'
+import { perdure } from '#test/scenarios/cli/in-process.ts'
+import { OperatedCluster } from '#test/support/operated-cluster.ts'
+import { createRuntime } from '#test/support/runtime-here.ts'
+import { until } from '#test/support/until.ts'
 
 /** Publishes all its tokens whenever it has drawn one more. */
 const raffle = defineWorkflow({

@@ -1,6 +1,6 @@
 import { test } from 'node:test'
-import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { eventsUntilEndContract } from '#test/contracts/events-until-end.contract.js'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { eventsUntilEndContract } from '#test/contracts/events-until-end.contract.ts'
 
 test("events with until: 'done' of a cluster", async t => {
   const server = await startNatsServer()

@@ -5,13 +5,13 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { freeze, thaw } from '#test/support/faults/processes.js'
-import type { Run } from '#test/support/faults/till.js'
-import { TillFixture } from '#test/support/faults/till-fixture.js'
-import type { TillMember } from '#test/support/faults/till-member.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { stopwatch } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { freeze, thaw } from '#test/support/faults/processes.ts'
+import type { Run } from '#test/support/faults/till.ts'
+import { TillFixture } from '#test/support/faults/till-fixture.ts'
+import type { TillMember } from '#test/support/faults/till-member.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { stopwatch } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 const FREEZE_MS = Number(process.env.PERDURE_FREEZE_MS ?? 10_000)
 

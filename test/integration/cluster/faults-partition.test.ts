@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { NATS_PING_MS } from '#cluster/connection/connection-settings.js'
-import { between } from '#test/support/faults/link.js'
-import { TillFixture } from '#test/support/faults/till-fixture.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { stopwatch } from '#test/support/timeouts.js'
+import { NATS_PING_MS } from '#cluster/connection/connection-settings.ts'
+import { between } from '#test/support/faults/link.ts'
+import { TillFixture } from '#test/support/faults/till-fixture.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { stopwatch } from '#test/support/timeouts.ts'
 
 const SHORT_MS = 1_000
 

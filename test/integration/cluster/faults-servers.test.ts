@@ -2,12 +2,12 @@
 
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { limits } from '#actors/limits/limits.js'
-import { isSoak } from '#test/support/effort.js'
-import { between } from '#test/support/faults/link.js'
-import { startPartitionableCluster } from '#test/support/faults/partitionable-cluster.js'
-import { kill } from '#test/support/faults/processes.js'
-import { TillFixture } from '#test/support/faults/till-fixture.js'
+import { limits } from '#actors/limits/limits.ts'
+import { isSoak } from '#test/support/effort.ts'
+import { between } from '#test/support/faults/link.ts'
+import { startPartitionableCluster } from '#test/support/faults/partitionable-cluster.ts'
+import { kill } from '#test/support/faults/processes.ts'
+import { TillFixture } from '#test/support/faults/till-fixture.ts'
 
 test('servers killed and restarted: nothing acknowledged is lost; service recovers', async t => {
   const partitionable = await startPartitionableCluster({ servers: 3 })

@@ -1,17 +1,17 @@
 /** NATS answers a read error with "no message found". Nothing may take that answer for proof. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { limitsWith } from '#actors/limits/limits.js'
-import { namesOf } from '#cluster/connection/names.js'
-import { StreamErasure } from '#cluster/erasure.js'
-import { ClusterMetadata } from '#cluster/members/buckets.js'
-import { isNeededByBackup } from '#cluster/members/reservations.js'
-import { SourceStream } from '#cluster/source/source-stream.js'
-import { findMessage } from '#cluster/streams/find-message.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
-import { connectionFor } from '#test/support/cluster-log.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { breakFirstFile, fillFirstFile } from '#test/support/nats/unreadable-stream.js'
+import { limitsWith } from '#actors/limits/limits.ts'
+import { namesOf } from '#cluster/connection/names.ts'
+import { StreamErasure } from '#cluster/erasure.ts'
+import { ClusterMetadata } from '#cluster/members/buckets.ts'
+import { isNeededByBackup } from '#cluster/members/reservations.ts'
+import { SourceStream } from '#cluster/source/source-stream.ts'
+import { findMessage } from '#cluster/streams/find-message.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import { connectionFor } from '#test/support/cluster-log.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { breakFirstFile, fillFirstFile } from '#test/support/nats/unreadable-stream.ts'
 
 const names = namesOf()
 const UNREADABLE = { code: 'Unavailable', message: /cannot read it/ }

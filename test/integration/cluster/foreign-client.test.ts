@@ -5,12 +5,12 @@
 import assert from 'node:assert/strict'
 import { after, before, type TestContext, test } from 'node:test'
 import { assign, emit, setup } from 'xstate'
-import { activity, defineMachine } from '#runtime/index.js'
-import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { type RawMessage, RawNats } from '#test/support/raw-nats.js'
-import { runningMember } from '#test/support/running-member.js'
-import { TIMEOUT_MS } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { activity, defineMachine } from '#runtime/index.ts'
+import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { type RawMessage, RawNats } from '#test/support/raw-nats.ts'
+import { runningMember } from '#test/support/running-member.ts'
+import { TIMEOUT_MS } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 const order = defineMachine({
   machine: setup({

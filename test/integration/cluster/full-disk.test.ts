@@ -1,13 +1,13 @@
 /** A member whose disk is full: its accepted commands are in the log, and the shard continues on a member with space. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { PerdureError } from '#actors/errors/errors.js'
-import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
-import { counter } from '#test/support/faulty-actors.js'
-import { noise } from '#test/support/journal-commits.js'
-import { RepairFixture } from '#test/support/repair-fixture.js'
-import { TIMEOUT_MS } from '#test/support/timeouts.js'
-import { ended, until } from '#test/support/until.js'
+import { PerdureError } from '#actors/errors/errors.ts'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
+import { counter } from '#test/support/faulty-actors.ts'
+import { noise } from '#test/support/journal-commits.ts'
+import { RepairFixture } from '#test/support/repair-fixture.ts'
+import { TIMEOUT_MS } from '#test/support/timeouts.ts'
+import { ended, until } from '#test/support/until.ts'
 
 const PAD = noise(50_000)
 const LIMITS = { copyBufferCommitsMax: 2, journalFullRetryMs: 20 }

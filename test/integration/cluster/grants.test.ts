@@ -1,6 +1,6 @@
 import { after, before, test } from 'node:test'
-import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { grantsContract } from '#test/contracts/grants.contract.js'
+import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { grantsContract } from '#test/contracts/grants.contract.ts'
 
 let server: NatsServer
 before(async () => {

@@ -1,11 +1,11 @@
 /** A member's retention removes no entries while it cannot tell what the consumer groups of other shards need. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { UnavailableError } from '#actors/errors/errors.js'
-import { ClusterEvents } from '#runtime/api/nats/cluster-events.js'
-import { noteTakerWith } from '#test/support/note-taker.js'
-import { RepairFixture } from '#test/support/repair-fixture.js'
-import { untilEqual, untilMatches } from '#test/support/until.js'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import { ClusterEvents } from '#runtime/api/nats/cluster-events.ts'
+import { noteTakerWith } from '#test/support/note-taker.ts'
+import { RepairFixture } from '#test/support/repair-fixture.ts'
+import { untilEqual, untilMatches } from '#test/support/until.ts'
 
 test('an expired actor stays while a shard does not report its consumer groups', async t => {
   const brief = noteTakerWith({ retainMs: 0 })

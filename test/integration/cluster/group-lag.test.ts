@@ -1,11 +1,11 @@
 /** The metrics of a consumer group that is behind, embedded and in a cluster. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { BackupFixture } from '#test/support/bank.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { person } from '#test/support/note-taker.js'
-import { Scrape } from '#test/support/prometheus-text.js'
-import { until } from '#test/support/until.js'
+import { BackupFixture } from '#test/support/bank.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { person } from '#test/support/note-taker.ts'
+import { Scrape } from '#test/support/prometheus-text.ts'
+import { until } from '#test/support/until.ts'
 
 const PEOPLE = ['ann', 'bob', 'cy', 'dee', 'eve']
 

@@ -1,13 +1,13 @@
 /** The identity in idempotency keys is that of the whole cluster, and moves with its backups. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
-import type { Runtime } from '#runtime/index.js'
-import { BackupFixture, report } from '#test/support/bank.js'
-import { owningAll } from '#test/support/deployments.js'
-import { connectionTo, managerOf, serverFor } from '#test/support/nats/nats-fixture.js'
-import { restoreAndResume } from '#test/support/restores.js'
-import { keysOf, wallet } from '#test/support/wallet.js'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
+import type { Runtime } from '#runtime/index.ts'
+import { BackupFixture, report } from '#test/support/bank.ts'
+import { owningAll } from '#test/support/deployments.ts'
+import { connectionTo, managerOf, serverFor } from '#test/support/nats/nats-fixture.ts'
+import { restoreAndResume } from '#test/support/restores.ts'
+import { keysOf, wallet } from '#test/support/wallet.ts'
 
 const WALLETS = ['a', 'b', 'c', 'd', 'e', 'f']
 

@@ -3,12 +3,12 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { createMachine } from 'xstate'
-import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
-import { type AnyDefinition, defineMachine, type PerdureError } from '#runtime/index.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { joinMember, owningAll, UNTIL_DRAINED } from '#test/support/members.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { until } from '#test/support/until.js'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
+import { type AnyDefinition, defineMachine, type PerdureError } from '#runtime/index.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { joinMember, owningAll, UNTIL_DRAINED } from '#test/support/members.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { until } from '#test/support/until.ts'
 
 const machine = createMachine({
   id: 'order',

@@ -1,9 +1,9 @@
 /** Workflows with long lists or long recorded steps in a cluster. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, defineWorkflow, each } from '#runtime/index.js'
-import { RepairFixture } from '#test/support/repair-fixture.js'
-import { until } from '#test/support/until.js'
+import { activity, defineWorkflow, each } from '#runtime/index.ts'
+import { RepairFixture } from '#test/support/repair-fixture.ts'
+import { until } from '#test/support/until.ts'
 
 const items = Array.from({ length: 120 }, (_, index) => index)
 const reached = new Set<number>()

@@ -1,10 +1,10 @@
 /** The servers copy events from the log to `EVENTS` after a command was acknowledged. Here the copy is held back. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { add, counter } from '#test/contracts/client.contract.js'
-import { connectionTo, managerOf, serverFor } from '#test/support/nats/nats-fixture.js'
-import { runningMember } from '#test/support/running-member.js'
-import { until } from '#test/support/until.js'
+import { add, counter } from '#test/contracts/client.contract.ts'
+import { connectionTo, managerOf, serverFor } from '#test/support/nats/nats-fixture.ts'
+import { runningMember } from '#test/support/running-member.ts'
+import { until } from '#test/support/until.ts'
 
 test('a listener does not hear an earlier event that is copied after it subscribed', async t => {
   const { url } = await serverFor(t)

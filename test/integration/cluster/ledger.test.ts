@@ -1,10 +1,10 @@
 /** The ledger (test/ledger) on a cluster of two members. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { drawPlan } from '#test/ledger/plan.js'
-import { play } from '#test/ledger/play.js'
-import { playSeed } from '#test/ledger/seeds.js'
-import { isSoak } from '#test/support/effort.js'
+import { drawPlan } from '#test/ledger/plan.ts'
+import { play } from '#test/ledger/play.ts'
+import { playSeed } from '#test/ledger/seeds.ts'
+import { isSoak } from '#test/support/effort.ts'
 
 const SEEDS = isSoak ? Array.from({ length: 30 }, (_, index) => index + 1) : [4, 5]
 

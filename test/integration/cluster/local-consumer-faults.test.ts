@@ -2,15 +2,15 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type TestContext, test } from 'node:test'
-import { shardOf } from '#cluster/connection/names.js'
-import { type ConsumerOptions, connect, type RuntimeOptions } from '#runtime/index.js'
-import { all } from '#test/support/bank.js'
-import { ChildProgram } from '#test/support/child-program.js'
-import { between } from '#test/support/faults/link.js'
-import { DESKS, LocalReaders, numbers } from '#test/support/local-readers.js'
-import { newsroom, publish } from '#test/support/newsroom.js'
-import { NEVER_MS, stopwatch, testLimits } from '#test/support/timeouts.js'
-import { untilTrue } from '#test/support/until.js'
+import { shardOf } from '#cluster/connection/names.ts'
+import { type ConsumerOptions, connect, type RuntimeOptions } from '#runtime/index.ts'
+import { all } from '#test/support/bank.ts'
+import { ChildProgram } from '#test/support/child-program.ts'
+import { between } from '#test/support/faults/link.ts'
+import { DESKS, LocalReaders, numbers } from '#test/support/local-readers.ts'
+import { newsroom, publish } from '#test/support/newsroom.ts'
+import { NEVER_MS, stopwatch, testLimits } from '#test/support/timeouts.ts'
+import { untilTrue } from '#test/support/until.ts'
 
 /** Cuts member A off just as its handler begins story 1 of a desk. That handler runs until it is aborted. */
 async function cutOffInHandler(
@@ -87,7 +87,7 @@ test('an event that kills the process becomes a dead letter, and the first crash
   let member: ChildProgram | undefined
   t.after(() => member?.end())
   async function startMember(): Promise<ChildProgram> {
-    const program = new URL('../../support/poisoned-reader.js', import.meta.url)
+    const program = new URL('../../support/poisoned-reader.ts', import.meta.url)
     member = new ChildProgram(program, [url, fixture.path('a')])
     member.output.on('line', line => line !== 'ready' && lines.push(line))
     await member.ready()

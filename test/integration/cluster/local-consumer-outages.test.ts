@@ -1,11 +1,11 @@
 /** Local consumers while their handlers fail, while the group gains an event type, and when an operator resets it. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { shardOf } from '#cluster/connection/names.js'
-import { isGroupFull, PENDING_MAX } from '#runtime/features/consumer-groups/group-offsets.js'
-import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
-import type { Client } from '#runtime/index.js'
-import { report } from '#test/support/bank.js'
+import { shardOf } from '#cluster/connection/names.ts'
+import { isGroupFull, PENDING_MAX } from '#runtime/features/consumer-groups/group-offsets.ts'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
+import type { Client } from '#runtime/index.ts'
+import { report } from '#test/support/bank.ts'
 import {
   DESKS,
   GROUP_ADDRESS,
@@ -14,12 +14,12 @@ import {
   LocalReaders,
   numbers,
   publishToAll,
-} from '#test/support/local-readers.js'
-import { owningAll } from '#test/support/members.js'
-import { newsroom, publish } from '#test/support/newsroom.js'
-import { restoreAndResume } from '#test/support/restores.js'
-import { NEVER_MS } from '#test/support/timeouts.js'
-import { untilCostly, untilEqual, untilTrue } from '#test/support/until.js'
+} from '#test/support/local-readers.ts'
+import { owningAll } from '#test/support/members.ts'
+import { newsroom, publish } from '#test/support/newsroom.ts'
+import { restoreAndResume } from '#test/support/restores.ts'
+import { NEVER_MS } from '#test/support/timeouts.ts'
+import { untilCostly, untilEqual, untilTrue } from '#test/support/until.ts'
 
 /** No claim ends by itself, and no handler is slow enough to be reported, so whatever happens has another cause. */
 const ENDLESS = { leaseMs: NEVER_MS }

@@ -1,13 +1,13 @@
 /** After the log was lost, members agree on the longest journal, in whatever order their requests arrive. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { LostTails } from '#cluster/index.js'
-import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
-import { ShardRepair } from '#runtime/hosts/member/repair/shard-repair.js'
-import { MemberShard } from '#runtime/hosts/member/shards/member-shard.js'
-import { connectionTo, managerOf } from '#test/support/nats/nats-fixture.js'
-import { add, RepairFixture } from '#test/support/repair-fixture.js'
-import { until } from '#test/support/until.js'
+import { LostTails } from '#cluster/index.ts'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
+import { ShardRepair } from '#runtime/hosts/member/repair/shard-repair.ts'
+import { MemberShard } from '#runtime/hosts/member/shards/member-shard.ts'
+import { connectionTo, managerOf } from '#test/support/nats/nats-fixture.ts'
+import { add, RepairFixture } from '#test/support/repair-fixture.ts'
+import { until } from '#test/support/until.ts'
 
 const accepting = { acceptLogLoss: true }
 

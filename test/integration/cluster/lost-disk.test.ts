@@ -3,21 +3,21 @@ import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { connect, defineMachine } from '#runtime/index.js'
-import { all } from '#test/support/bank.js'
-import { ChildMembers } from '#test/support/child-members.js'
-import { CounterLoad } from '#test/support/counter-load.js'
-import { counterMachine } from '#test/support/engine-counter.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { apiOf } from '#test/support/source-fixture.js'
-import { TIMEOUT_MS, testLimits } from '#test/support/timeouts.js'
-import { until, untilCostly } from '#test/support/until.js'
+import { connect, defineMachine } from '#runtime/index.ts'
+import { all } from '#test/support/bank.ts'
+import { ChildMembers } from '#test/support/child-members.ts'
+import { CounterLoad } from '#test/support/counter-load.ts'
+import { counterMachine } from '#test/support/engine-counter.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { apiOf } from '#test/support/source-fixture.ts'
+import { TIMEOUT_MS, testLimits } from '#test/support/timeouts.ts'
+import { until, untilCostly } from '#test/support/until.ts'
 
 const counter = defineMachine({ machine: counterMachine, version: '1' })
 const COUNTERS = 16
 
 test('one of two members loses its disk under load, and no acknowledged command is lost', async t => {
-  const members = new ChildMembers(t, new URL('../../support/counter-member.js', import.meta.url))
+  const members = new ChildMembers(t, new URL('../../support/counter-member.ts', import.meta.url))
   const { url: servers } = await serverFor(t)
   const pathOf = (member: string) => join(members.directory, member)
   const start = (member: string) =>

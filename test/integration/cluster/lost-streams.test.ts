@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import { mkdir, rmdir } from 'node:fs/promises'
 import { type TestContext, test } from 'node:test'
-import { assign } from '#cluster/members/assignment.js'
-import type { Runtime } from '#runtime/index.js'
-import { account, all, OPENING } from '#test/support/bank.js'
-import { connectionTo, managerOf } from '#test/support/nats/nats-fixture.js'
-import { RepairFixture } from '#test/support/repair-fixture.js'
-import { NEVER_MS, REQUEST_TIMEOUT_MS } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { assign } from '#cluster/members/assignment.ts'
+import type { Runtime } from '#runtime/index.ts'
+import { account, all, OPENING } from '#test/support/bank.ts'
+import { connectionTo, managerOf } from '#test/support/nats/nats-fixture.ts'
+import { RepairFixture } from '#test/support/repair-fixture.ts'
+import { NEVER_MS, REQUEST_TIMEOUT_MS } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 const book = (member: Runtime, transfer: string) =>
   member.actor(account, 'ann').send({ type: 'book', transfer, cents: 1 })

@@ -14,10 +14,10 @@ import {
   saga,
   step,
   undo,
-} from '#runtime/index.js'
-import { BackupFixture } from '#test/support/bank.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { restoreAndResume } from '#test/support/restores.js'
+} from '#runtime/index.ts'
+import { BackupFixture } from '#test/support/bank.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { restoreAndResume } from '#test/support/restores.ts'
 
 /** What the provider has carried out, by key. */
 const effects = new Map<string, string>()

@@ -1,17 +1,17 @@
 /** A member that loses its main connection, while its heartbeats go on over their own. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { limitsWith } from '#actors/limits/limits.js'
-import { connectNats } from '#runtime/addons/source/index.js'
-import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
-import { Link } from '#test/support/faults/link.js'
-import { strict } from '#test/support/http-fixture.js'
-import { owningAll } from '#test/support/members.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { add } from '#test/support/repair-fixture.js'
-import { runningMember } from '#test/support/running-member.js'
-import { faultTestLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { limitsWith } from '#actors/limits/limits.ts'
+import { connectNats } from '#runtime/addons/source/index.ts'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
+import { Link } from '#test/support/faults/link.ts'
+import { strict } from '#test/support/http-fixture.ts'
+import { owningAll } from '#test/support/members.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { add } from '#test/support/repair-fixture.ts'
+import { runningMember } from '#test/support/running-member.ts'
+import { faultTestLimits } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 const readiness = async (member: ClusterMember) =>
   (await member.fetch(new Request('http://localhost/readyz'))).text()

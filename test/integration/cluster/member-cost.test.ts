@@ -1,15 +1,15 @@
 /** What work costs a member with the default number of shards, in messages to its server. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { limitsWith } from '#actors/limits/limits.js'
-import { connectCluster } from '#cluster/connection/connection.js'
-import { prepareStreams } from '#cluster/index.js'
-import { activity, defineWorkflow } from '#runtime/index.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { startRuntime } from '#test/support/members.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { NEVER_MS, testLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { limitsWith } from '#actors/limits/limits.ts'
+import { connectCluster } from '#cluster/connection/connection.ts'
+import { prepareStreams } from '#cluster/index.ts'
+import { activity, defineWorkflow } from '#runtime/index.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { startRuntime } from '#test/support/members.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { NEVER_MS, testLimits } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 const IN_FLIGHT = 128
 const WORKFLOWS = 8 * IN_FLIGHT

@@ -3,11 +3,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { Kvm } from '@nats-io/kv'
-import { assign } from '#cluster/members/assignment.js'
-import { gapsMs, OwnersFixture, type ShardOwner, tenuresOf, until } from '#test/support/cluster-member.js'
-import { connectionTo, jetstreamOf } from '#test/support/nats/nats-fixture.js'
-import { NEVER_MS, stopwatch } from '#test/support/timeouts.js'
-import { ended } from '#test/support/until.js'
+import { assign } from '#cluster/members/assignment.ts'
+import { gapsMs, OwnersFixture, type ShardOwner, tenuresOf, until } from '#test/support/cluster-member.ts'
+import { connectionTo, jetstreamOf } from '#test/support/nats/nats-fixture.ts'
+import { NEVER_MS, stopwatch } from '#test/support/timeouts.ts'
+import { ended } from '#test/support/until.ts'
 
 const SHARDS = 64
 

@@ -1,11 +1,11 @@
 /** Members on three servers: the leader of their buckets is killed, and no member loses a shard. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { limits } from '#actors/limits/limits.js'
-import { ShardOwner, tenuresOf, until } from '#test/support/cluster-member.js'
-import { connectionTo, managerOf } from '#test/support/nats/nats-fixture.js'
-import { startNatsCluster } from '#test/support/nats/start-cluster.js'
-import { until as untilFound } from '#test/support/until.js'
+import { limits } from '#actors/limits/limits.ts'
+import { ShardOwner, tenuresOf, until } from '#test/support/cluster-member.ts'
+import { connectionTo, managerOf } from '#test/support/nats/nats-fixture.ts'
+import { startNatsCluster } from '#test/support/nats/start-cluster.ts'
+import { until as untilFound } from '#test/support/until.ts'
 
 const SHARDS = 16
 

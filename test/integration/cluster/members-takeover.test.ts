@@ -6,19 +6,19 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { limits } from '#actors/limits/limits.js'
-import { ChildProgram } from '#test/support/child-program.js'
+import { limits } from '#actors/limits/limits.ts'
+import { ChildProgram } from '#test/support/child-program.ts'
 import {
   OwnersFixture,
   type OwnSample,
   type ShardOwner,
   tenuresOf,
   until,
-} from '#test/support/cluster-member.js'
-import { isSoak } from '#test/support/effort.js'
-import { memberLimits, stopwatch } from '#test/support/timeouts.js'
+} from '#test/support/cluster-member.ts'
+import { isSoak } from '#test/support/effort.ts'
+import { memberLimits, stopwatch } from '#test/support/timeouts.ts'
 
-const PROGRAM = new URL('../../support/member-child.js', import.meta.url)
+const PROGRAM = new URL('../../support/member-child.ts', import.meta.url)
 const SHARDS = 16
 
 interface Child {

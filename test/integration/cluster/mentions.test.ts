@@ -3,13 +3,13 @@ import assert from 'node:assert/strict'
 import { appendFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { permissionsOf } from '#cluster/index.js'
-import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
-import { type AnyDefinition, connect, type Mentions, type PerdureError } from '#runtime/index.js'
-import { perdure } from '#test/scenarios/cli/in-process.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { joinMember, owningAll } from '#test/support/members.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
+import { permissionsOf } from '#cluster/index.ts'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
+import { type AnyDefinition, connect, type Mentions, type PerdureError } from '#runtime/index.ts'
+import { perdure } from '#test/scenarios/cli/in-process.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { joinMember, owningAll } from '#test/support/members.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
 import {
   assertAllFound,
   box,
@@ -22,8 +22,8 @@ import {
   plantedTexts,
   removed,
   textsIn,
-} from '#test/support/planted-texts.js'
-import { textsInTables } from '#test/support/stored-columns.js'
+} from '#test/support/planted-texts.ts'
+import { textsInTables } from '#test/support/stored-columns.ts'
 
 const logger = { warn() {}, error() {} }
 const SHARDS = 3

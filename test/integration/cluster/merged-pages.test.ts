@@ -1,14 +1,14 @@
 /** Pages that a client merges from those of all shards. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { limitsWith } from '#actors/limits/limits.js'
-import { rowPositionOf } from '#actors/model/list.js'
-import { clusterApi } from '#runtime/api/nats/cluster-api.js'
-import { mintCommandId } from '#runtime/core/util/command-id.js'
-import { makeDeadLetter } from '#test/support/dead-letter.js'
-import { person } from '#test/support/note-taker.js'
-import { OperatedCluster } from '#test/support/operated-cluster.js'
-import { testLimits } from '#test/support/timeouts.js'
+import { limitsWith } from '#actors/limits/limits.ts'
+import { rowPositionOf } from '#actors/model/list.ts'
+import { clusterApi } from '#runtime/api/nats/cluster-api.ts'
+import { mintCommandId } from '#runtime/core/util/command-id.ts'
+import { makeDeadLetter } from '#test/support/dead-letter.ts'
+import { person } from '#test/support/note-taker.ts'
+import { OperatedCluster } from '#test/support/operated-cluster.ts'
+import { testLimits } from '#test/support/timeouts.ts'
 
 const KEYS = [...'abcdefghi']
 

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type AnyEventObject, fromPromise } from 'xstate'
-import { tagged } from '#machines/invoke/source-tag.js'
-import { defineWorkflow } from '#runtime/index.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { runningMember } from '#test/support/running-member.js'
-import { ended, until } from '#test/support/until.js'
-import { creditOf, wallet } from '#test/support/wallets.js'
+import { tagged } from '#machines/invoke/source-tag.ts'
+import { defineWorkflow } from '#runtime/index.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { runningMember } from '#test/support/running-member.ts'
+import { ended, until } from '#test/support/until.ts'
+import { creditOf, wallet } from '#test/support/wallets.ts'
 
 /** An `asks` whose default timeout is over before any other shard can answer. */
 function overdueAsk(actorType: string) {

@@ -1,10 +1,10 @@
 /** The ledger (test/ledger), with a move in the middle of each plan. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { drawPlan } from '#test/ledger/plan.js'
-import { play } from '#test/ledger/play.js'
-import { report } from '#test/ledger/shrink.js'
-import { isSoak } from '#test/support/effort.js'
+import { drawPlan } from '#test/ledger/plan.ts'
+import { play } from '#test/ledger/play.ts'
+import { report } from '#test/ledger/shrink.ts'
+import { isSoak } from '#test/support/effort.ts'
 
 for (let seed = 1; seed <= (isSoak ? 12 : 1); seed++)
   test(`the six promises hold across a move for the seed ${seed}`, async () => {

@@ -1,15 +1,15 @@
 /** All members stop in order and start again with empty directories. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { LogFloors } from '#cluster/checkpoints/log-floor.js'
-import { namesOf, shardOf } from '#cluster/connection/names.js'
-import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
-import { connectionFor } from '#test/support/cluster-log.js'
-import { UNTIL_DRAINED } from '#test/support/members.js'
-import { newsroom, publish } from '#test/support/newsroom.js'
-import { RepairFixture } from '#test/support/repair-fixture.js'
-import { TIMEOUT_MS } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { LogFloors } from '#cluster/checkpoints/log-floor.ts'
+import { namesOf, shardOf } from '#cluster/connection/names.ts'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
+import { connectionFor } from '#test/support/cluster-log.ts'
+import { UNTIL_DRAINED } from '#test/support/members.ts'
+import { newsroom, publish } from '#test/support/newsroom.ts'
+import { RepairFixture } from '#test/support/repair-fixture.ts'
+import { TIMEOUT_MS } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 const SHARDS = 2
 const KEYS = [0, 1].map(shard => [...'abcdefgh'].find(key => shardOf(`newsroom/${key}`, SHARDS) === shard)!)

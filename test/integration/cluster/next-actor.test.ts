@@ -1,6 +1,6 @@
 import { test } from 'node:test'
-import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { nextActorContract } from '#test/contracts/next-actor.contract.js'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { nextActorContract } from '#test/contracts/next-actor.contract.ts'
 
 test('readers in a cluster tell a deleted actor from the next one', async t => {
   const server = await startNatsServer()

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { Kvm } from '@nats-io/kv'
-import { ShardTable } from '#cluster/members/shard-table.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
-import { connectionTo } from '#test/support/nats/nats-fixture.js'
-import { RepairFixture } from '#test/support/repair-fixture.js'
-import { NEVER_MS } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { ShardTable } from '#cluster/members/shard-table.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import { connectionTo } from '#test/support/nats/nats-fixture.ts'
+import { RepairFixture } from '#test/support/repair-fixture.ts'
+import { NEVER_MS } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 async function openTable(t: TestContext, checkMs: number) {
   const fixture = await RepairFixture.open(t)

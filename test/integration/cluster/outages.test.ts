@@ -1,14 +1,14 @@
 /** Waits, listeners and requests of a cluster's client while NATS is slow or unreachable, or a shard's owner is replaced. */
 import assert from 'node:assert/strict'
 import { after, before, type TestContext, test } from 'node:test'
-import { ClusterClient } from '#cluster/index.js'
-import { connect, defineWorkflow } from '#runtime/index.js'
-import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { memberFor } from '#test/support/cluster-log.js'
-import { between } from '#test/support/faults/link.js'
-import { runningMember } from '#test/support/running-member.js'
-import { testLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { ClusterClient } from '#cluster/index.ts'
+import { connect, defineWorkflow } from '#runtime/index.ts'
+import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { memberFor } from '#test/support/cluster-log.ts'
+import { between } from '#test/support/faults/link.ts'
+import { runningMember } from '#test/support/running-member.ts'
+import { testLimits } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 const order = defineWorkflow({
   type: 'order',

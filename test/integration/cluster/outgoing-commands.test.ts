@@ -1,24 +1,24 @@
 /** Batching of the commands that a client sends in one turn of the event loop, on a real server. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { type Limits, limitsWith, limits as usual } from '#actors/limits/limits.js'
-import { ClusterClient } from '#cluster/client/cluster-client.js'
-import { OutgoingCommands } from '#cluster/client/outgoing-commands.js'
-import { Requests } from '#cluster/requests/requests.js'
+import { type Limits, limitsWith, limits as usual } from '#actors/limits/limits.ts'
+import { ClusterClient } from '#cluster/client/cluster-client.ts'
+import { OutgoingCommands } from '#cluster/client/outgoing-commands.ts'
+import { Requests } from '#cluster/requests/requests.ts'
 import {
   commandGroupAddress,
   commandMessage,
   encodeCommand,
   groupedCommand,
   packCommands,
-} from '#cluster/wire/command-message.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
-import { freeze, thaw } from '#test/support/faults/processes.js'
-import { strict } from '#test/support/http-fixture.js'
-import { eventsFor, type InboxFixture, inboxFixture, numbers } from '#test/support/nats/inbox-fixture.js'
-import { RepairFixture } from '#test/support/repair-fixture.js'
-import { REQUEST_TIMEOUT_MS, TIMEOUT_MS } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+} from '#cluster/wire/command-message.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import { freeze, thaw } from '#test/support/faults/processes.ts'
+import { strict } from '#test/support/http-fixture.ts'
+import { eventsFor, type InboxFixture, inboxFixture, numbers } from '#test/support/nats/inbox-fixture.ts'
+import { RepairFixture } from '#test/support/repair-fixture.ts'
+import { REQUEST_TIMEOUT_MS, TIMEOUT_MS } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 function outgoing(t: TestContext, { connection, layout }: InboxFixture, given: Partial<Limits> = {}) {
   const clock = new SystemClock()

@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { fromPromise, setup } from 'xstate'
-import { type Limits, limits } from '#actors/limits/limits.js'
-import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
-import { activity, createWorker, defineMachine, defineWorkflow } from '#runtime/index.js'
-import { gate } from '#test/support/engine-fixture.js'
-import { owningAll, UNTIL_DRAINED } from '#test/support/members.js'
-import { OperatedCluster } from '#test/support/operated-cluster.js'
-import { NEVER_MS, testLimits } from '#test/support/timeouts.js'
-import { ended, until } from '#test/support/until.js'
+import { type Limits, limits } from '#actors/limits/limits.ts'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
+import { activity, createWorker, defineMachine, defineWorkflow } from '#runtime/index.ts'
+import { gate } from '#test/support/engine-fixture.ts'
+import { owningAll, UNTIL_DRAINED } from '#test/support/members.ts'
+import { OperatedCluster } from '#test/support/operated-cluster.ts'
+import { NEVER_MS, testLimits } from '#test/support/timeouts.ts'
+import { ended, until } from '#test/support/until.ts'
 
 /** A payment that ends when the test opens its gate. */
 function payments(options: { readonly queue?: string } = {}) {

@@ -5,14 +5,14 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { PerdureError } from '#actors/errors/errors.js'
-import { limits } from '#actors/limits/limits.js'
-import type { Command } from '#actors/model/command.js'
-import { SUSPENDING_CRASHES } from '#runtime/core/engine/step/crash-counts.js'
-import { isSoak } from '#test/support/effort.js'
-import { counter, unborn, worker } from '#test/support/faulty-actors.js'
-import { FaultyMembers } from '#test/support/faulty-members.js'
-import { until } from '#test/support/until.js'
+import { PerdureError } from '#actors/errors/errors.ts'
+import { limits } from '#actors/limits/limits.ts'
+import type { Command } from '#actors/model/command.ts'
+import { SUSPENDING_CRASHES } from '#runtime/core/engine/step/crash-counts.ts'
+import { isSoak } from '#test/support/effort.ts'
+import { counter, unborn, worker } from '#test/support/faulty-actors.ts'
+import { FaultyMembers } from '#test/support/faulty-members.ts'
+import { until } from '#test/support/until.ts'
 
 const MEMBERS = ['m0', 'm1', 'm2']
 /** Those that start again with the fix. */

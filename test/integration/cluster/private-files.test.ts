@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { defineWorkflow } from '#runtime/index.js'
-import { startRuntime } from '#test/support/members.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { openDirectory, readableByOthers } from '#test/support/open-directory.js'
+import { defineWorkflow } from '#runtime/index.ts'
+import { startRuntime } from '#test/support/members.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { openDirectory, readableByOthers } from '#test/support/open-directory.ts'
 
 const order = defineWorkflow({ type: 'order', version: '1', *run(_, _card: string) {} })
 

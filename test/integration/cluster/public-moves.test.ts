@@ -1,12 +1,12 @@
 /** Public requests while shards change their owners. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { strict } from '#test/support/http-fixture.js'
-import { connectionTo } from '#test/support/nats/nats-fixture.js'
-import { requested } from '#test/support/public-wire.js'
-import { runningMember } from '#test/support/running-member.js'
-import { until } from '#test/support/until.js'
+import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { strict } from '#test/support/http-fixture.ts'
+import { connectionTo } from '#test/support/nats/nats-fixture.ts'
+import { requested } from '#test/support/public-wire.ts'
+import { runningMember } from '#test/support/running-member.ts'
+import { until } from '#test/support/until.ts'
 
 let server: NatsServer
 before(async () => {

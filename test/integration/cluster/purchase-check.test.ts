@@ -4,12 +4,12 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { instantServices } from '#apps/demo/instant-services.js'
-import { actors, order, riskProfile } from '#apps/orders/service/definitions.js'
-import { askCheck } from '#apps/orders/service/delivery/purchase-check.js'
-import { readMessage } from '#apps/orders/service/intake/intake.js'
-import { deployments, keyOn, owningAll } from '#test/support/deployments.js'
-import { TIMEOUT_MS } from '#test/support/timeouts.js'
+import { instantServices } from '#apps/demo/instant-services.ts'
+import { actors, order, riskProfile } from '#apps/orders/service/definitions.ts'
+import { askCheck } from '#apps/orders/service/delivery/purchase-check.ts'
+import { readMessage } from '#apps/orders/service/intake/intake.ts'
+import { deployments, keyOn, owningAll } from '#test/support/deployments.ts'
+import { TIMEOUT_MS } from '#test/support/timeouts.ts'
 
 test('a check that waits for missing code is stored once, and its sender does not wait for the deploy', async t => {
   // An `ask` that waited for the deploy would outlast the test.

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createMachine } from 'xstate'
-import { defineMachine } from '#runtime/index.js'
-import { deployments, owningAll } from '#test/support/deployments.js'
-import { until } from '#test/support/until.js'
+import { defineMachine } from '#runtime/index.ts'
+import { deployments, owningAll } from '#test/support/deployments.ts'
+import { until } from '#test/support/until.ts'
 
 test('an attribute is unknown only if no shard has it', async t => {
   const gate = defineMachine({

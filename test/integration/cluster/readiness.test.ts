@@ -1,9 +1,9 @@
 /** A member's readiness while shards move to it. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { UNTIL_DRAINED } from '#test/support/members.js'
-import { RepairFixture } from '#test/support/repair-fixture.js'
-import { until } from '#test/support/until.js'
+import { UNTIL_DRAINED } from '#test/support/members.ts'
+import { RepairFixture } from '#test/support/repair-fixture.ts'
+import { until } from '#test/support/until.ts'
 
 /** The health is read once, and the lease must be valid just then. */
 const STEADY = { leaseMs: 20_000 }

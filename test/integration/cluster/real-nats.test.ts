@@ -6,18 +6,18 @@ import { type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { connect as connectNats } from '@nats-io/transport-node'
-import { decode, encode } from '#actors/codec/codec.js'
-import { permissionsOf } from '#cluster/index.js'
-import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
-import type { ClusterSettings } from '#runtime/hosts/member/compose-cluster.js'
-import { activity, connect, createWorker, defineWorkflow } from '#runtime/index.js'
-import { freePort } from '#runtime/tools/testing/nats-server/start-server.js'
-import { Running } from '#test/scenarios/cli/terminal.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { owningAll, startRuntime } from '#test/support/members.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { testLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { decode, encode } from '#actors/codec/codec.ts'
+import { permissionsOf } from '#cluster/index.ts'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
+import type { ClusterSettings } from '#runtime/hosts/member/compose-cluster.ts'
+import { activity, connect, createWorker, defineWorkflow } from '#runtime/index.ts'
+import { freePort } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { Running } from '#test/scenarios/cli/terminal.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { owningAll, startRuntime } from '#test/support/members.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { testLimits } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 const charge = activity(async ({ input }: { input: Blob }) => new Blob([`${await input.text()} paid`]), {
   queue: 'payments',
@@ -42,7 +42,7 @@ const account = defineWorkflow({
   },
 })
 
-const MAIN = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
+const MAIN = fileURLToPath(new URL('../../../dist/bundle/main.js', import.meta.url))
 
 async function printed(...args: string[]): Promise<string> {
   return (await promisify(execFile)(process.execPath, [MAIN, 'permissions', ...args])).stdout

@@ -1,9 +1,9 @@
 import { type TestContext, test } from 'node:test'
-import { connect } from '#runtime/index.js'
-import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { replacedServerContract, settings } from '#test/contracts/replaced-server.contract.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { startRuntime } from '#test/support/members.js'
+import { connect } from '#runtime/index.ts'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { replacedServerContract, settings } from '#test/contracts/replaced-server.contract.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { startRuntime } from '#test/support/members.ts'
 
 async function clusterFor(t: TestContext) {
   const nats = await startNatsServer()

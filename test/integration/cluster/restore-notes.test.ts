@@ -1,10 +1,10 @@
 /** What `perdure restore` tells its operator about the time of a cluster's backup. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { perdure } from '#test/scenarios/cli/in-process.js'
-import { BackupFixture, report } from '#test/support/bank.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { person } from '#test/support/note-taker.js'
+import { perdure } from '#test/scenarios/cli/in-process.ts'
+import { BackupFixture, report } from '#test/support/bank.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { person } from '#test/support/note-taker.ts'
 
 test("a restore finds the time of a cluster's last commit, although that commit has erased the last actor", async t => {
   const fixture = await BackupFixture.open(t, [person])

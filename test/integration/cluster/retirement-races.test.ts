@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { type TestContext, test } from 'node:test'
-import { namesOf } from '#cluster/connection/names.js'
-import { StreamGates } from '#cluster/index.js'
-import { connectionFor } from '#test/support/cluster-log.js'
-import { untilSettled } from '#test/support/members.js'
-import { retireUntil } from '#test/support/moves.js'
-import { add, list, OWNER } from '#test/support/outbox-actors.js'
-import { RepairFixture } from '#test/support/repair-fixture.js'
+import { namesOf } from '#cluster/connection/names.ts'
+import { StreamGates } from '#cluster/index.ts'
+import { connectionFor } from '#test/support/cluster-log.ts'
+import { untilSettled } from '#test/support/members.ts'
+import { retireUntil } from '#test/support/moves.ts'
+import { add, list, OWNER } from '#test/support/outbox-actors.ts'
+import { RepairFixture } from '#test/support/repair-fixture.ts'
 
 const names = namesOf()
 /** A backup's first request after it has noted the last command. It removes the marks of earlier cuts. */

@@ -1,11 +1,11 @@
 /** A retry reaches started actors in other shards, and a failed actor keeps what a client of the cluster has sent. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { connect, defineWorkflow, each, starts } from '#runtime/index.js'
-import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { Outside, retryAll } from '#test/support/retry-fixture.js'
-import { runningMember } from '#test/support/running-member.js'
-import { testLimits } from '#test/support/timeouts.js'
+import { connect, defineWorkflow, each, starts } from '#runtime/index.ts'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { Outside, retryAll } from '#test/support/retry-fixture.ts'
+import { runningMember } from '#test/support/running-member.ts'
+import { testLimits } from '#test/support/timeouts.ts'
 
 test('a failed actor is resumed with the actors that it has started, and gets the events that were sent to it', async t => {
   const outside = new Outside()

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type AnyStateMachine, assign, createMachine } from 'xstate'
-import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
-import { activity, defineMachine } from '#runtime/index.js'
-import { deployments, owningAll } from '#test/support/deployments.js'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
+import { activity, defineMachine } from '#runtime/index.ts'
+import { deployments, owningAll } from '#test/support/deployments.ts'
 
 const BEGIN = { upgrade: { begin: true } } as const
 const isCharged = ({ context }: { context: { isCharged?: true } }) => context.isCharged === true

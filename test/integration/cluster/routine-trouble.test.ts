@@ -5,14 +5,14 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { limits } from '#actors/limits/limits.js'
-import { isSoak } from '#test/support/effort.js'
-import { freeze, type Running, thaw } from '#test/support/faults/processes.js'
-import { steadyMs } from '#test/support/faults/slow-jobs.js'
-import { type Harm, TroubledCluster } from '#test/support/faults/troubled-cluster.js'
-import { connectionTo, managerOf } from '#test/support/nats/nats-fixture.js'
-import { stopwatch } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { limits } from '#actors/limits/limits.ts'
+import { isSoak } from '#test/support/effort.ts'
+import { freeze, type Running, thaw } from '#test/support/faults/processes.ts'
+import { steadyMs } from '#test/support/faults/slow-jobs.ts'
+import { type Harm, TroubledCluster } from '#test/support/faults/troubled-cluster.ts'
+import { connectionTo, managerOf } from '#test/support/nats/nats-fixture.ts'
+import { stopwatch } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 interface Trouble {
   readonly name: string

@@ -15,13 +15,13 @@ import {
   defineClass,
   defineWorkflow,
   type Runtime,
-} from '#runtime/index.js'
-import { startNatsServer } from '#runtime/tools/testing/index.js'
-import { listeningLogger } from '#test/support/engine-fixture.js'
-import { joinMember, startRuntime } from '#test/support/members.js'
-import { RawNats } from '#test/support/raw-nats.js'
-import { assertSendOrder, basket } from '#test/support/send-order.js'
-import { memberLimits } from '#test/support/timeouts.js'
+} from '#runtime/index.ts'
+import { startNatsServer } from '#runtime/tools/testing/index.ts'
+import { listeningLogger } from '#test/support/engine-fixture.ts'
+import { joinMember, startRuntime } from '#test/support/members.ts'
+import { RawNats } from '#test/support/raw-nats.ts'
+import { assertSendOrder, basket } from '#test/support/send-order.ts'
+import { memberLimits } from '#test/support/timeouts.ts'
 
 const server = await startNatsServer()
 const root = mkdtempSync(join(tmpdir(), 'perdure-schemas-'))

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { perdure } from '#test/scenarios/cli/terminal.js'
-import { parcel, strict } from '#test/support/http-fixture.js'
-import { newsroom } from '#test/support/newsroom.js'
-import { RepairFixture } from '#test/support/repair-fixture.js'
-import { runningMember } from '#test/support/running-member.js'
+import { perdure } from '#test/scenarios/cli/terminal.ts'
+import { parcel, strict } from '#test/support/http-fixture.ts'
+import { newsroom } from '#test/support/newsroom.ts'
+import { RepairFixture } from '#test/support/repair-fixture.ts'
+import { runningMember } from '#test/support/running-member.ts'
 
 test('a new member with no type in common is refused, unless it names the cluster', async t => {
   const fixture = await RepairFixture.open(t, [strict])
@@ -18,7 +18,7 @@ test('a new member with no type in common is refused, unless it names the cluste
   const message = /run the actor types strict, and this member has none.*--cluster-name/
   await assert.rejects(join([newsroom], undefined, { path }), { code: 'ClusterRefused', message })
   // The refusal has left the directory new.
-  const module = fileURLToPath(new URL('../../support/newsroom.js', import.meta.url))
+  const module = fileURLToPath(new URL('../../support/newsroom.ts', import.meta.url))
   assert.match((await perdure(path, 'run', module, '--nats', servers)).stderr, message)
 
   await join([parcel, strict])

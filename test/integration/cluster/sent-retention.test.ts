@@ -1,10 +1,10 @@
 /** Messages and events that were written to the log with commits are purged after their delivery, and not before. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { SentRetention } from '#cluster/checkpoints/sent-retention.js'
-import { connectionFor, memberFor } from '#test/support/cluster-log.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { untilEqual } from '#test/support/until.js'
+import { SentRetention } from '#cluster/checkpoints/sent-retention.ts'
+import { connectionFor, memberFor } from '#test/support/cluster-log.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { untilEqual } from '#test/support/until.ts'
 
 const place = (sequence: number) => ({ inbox: 'sends', sequence, hash: 'h' }) as const
 

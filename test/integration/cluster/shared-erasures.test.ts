@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
-import { Gathering } from '#actors/ports/gathering.js'
-import { StreamErasure } from '#cluster/index.js'
-import { ClusterErasure } from '#runtime/hosts/member/api/cluster-erasure.js'
-import { person } from '#test/support/note-taker.js'
-import { RepairFixture } from '#test/support/repair-fixture.js'
-import { filesExceptIndexesWith, filesWith } from '#test/support/stored-text.js'
-import { inspectionLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { Gathering } from '#actors/ports/gathering.ts'
+import { StreamErasure } from '#cluster/index.ts'
+import { ClusterErasure } from '#runtime/hosts/member/api/cluster-erasure.ts'
+import { person } from '#test/support/note-taker.ts'
+import { RepairFixture } from '#test/support/repair-fixture.ts'
+import { filesExceptIndexesWith, filesWith } from '#test/support/stored-text.ts'
+import { inspectionLimits } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 test('forty erasures share a purge, but one that comes after its padding gets the next', async t => {
   const fixture = await RepairFixture.open(t, [person])

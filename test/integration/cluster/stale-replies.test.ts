@@ -8,12 +8,12 @@ import { cp } from 'node:fs/promises'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { pipeline } from 'node:stream'
 import { type TestContext, test } from 'node:test'
-import { strict } from '#test/support/http-fixture.js'
-import { owningAll } from '#test/support/members.js'
-import { connectionTo, managerOf, serverFor } from '#test/support/nats/nats-fixture.js'
-import { add, RepairFixture, totalOf } from '#test/support/repair-fixture.js'
-import { NEVER_MS } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { strict } from '#test/support/http-fixture.ts'
+import { owningAll } from '#test/support/members.ts'
+import { connectionTo, managerOf, serverFor } from '#test/support/nats/nats-fixture.ts'
+import { add, RepairFixture, totalOf } from '#test/support/repair-fixture.ts'
+import { NEVER_MS } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 const ADVICE = /restore the servers|delete the streams/
 const logOf = ({ errors, warnings }: RepairFixture) => JSON.stringify([errors, warnings])

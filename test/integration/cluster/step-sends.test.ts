@@ -1,11 +1,11 @@
 /** What steps and their custom actions send reaches other shards. A step that sends more than one atomic batch of the log can hold fails. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { runningMember } from '#test/support/running-member.js'
-import { senderWith } from '#test/support/sending-actions.js'
-import { talker } from '#test/support/talker.js'
-import { TIMEOUT_MS } from '#test/support/timeouts.js'
+import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { runningMember } from '#test/support/running-member.ts'
+import { senderWith } from '#test/support/sending-actions.ts'
+import { talker } from '#test/support/talker.ts'
+import { TIMEOUT_MS } from '#test/support/timeouts.ts'
 
 const SHARDS = 4
 const BYTES = 500_000

@@ -1,11 +1,11 @@
 /** Stopping a member while the servers are down. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { UnavailableError } from '#actors/errors/errors.js'
-import { strict } from '#test/support/http-fixture.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { runningMember } from '#test/support/running-member.js'
-import { ended, until } from '#test/support/until.js'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import { strict } from '#test/support/http-fixture.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { runningMember } from '#test/support/running-member.ts'
+import { ended, until } from '#test/support/until.ts'
 
 for (const when of ['before it stops', 'while it stops'] as const)
   test(`a member stops without its servers and rejects pending asks if they die ${when}`, async t => {

@@ -4,20 +4,20 @@ import { cp, rename, rm } from 'node:fs/promises'
 import { connect } from 'node:net'
 import { suite, type TestContext, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { encode } from '#actors/codec/codec.js'
-import { InvalidEventError, type PerdureError } from '#actors/errors/errors.js'
-import type { Command } from '#actors/model/command.js'
-import { readReply } from '#cluster/wire/reply.js'
+import { encode } from '#actors/codec/codec.ts'
+import { InvalidEventError, type PerdureError } from '#actors/errors/errors.ts'
+import type { Command } from '#actors/model/command.ts'
+import { readReply } from '#cluster/wire/reply.ts'
 import {
   eventsFor,
   type InboxFixture,
   inboxFixture,
   keysIn,
   numbers,
-} from '#test/support/nats/inbox-fixture.js'
-import { startNatsCluster } from '#test/support/nats/start-cluster.js'
-import { NEVER_MS } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+} from '#test/support/nats/inbox-fixture.ts'
+import { startNatsCluster } from '#test/support/nats/start-cluster.ts'
+import { NEVER_MS } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 const SENT = 'perdure.j.1.3.send.0'
 

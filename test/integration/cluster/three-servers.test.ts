@@ -1,10 +1,10 @@
 /** The log on three servers, while the leader of its stream is killed repeatedly. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { followCommits } from '#cluster/log/commit-reader.js'
-import { commitsOf, memberFor } from '#test/support/cluster-log.js'
-import { startNatsCluster } from '#test/support/nats/start-cluster.js'
-import { until } from '#test/support/until.js'
+import { followCommits } from '#cluster/log/commit-reader.ts'
+import { commitsOf, memberFor } from '#test/support/cluster-log.ts'
+import { startNatsCluster } from '#test/support/nats/start-cluster.ts'
+import { until } from '#test/support/until.ts'
 
 test("commits are written and read once, in order, across kills of the stream's leader", async t => {
   const servers = await startNatsCluster({ servers: 3 })

@@ -7,11 +7,11 @@ import { after, type TestContext, test } from 'node:test'
 import { context, propagation, trace } from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
 import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace'
-import { activity, connect, createWorker, defineWorkflow } from '#runtime/index.js'
-import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { listeningLogger } from '#test/support/engine-fixture.js'
-import { startRuntime } from '#test/support/members.js'
-import { memberLimits, TIMEOUT_MS } from '#test/support/timeouts.js'
+import { activity, connect, createWorker, defineWorkflow } from '#runtime/index.ts'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { listeningLogger } from '#test/support/engine-fixture.ts'
+import { startRuntime } from '#test/support/members.ts'
+import { memberLimits, TIMEOUT_MS } from '#test/support/timeouts.ts'
 
 const server = await startNatsServer()
 after(() => server.stop())

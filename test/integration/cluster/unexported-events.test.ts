@@ -1,15 +1,15 @@
 /** Types with `exportEvents: false`: their events are read from the journals, and readers of the stream get an error. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { type Client, connect, defineMachine, defineWorkflow, type Runtime } from '#runtime/index.js'
-import { BackupFixture, report } from '#test/support/bank.js'
-import { Link } from '#test/support/faults/link.js'
-import { connectionTo, managerOf, serverFor } from '#test/support/nats/nats-fixture.js'
-import { type News, newsroom, publish } from '#test/support/newsroom.js'
-import { OperatedCluster } from '#test/support/operated-cluster.js'
-import { restoreAndResume } from '#test/support/restores.js'
-import { NEVER_MS, TIMEOUT_MS, testLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { type Client, connect, defineMachine, defineWorkflow, type Runtime } from '#runtime/index.ts'
+import { BackupFixture, report } from '#test/support/bank.ts'
+import { Link } from '#test/support/faults/link.ts'
+import { connectionTo, managerOf, serverFor } from '#test/support/nats/nats-fixture.ts'
+import { type News, newsroom, publish } from '#test/support/newsroom.ts'
+import { OperatedCluster } from '#test/support/operated-cluster.ts'
+import { restoreAndResume } from '#test/support/restores.ts'
+import { NEVER_MS, TIMEOUT_MS, testLimits } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 const OLDER_SYNC = { type: 'SYNC', consumer: 'old', generation: 1, concurrency: 1, leaseMs: 1, results: [] }
 const LACKS = /lacks events of 'newsroom', which has or had 'exportEvents: false'/

@@ -3,14 +3,14 @@ import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { connect } from '#runtime/index.js'
-import { ChildMembers } from '#test/support/child-members.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { pressOf, runsIn } from '#test/support/press.js'
-import { TIMEOUT_MS, testLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { connect } from '#runtime/index.ts'
+import { ChildMembers } from '#test/support/child-members.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { pressOf, runsIn } from '#test/support/press.ts'
+import { TIMEOUT_MS, testLimits } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
-const PROGRAM = new URL('../../support/press-member.js', import.meta.url)
+const PROGRAM = new URL('../../support/press-member.ts', import.meta.url)
 const KEYS = Array.from({ length: 8 }, (_, n) => `p-${n}`)
 
 test('the next owner answers a waiting caller, and the command is applied once', async t => {

@@ -1,8 +1,8 @@
 /** The notes of upgrades in a cluster. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { deployments, keyOn, owningAll } from '#test/support/deployments.js'
-import { recordedUpgrades } from '#test/support/renewals.js'
+import { deployments, keyOn, owningAll } from '#test/support/deployments.ts'
+import { recordedUpgrades } from '#test/support/renewals.ts'
 
 test('the notes of an upgrade and of a batch reach a member that does not own the actor', async t => {
   const deploy = await deployments(t)

@@ -1,10 +1,10 @@
 /** The gaps between versions and a complete search, where the actors of a version are spread over shards. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type AnyDefinition, defineStore } from '#runtime/index.js'
-import { perdure } from '#test/scenarios/cli/in-process.js'
-import { deployments, owningAll } from '#test/support/deployments.js'
-import { untilEqual } from '#test/support/until.js'
+import { type AnyDefinition, defineStore } from '#runtime/index.ts'
+import { perdure } from '#test/scenarios/cli/in-process.ts'
+import { deployments, owningAll } from '#test/support/deployments.ts'
+import { untilEqual } from '#test/support/until.ts'
 
 const store = { context: (name: string) => ({ name }), on: { touch: () => {} } }
 const walletOf = (version: string, options: object = {}) =>

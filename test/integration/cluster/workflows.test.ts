@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { connect } from '@nats-io/transport-node'
-import { defineWorkflow } from '#runtime/index.js'
-import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { workflowContract } from '#test/contracts/workflow.contract.js'
-import { clusterFixture } from '#test/support/cluster-fixture.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { startRuntime } from '#test/support/members.js'
-import { requested } from '#test/support/public-wire.js'
-import { memberLimits } from '#test/support/timeouts.js'
+import { defineWorkflow } from '#runtime/index.ts'
+import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { workflowContract } from '#test/contracts/workflow.contract.ts'
+import { clusterFixture } from '#test/support/cluster-fixture.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { startRuntime } from '#test/support/members.ts'
+import { requested } from '#test/support/public-wire.ts'
+import { memberLimits } from '#test/support/timeouts.ts'
 
 let server: NatsServer
 before(async () => {

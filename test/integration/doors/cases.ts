@@ -1,9 +1,9 @@
 /** Generates valid and invalid requests from the contract. A field that is not named here gets values by its schema. */
-import { type VerbName, verbOf } from '#actors/contract/contract.js'
-import type { Schema } from '#actors/contract/schema.js'
-import { attemptToken } from '#actors/model/attempt-token.js'
-import { NEVER_MS } from '#test/support/timeouts.js'
-import { ADD, SUBJECTS, type Subject } from './subjects.js'
+import { type VerbName, verbOf } from '#actors/contract/contract.ts'
+import type { Schema } from '#actors/contract/schema.ts'
+import { attemptToken } from '#actors/model/attempt-token.ts'
+import { NEVER_MS } from '#test/support/timeouts.ts'
+import { ADD, SUBJECTS, type Subject } from './subjects.ts'
 
 export type Fields = Readonly<Record<string, unknown>>
 

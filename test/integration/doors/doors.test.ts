@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
-import { verbNames, verbOf } from '#actors/contract/contract.js'
-import { ROLES } from '#actors/contract/schema.js'
-import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { isSoak } from '#test/support/effort.js'
-import { until } from '#test/support/until.js'
-import { type Case, casesOf, type Fields } from './cases.js'
-import { type Answer, type Door, openDoors } from './doors.js'
-import { ADD, prepare, stateOf } from './subjects.js'
+import { verbNames, verbOf } from '#actors/contract/contract.ts'
+import { ROLES } from '#actors/contract/schema.ts'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { isSoak } from '#test/support/effort.ts'
+import { until } from '#test/support/until.ts'
+import { type Case, casesOf, type Fields } from './cases.ts'
+import { type Answer, type Door, openDoors } from './doors.ts'
+import { ADD, prepare, stateOf } from './subjects.ts'
 
 /** The differences that are left, by their reasons. A pattern matches `verb case, by door: answer instead of answer`. */
 const EXCEPTIONS: Readonly<Record<string, RegExp>> = {

@@ -1,10 +1,10 @@
 /** The actors that the requests go to: one workflow, in each condition that a verb may find it in. */
 import { z } from 'zod'
-import type { Api } from '#actors/contract/contract.js'
-import type { ActorView } from '#actors/contract/views.js'
-import { defineWorkflow, NonRetryableError, type Runtime, step } from '#runtime/index.js'
-import { NEVER_MS } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import type { Api } from '#actors/contract/contract.ts'
+import type { ActorView } from '#actors/contract/views.ts'
+import { defineWorkflow, NonRetryableError, type Runtime, step } from '#runtime/index.ts'
+import { NEVER_MS } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 export interface Host {
   readonly runtime: Runtime

@@ -1,11 +1,11 @@
 /** Five kinds of orders with a deadline, and a runtime that gets their payments from a source and an outbox. */
 
 import { assign, sendTo, setup } from 'xstate'
-import type { PostgresOutbox } from '#runtime/addons/outbox/postgres/index.js'
-import { streamSource } from '#runtime/addons/source/index.js'
-import { defineMachine, defineWorkflow, type Runtime, step } from '#runtime/index.js'
-import { joinMember } from '#test/support/members.js'
-import { NEVER_MS } from '#test/support/timeouts.js'
+import type { PostgresOutbox } from '#runtime/addons/outbox/postgres/index.ts'
+import { streamSource } from '#runtime/addons/source/index.ts'
+import { defineMachine, defineWorkflow, type Runtime, step } from '#runtime/index.ts'
+import { joinMember } from '#test/support/members.ts'
+import { NEVER_MS } from '#test/support/timeouts.ts'
 
 export type Paid = { type: 'PAID'; n: number }
 

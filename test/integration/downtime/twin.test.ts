@@ -7,19 +7,19 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { after, before, type TestContext, test } from 'node:test'
 import * as fc from 'fast-check'
-import { type Client, connect, type Runtime } from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { emptyDatabase } from '#test/ledger/database.js'
-import { perdure } from '#test/scenarios/cli/in-process.js'
-import { ChildProgram } from '#test/support/child-program.js'
-import { isSoak } from '#test/support/effort.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { inTransaction, type PostgresServer, startPostgres } from '#test/support/postgres.js'
-import { apiOf, rawStream, sourceIs } from '#test/support/source-fixture.js'
-import { testLimits } from '#test/support/timeouts.js'
-import { ended, until } from '#test/support/until.js'
-import { actors, logger, openShop, type Paid, type Setting, TILLS } from './shop.js'
+import { type Client, connect, type Runtime } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { emptyDatabase } from '#test/ledger/database.ts'
+import { perdure } from '#test/scenarios/cli/in-process.ts'
+import { ChildProgram } from '#test/support/child-program.ts'
+import { isSoak } from '#test/support/effort.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { inTransaction, type PostgresServer, startPostgres } from '#test/support/postgres.ts'
+import { apiOf, rawStream, sourceIs } from '#test/support/source-fixture.ts'
+import { testLimits } from '#test/support/timeouts.ts'
+import { ended, until } from '#test/support/until.ts'
+import { actors, logger, openShop, type Paid, type Setting, TILLS } from './shop.ts'
 
 type Input = 'source' | 'outbox' | 'commands'
 type Absence = 'stopped' | 'killed' | 'paused' | 'moved' | 'restored' | 'restored to a directory'
@@ -91,7 +91,7 @@ async function fixture(t: TestContext) {
   /** A client of a runtime, and a function that stops or kills the runtime. */
   async function run(setting: Setting, isKilled: boolean): Promise<[Client, () => Promise<unknown>]> {
     if (!isKilled) return open(setting).then(runtime => [runtime, () => runtime.stop()])
-    const program = new URL('./shop-program.js', import.meta.url)
+    const program = new URL('./shop-program.ts', import.meta.url)
     const child = await ChildProgram.start(program, [JSON.stringify(setting)], { env: postgres.env })
     ends.push(() => child.end())
     const { cluster, servers, path } = setting

@@ -6,8 +6,8 @@ import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
 import type { JetStreamManager } from '@nats-io/jetstream'
 import { type NatsConnection, nuid } from '@nats-io/transport-node'
-import { type BatchMessage, commitBatch, openBatch } from '#test/support/nats/atomic-batch.js'
-import { connectionTo, jetstreamOf, managerOf, serverFor } from '#test/support/nats/nats-fixture.js'
+import { type BatchMessage, commitBatch, openBatch } from '#test/support/nats/atomic-batch.ts'
+import { connectionTo, jetstreamOf, managerOf, serverFor } from '#test/support/nats/nats-fixture.ts'
 
 const BATCH_MESSAGES_MAX = 1_000
 const OPEN_BATCHES_MAX = 50

@@ -4,14 +4,14 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { freeze, kill, thaw } from '#test/support/faults/processes.js'
+import { freeze, kill, thaw } from '#test/support/faults/processes.ts'
 import {
   connectionTo,
   jetstreamOf,
   managerOf,
   reconnected,
   serverFor,
-} from '#test/support/nats/nats-fixture.js'
+} from '#test/support/nats/nats-fixture.ts'
 
 suite('a publication that is refused', () => {
   test('by a stream that is full, or whose message size limit is exceeded', async t => {

@@ -6,12 +6,12 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import type { JetStreamManager } from '@nats-io/jetstream'
 import { nuid } from '@nats-io/transport-node'
-import type { NatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { isSoak } from '#test/support/effort.js'
-import { type BatchReply, commitBatch } from '#test/support/nats/atomic-batch.js'
-import { connectionTo, managerOf, streamFor } from '#test/support/nats/nats-fixture.js'
-import { type NatsCluster, startNatsCluster } from '#test/support/nats/start-cluster.js'
-import { until } from '#test/support/until.js'
+import type { NatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { isSoak } from '#test/support/effort.ts'
+import { type BatchReply, commitBatch } from '#test/support/nats/atomic-batch.ts'
+import { connectionTo, managerOf, streamFor } from '#test/support/nats/nats-fixture.ts'
+import { type NatsCluster, startNatsCluster } from '#test/support/nats/start-cluster.ts'
+import { until } from '#test/support/until.ts'
 
 const BATCH = 20
 const KILLS = isSoak ? 3 : 1

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
 import { DeliverPolicy, type JetStreamClient, type JetStreamManager } from '@nats-io/jetstream'
 import type { NatsConnection } from '@nats-io/transport-node'
-import { commitBatch } from '#test/support/nats/atomic-batch.js'
-import { connectionTo, jetstreamOf, managerOf, serverFor } from '#test/support/nats/nats-fixture.js'
-import { TIMEOUT_MS } from '#test/support/timeouts.js'
+import { commitBatch } from '#test/support/nats/atomic-batch.ts'
+import { connectionTo, jetstreamOf, managerOf, serverFor } from '#test/support/nats/nats-fixture.ts'
+import { TIMEOUT_MS } from '#test/support/timeouts.ts'
 
 const SHARDS = 64
 

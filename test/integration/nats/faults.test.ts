@@ -6,10 +6,10 @@ import { suite, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { connect } from '@nats-io/transport-node'
-import { between } from '#test/support/faults/link.js'
-import { startPartitionableCluster } from '#test/support/faults/partitionable-cluster.js'
-import { freeze, kill, thaw } from '#test/support/faults/processes.js'
-import { skewClock, skewedFromStart } from '#test/support/faults/skewed-clock.js'
+import { between } from '#test/support/faults/link.ts'
+import { startPartitionableCluster } from '#test/support/faults/partitionable-cluster.ts'
+import { freeze, kill, thaw } from '#test/support/faults/processes.ts'
+import { skewClock, skewedFromStart } from '#test/support/faults/skewed-clock.ts'
 import {
   connectionTo,
   jetstreamOf,
@@ -17,11 +17,11 @@ import {
   reconnected,
   serverFor,
   streamFor,
-} from '#test/support/nats/nats-fixture.js'
-import { REQUEST_TIMEOUT_MS } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+} from '#test/support/nats/nats-fixture.ts'
+import { REQUEST_TIMEOUT_MS } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
-const SKEWED = fileURLToPath(new URL('../../support/faults/skewed-program.js', import.meta.url))
+const SKEWED = fileURLToPath(new URL('../../support/faults/skewed-program.ts', import.meta.url))
 
 suite('a link', () => {
   test('forwards all traffic, and counts its bytes', async t => {

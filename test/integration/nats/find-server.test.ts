@@ -9,7 +9,7 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { suite, type TestContext, test } from 'node:test'
-import { BinaryCache, ensureNatsServer } from '#runtime/tools/testing/nats-server/find-server.js'
+import { BinaryCache, ensureNatsServer } from '#runtime/tools/testing/nats-server/find-server.ts'
 
 async function directory(t: TestContext): Promise<string> {
   const path = await mkdtemp(join(tmpdir(), 'perdure-find-'))

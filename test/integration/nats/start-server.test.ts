@@ -17,10 +17,10 @@ import {
   type NodeConnectionOptions,
   nkeyAuthenticator,
 } from '@nats-io/transport-node'
-import * as testing from '#runtime/tools/testing/index.js'
-import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { certificatesIn } from '#test/support/nats/certificates.js'
-import { accounts, nkeyUser, operatorUser, token, userAndPassword } from '#test/support/nats/credentials.js'
+import * as testing from '#runtime/tools/testing/index.ts'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { certificatesIn } from '#test/support/nats/certificates.ts'
+import { accounts, nkeyUser, operatorUser, token, userAndPassword } from '#test/support/nats/credentials.ts'
 import {
   connectionTo,
   jetstreamOf,
@@ -28,11 +28,11 @@ import {
   reconnected,
   serverFor,
   streamFor,
-} from '#test/support/nats/nats-fixture.js'
-import { startNatsCluster } from '#test/support/nats/start-cluster.js'
-import { until } from '#test/support/until.js'
+} from '#test/support/nats/nats-fixture.ts'
+import { startNatsCluster } from '#test/support/nats/start-cluster.ts'
+import { until } from '#test/support/until.ts'
 
-const OWNER = fileURLToPath(new URL('../../support/nats/server-owner.js', import.meta.url))
+const OWNER = fileURLToPath(new URL('../../support/nats/server-owner.ts', import.meta.url))
 
 suite('one server', () => {
   test('is ready once started, keeps its streams across a kill, and leaves no files', async () => {

@@ -2,18 +2,18 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { after, before, type TestContext, test } from 'node:test'
-import { postgresOutbox } from '#runtime/addons/outbox/postgres/index.js'
-import { type Client, connect } from '#runtime/index.js'
-import { ChildProgram } from '#test/support/child-program.js'
-import { isSoak } from '#test/support/effort.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { itemsOf, lettersOf, list } from '#test/support/outbox-actors.js'
-import { type PostgresServer, startPostgres } from '#test/support/postgres.js'
-import { testLimits } from '#test/support/timeouts.js'
-import { until, untilEqual } from '#test/support/until.js'
+import { postgresOutbox } from '#runtime/addons/outbox/postgres/index.ts'
+import { type Client, connect } from '#runtime/index.ts'
+import { ChildProgram } from '#test/support/child-program.ts'
+import { isSoak } from '#test/support/effort.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { itemsOf, lettersOf, list } from '#test/support/outbox-actors.ts'
+import { type PostgresServer, startPostgres } from '#test/support/postgres.ts'
+import { testLimits } from '#test/support/timeouts.ts'
+import { until, untilEqual } from '#test/support/until.ts'
 
-const PROGRAM = new URL('../../support/outbox-program.js', import.meta.url)
+const PROGRAM = new URL('../../support/outbox-program.ts', import.meta.url)
 const directory = temporaryDirectory()
 let postgres: PostgresServer
 

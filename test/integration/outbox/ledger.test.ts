@@ -1,11 +1,11 @@
 /** The ledger (test/ledger), with clients that also write to an outbox. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { drawPlan, type Move } from '#test/ledger/plan.js'
-import { play } from '#test/ledger/play.js'
-import { report } from '#test/ledger/shrink.js'
-import { isSoak } from '#test/support/effort.js'
-import { type PostgresServer, startPostgres } from '#test/support/postgres.js'
+import { drawPlan, type Move } from '#test/ledger/plan.ts'
+import { play } from '#test/ledger/play.ts'
+import { report } from '#test/ledger/shrink.ts'
+import { isSoak } from '#test/support/effort.ts'
+import { type PostgresServer, startPostgres } from '#test/support/postgres.ts'
 
 let postgres: PostgresServer
 

@@ -2,20 +2,20 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { after, before, type TestContext, test } from 'node:test'
-import { postgresOutbox } from '#runtime/addons/outbox/postgres/index.js'
-import { connect, createWorker } from '#runtime/index.js'
-import { ChildProgram } from '#test/support/child-program.js'
-import { isSoak } from '#test/support/effort.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { JOB_OPTIONS, job, print, printed } from '#test/support/moved-jobs.js'
-import { Sender, succeed, TROUBLES } from '#test/support/moves.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { add, itemsOf, lettersOf, list, OWNER } from '#test/support/outbox-actors.js'
-import { inTransaction, type PostgresServer, startPostgres } from '#test/support/postgres.js'
-import { rawStream } from '#test/support/source-fixture.js'
-import { until, untilCostly } from '#test/support/until.js'
+import { postgresOutbox } from '#runtime/addons/outbox/postgres/index.ts'
+import { connect, createWorker } from '#runtime/index.ts'
+import { ChildProgram } from '#test/support/child-program.ts'
+import { isSoak } from '#test/support/effort.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { JOB_OPTIONS, job, print, printed } from '#test/support/moved-jobs.ts'
+import { Sender, succeed, TROUBLES } from '#test/support/moves.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { add, itemsOf, lettersOf, list, OWNER } from '#test/support/outbox-actors.ts'
+import { inTransaction, type PostgresServer, startPostgres } from '#test/support/postgres.ts'
+import { rawStream } from '#test/support/source-fixture.ts'
+import { until, untilCostly } from '#test/support/until.ts'
 
-const MEMBER = new URL('../../support/moved-jobs-child.js', import.meta.url)
+const MEMBER = new URL('../../support/moved-jobs-child.ts', import.meta.url)
 
 let postgres: PostgresServer
 

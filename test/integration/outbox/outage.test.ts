@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
-import { postgresOutbox } from '#runtime/addons/outbox/postgres/index.js'
-import { defineWorkflow } from '#runtime/index.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { startRuntime } from '#test/support/members.js'
-import { type PostgresServer, startPostgres } from '#test/support/postgres.js'
-import { until, untilCostly } from '#test/support/until.js'
+import { postgresOutbox } from '#runtime/addons/outbox/postgres/index.ts'
+import { defineWorkflow } from '#runtime/index.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { startRuntime } from '#test/support/members.ts'
+import { type PostgresServer, startPostgres } from '#test/support/postgres.ts'
+import { until, untilCostly } from '#test/support/until.ts'
 
 const order = defineWorkflow({
   type: 'order',

@@ -8,26 +8,26 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import pg from 'pg'
 import { z } from 'zod'
-import { outboxDatabase } from '#runtime/addons/outbox/database.js'
-import { OutboxLease } from '#runtime/addons/outbox/lease.js'
+import { outboxDatabase } from '#runtime/addons/outbox/database.ts'
+import { OutboxLease } from '#runtime/addons/outbox/lease.ts'
 import {
   outboxSchema,
   type PostgresOutbox,
   type PostgresOutboxOptions,
   postgresOutbox,
-} from '#runtime/addons/outbox/postgres/index.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
-import { activity, defineWorkflow, type RuntimeOptions } from '#runtime/index.js'
-import { ChildProgram } from '#test/support/child-program.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { blocksOf, readPage } from '#test/support/manual.js'
-import { startRuntime } from '#test/support/members.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { add, itemsOf, lettersOf, list, OWNER } from '#test/support/outbox-actors.js'
-import { inTransaction, type PostgresServer, startPostgres } from '#test/support/postgres.js'
-import { until, untilEqual } from '#test/support/until.js'
+} from '#runtime/addons/outbox/postgres/index.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import { activity, defineWorkflow, type RuntimeOptions } from '#runtime/index.ts'
+import { ChildProgram } from '#test/support/child-program.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { blocksOf, readPage } from '#test/support/manual.ts'
+import { startRuntime } from '#test/support/members.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { add, itemsOf, lettersOf, list, OWNER } from '#test/support/outbox-actors.ts'
+import { inTransaction, type PostgresServer, startPostgres } from '#test/support/postgres.ts'
+import { until, untilEqual } from '#test/support/until.ts'
 
-const COMMAND_LINE = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
+const COMMAND_LINE = fileURLToPath(new URL('../../../dist/bundle/main.js', import.meta.url))
 const START = { start: OWNER }
 const directory = temporaryDirectory()
 let postgres: PostgresServer
@@ -367,8 +367,8 @@ suite('operating', () => {
     writeFileSync(
       `${path}.mjs`,
       `import pg from ${from('pg')}
-      import { defineWorkflow } from ${from('../../../bundle/index.js')}
-      import { postgresOutbox } from ${from('../../../bundle/postgres.js')}
+      import { defineWorkflow } from ${from('../../../dist/bundle/index.js')}
+      import { postgresOutbox } from ${from('../../../dist/bundle/postgres.js')}
       export const list = defineWorkflow({ type: 'list', version: '1', *run() {} })
       export const outbox = await postgresOutbox(new pg.Pool(), { table: '${table}' })`,
     )

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type pg from 'pg'
-import { importPage } from '#test/support/import-page.js'
-import { blocksOf, readPage } from '#test/support/manual.js'
-import { startPostgres } from '#test/support/postgres.js'
-import { until } from '#test/support/until.js'
+import { importPage } from '#test/support/import-page.ts'
+import { blocksOf, readPage } from '#test/support/manual.ts'
+import { startPostgres } from '#test/support/postgres.ts'
+import { until } from '#test/support/until.ts'
 
 const PAGE = 'docs/guides/recipes.md'
 type Work = (tx: pg.PoolClient) => Promise<number>

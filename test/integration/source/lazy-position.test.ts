@@ -1,17 +1,17 @@
 /** A source's position goes with the next commit or follows within a moment, and a crash in between harms nothing. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { SetupError } from '#actors/errors/errors.js'
-import { sourcesIn } from '#actors/model/source.js'
-import { streamSource } from '#runtime/addons/source/index.js'
-import { SourceIntake } from '#runtime/core/engine/extensions/source-intake.js'
-import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { startRuntime } from '#test/support/members.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { add, itemsOf, list, OWNER } from '#test/support/outbox-actors.js'
-import { apiOf, rawStream, sourceIs } from '#test/support/source-fixture.js'
-import { untilEqual } from '#test/support/until.js'
+import { SetupError } from '#actors/errors/errors.ts'
+import { sourcesIn } from '#actors/model/source.ts'
+import { streamSource } from '#runtime/addons/source/index.ts'
+import { SourceIntake } from '#runtime/core/engine/extensions/source-intake.ts'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { startRuntime } from '#test/support/members.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { add, itemsOf, list, OWNER } from '#test/support/outbox-actors.ts'
+import { apiOf, rawStream, sourceIs } from '#test/support/source-fixture.ts'
+import { untilEqual } from '#test/support/until.ts'
 
 type Save = Parameters<SourceIntake['save']>
 

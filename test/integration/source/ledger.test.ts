@@ -1,14 +1,14 @@
 /** The ledger (test/ledger), with clients that also publish to the stream of a source. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { drawPlan, type Move } from '#test/ledger/plan.js'
-import { play } from '#test/ledger/play.js'
-import { QUEUE_FATES } from '#test/ledger/queued-events.js'
-import { report } from '#test/ledger/shrink.js'
-import { isSoak } from '#test/support/effort.js'
-import { between } from '#test/support/faults/link.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { rawStream } from '#test/support/source-fixture.js'
+import { drawPlan, type Move } from '#test/ledger/plan.ts'
+import { play } from '#test/ledger/play.ts'
+import { QUEUE_FATES } from '#test/ledger/queued-events.ts'
+import { report } from '#test/ledger/shrink.ts'
+import { isSoak } from '#test/support/effort.ts'
+import { between } from '#test/support/faults/link.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { rawStream } from '#test/support/source-fixture.ts'
 
 for (let seed = isSoak ? 1 : 2; seed <= (isSoak ? 60 : 3); seed++)
   test(`the six promises hold with a source for the seed ${seed}`, async t => {

@@ -6,18 +6,18 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { after, type TestContext, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { connect } from '#runtime/index.js'
-import { Random } from '#test/simulation/random.js'
-import { ChildProgram } from '#test/support/child-program.js'
-import { isSoak } from '#test/support/effort.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { rawStream, sourceIs } from '#test/support/source-fixture.js'
-import { FORGETFUL, keysOf, tally } from '#test/support/source-orders.js'
-import { testLimits } from '#test/support/timeouts.js'
-import { untilEqual } from '#test/support/until.js'
+import { connect } from '#runtime/index.ts'
+import { Random } from '#test/simulation/random.ts'
+import { ChildProgram } from '#test/support/child-program.ts'
+import { isSoak } from '#test/support/effort.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { rawStream, sourceIs } from '#test/support/source-fixture.ts'
+import { FORGETFUL, keysOf, tally } from '#test/support/source-orders.ts'
+import { testLimits } from '#test/support/timeouts.ts'
+import { untilEqual } from '#test/support/until.ts'
 
-const PROGRAM = new URL('../../support/source-child.js', import.meta.url)
+const PROGRAM = new URL('../../support/source-child.ts', import.meta.url)
 const KILLS = isSoak ? 30 : 3
 const directory = temporaryDirectory()
 after(() => directory.remove())

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { createMachine, enqueueActions } from 'xstate'
-import { shardOf } from '#cluster/index.js'
-import { type StreamSourceOptions, streamSource } from '#runtime/addons/source/index.js'
+import { shardOf } from '#cluster/index.ts'
+import { type StreamSourceOptions, streamSource } from '#runtime/addons/source/index.ts'
 import {
   type AnyDefinition,
   asks,
@@ -13,12 +13,12 @@ import {
   type Runtime,
   ref,
   step,
-} from '#runtime/index.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { joinMember } from '#test/support/members.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { rawStream, sourceIs } from '#test/support/source-fixture.js'
-import { until, untilEqual } from '#test/support/until.js'
+} from '#runtime/index.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { joinMember } from '#test/support/members.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { rawStream, sourceIs } from '#test/support/source-fixture.ts'
+import { until, untilEqual } from '#test/support/until.ts'
 
 const profile = defineStore({
   type: 'profile',

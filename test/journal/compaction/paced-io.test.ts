@@ -4,8 +4,8 @@ import { closeSync, linkSync, mkdtempSync, openSync, readFileSync, rmSync, write
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { flushInSteps, releaseFile, syncWhileWriting } from '#journal/compaction/paced-io.js'
-import { until } from '#test/support/until.js'
+import { flushInSteps, releaseFile, syncWhileWriting } from '#journal/compaction/paced-io.ts'
+import { until } from '#test/support/until.ts'
 
 test('a hard link to a file that is flushed, deleted and released keeps its bytes', async t => {
   const directory = mkdtempSync(join(tmpdir(), 'perdure-paced-'))

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { assertSupportedNode, openDatabase } from '#journal/files/database.js'
+import { assertSupportedNode, openDatabase } from '#journal/files/database.ts'
 
 test('an older Node.js is refused before SQLite can crash it', () => {
   assert.throws(() => assertSupportedNode({ node: '24.11.0' }), {

@@ -4,11 +4,11 @@ import fs, { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileS
 import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { suite, test } from 'node:test'
-import { HighWaterFile } from '#journal/files/high-water.js'
-import { lockedError, queryJournal } from '#journal/index.js'
-import { CommitMaker } from '#test/support/journal-commits.js'
-import { openForTest, temporaryDirectory, writers } from '#test/support/journal-files.js'
-import { elsewhere, opened, QUERY } from '#test/support/journal-visitors.js'
+import { HighWaterFile } from '#journal/files/high-water.ts'
+import { lockedError, queryJournal } from '#journal/index.ts'
+import { CommitMaker } from '#test/support/journal-commits.ts'
+import { openForTest, temporaryDirectory, writers } from '#test/support/journal-files.ts'
+import { elsewhere, opened, QUERY } from '#test/support/journal-visitors.ts'
 
 const onPosix = { skip: process.platform === 'win32' && 'locks belong to the process only on POSIX' }
 

@@ -15,9 +15,9 @@ import { createRequire } from 'node:module'
 import { basename, dirname, join } from 'node:path'
 import { suite, test } from 'node:test'
 import { Worker } from 'node:worker_threads'
-import { openJournal } from '#journal/index.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { elsewhere, opened, QUERY } from '#test/support/journal-visitors.js'
+import { openJournal } from '#journal/index.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { elsewhere, opened, QUERY } from '#test/support/journal-visitors.ts'
 
 const require = createRequire(import.meta.url)
 const skip =

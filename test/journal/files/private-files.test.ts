@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { chmodSync, chownSync, mkdirSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { IS_WINDOWS } from '#journal/files/directory.js'
-import { createRuntime, defineWorkflow } from '#runtime/index.js'
-import { perdure } from '#test/scenarios/cli/in-process.js'
-import { openDirectory, readableByOthers } from '#test/support/open-directory.js'
-import { testLimits } from '#test/support/timeouts.js'
+import { IS_WINDOWS } from '#journal/files/directory.ts'
+import { createRuntime, defineWorkflow } from '#runtime/index.ts'
+import { perdure } from '#test/scenarios/cli/in-process.ts'
+import { openDirectory, readableByOthers } from '#test/support/open-directory.ts'
+import { testLimits } from '#test/support/timeouts.ts'
 
 const order = defineWorkflow({ type: 'order', version: '1', *run(_, _card: string) {} })
 const settings = { actors: [order], limits: { ...testLimits, compactInPlaceBytesMax: 1 } }

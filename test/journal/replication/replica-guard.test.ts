@@ -4,9 +4,9 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import type { Litestream } from '#journal/replication/litestream.js'
-import { ReplicaGuard } from '#journal/replication/replica-guard.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
+import type { Litestream } from '#journal/replication/litestream.ts'
+import { ReplicaGuard } from '#journal/replication/replica-guard.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
 
 function openGuard(t: TestContext) {
   const { path, remove } = temporaryDirectory()

@@ -4,9 +4,9 @@ import assert from 'node:assert/strict'
 import { hash } from 'node:crypto'
 import { describe, it } from 'node:test'
 import * as fc from 'fast-check'
-import { joined, NO_HEAD, SplitBytes, type StateBytes } from '#actors/codec/split-bytes.js'
-import { patched, patchedState, patchOf } from '#journal/segment/patch.js'
-import { runs } from '#test/support/effort.js'
+import { joined, NO_HEAD, SplitBytes, type StateBytes } from '#actors/codec/split-bytes.ts'
+import { patched, patchedState, patchOf } from '#journal/segment/patch.ts'
+import { runs } from '#test/support/effort.ts'
 
 const text = (length: number) => Buffer.alloc(length, Array.from({ length: 900 }, (_, n) => `${n},`).join(''))
 

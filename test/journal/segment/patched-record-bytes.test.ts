@@ -1,9 +1,9 @@
 /** A record that is stored with only its new ids gives the bytes that the whole record would have. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { plainWriter } from '#actors/codec/codec.js'
-import type { StateAt } from '#actors/model/commit.js'
-import type { ActorRecord, RecentCommand } from '#actors/model/record.js'
+import { plainWriter } from '#actors/codec/codec.ts'
+import type { StateAt } from '#actors/model/commit.ts'
+import type { ActorRecord, RecentCommand } from '#actors/model/record.ts'
 import {
   applyPatch,
   baseIn,
@@ -11,10 +11,10 @@ import {
   hasNewIds,
   withoutPatch,
   writePatchedRecord,
-} from '#journal/segment/patched-record.js'
-import { writeRecord } from '#journal/segment/rows.js'
-import { Random } from '#test/simulation/random.js'
-import { CommitMaker } from '#test/support/journal-commits.js'
+} from '#journal/segment/patched-record.ts'
+import { writeRecord } from '#journal/segment/rows.ts'
+import { Random } from '#test/simulation/random.ts'
+import { CommitMaker } from '#test/support/journal-commits.ts'
 
 const FIRST = new CommitMaker().make([{ address: 'device/1', persistSnapshot: false }]).records[0]!
 

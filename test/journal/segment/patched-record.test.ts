@@ -4,8 +4,8 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import * as fc from 'fast-check'
-import { LogMismatchError } from '#actors/errors/errors.js'
-import type { Commit } from '#actors/model/commit.js'
+import { LogMismatchError } from '#actors/errors/errors.ts'
+import type { Commit } from '#actors/model/commit.ts'
 import {
   type ActorRecord,
   type Invocation,
@@ -13,14 +13,14 @@ import {
   type RecordLists,
   type Task,
   withTask,
-} from '#actors/model/record.js'
-import { itemsOf, withItem, withoutItem } from '#actors/util/shared-list.js'
-import { commitForm, openJournal } from '#journal/index.js'
-import { runs } from '#test/support/effort.js'
-import { CommitMaker } from '#test/support/journal-commits.js'
-import { plainRead } from '#test/support/journal-comparison.js'
-import { copyJournal, flipEvery, openForTest, temporaryDirectory } from '#test/support/journal-files.js'
-import { MemoryJournal } from '#test/support/memory-journal.js'
+} from '#actors/model/record.ts'
+import { itemsOf, withItem, withoutItem } from '#actors/util/shared-list.ts'
+import { commitForm, openJournal } from '#journal/index.ts'
+import { runs } from '#test/support/effort.ts'
+import { CommitMaker } from '#test/support/journal-commits.ts'
+import { plainRead } from '#test/support/journal-comparison.ts'
+import { copyJournal, flipEvery, openForTest, temporaryDirectory } from '#test/support/journal-files.ts'
+import { MemoryJournal } from '#test/support/memory-journal.ts'
 
 const ADDRESS = 'job/1'
 const LOG = { stream: 'PERDURE_JOURNAL', shard: 0 }

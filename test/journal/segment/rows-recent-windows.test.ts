@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import * as fc from 'fast-check'
-import { plainWriter } from '#actors/codec/codec.js'
-import type { PlainWriter } from '#actors/codec/plain-writer.js'
-import { limits } from '#actors/limits/limits.js'
-import type { RecentCommand } from '#actors/model/record.js'
-import { CACHED_WINDOW_COMMANDS_MIN, RecentWindows } from '#journal/segment/rows.js'
+import { plainWriter } from '#actors/codec/codec.ts'
+import type { PlainWriter } from '#actors/codec/plain-writer.ts'
+import { limits } from '#actors/limits/limits.ts'
+import type { RecentCommand } from '#actors/model/record.ts'
+import { CACHED_WINDOW_COMMANDS_MIN, RecentWindows } from '#journal/segment/rows.ts'
 
 const A = 'order/a'
 

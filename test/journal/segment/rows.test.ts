@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { plainWriter } from '#actors/codec/codec.js'
-import type { InvocationToken, Outcome, ResultCommand } from '#actors/model/command.js'
-import type { JournalEntry } from '#actors/model/commit.js'
-import type { ActorRecord, Task } from '#actors/model/record.js'
-import { unpackEntry, unpackRecord, writeEntry, writeRecord } from '#journal/segment/rows.js'
+import { plainWriter } from '#actors/codec/codec.ts'
+import type { InvocationToken, Outcome, ResultCommand } from '#actors/model/command.ts'
+import type { JournalEntry } from '#actors/model/commit.ts'
+import type { ActorRecord, Task } from '#actors/model/record.ts'
+import { unpackEntry, unpackRecord, writeEntry, writeRecord } from '#journal/segment/rows.ts'
 
 const A = 'order/a'
 const token: InvocationToken = { actor: A, incarnation: 7, id: 'pay', epoch: 3, task: 0, attempt: 1 }

@@ -3,12 +3,12 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import Database from 'better-sqlite3'
-import type { Commit } from '#actors/model/commit.js'
-import type { ActorRecord } from '#actors/model/record.js'
-import { openJournal } from '#journal/index.js'
-import { decompressed } from '#journal/segment/compression.js'
-import { CommitMaker } from '#test/support/journal-commits.js'
-import { copyJournal, openForTest, temporaryDirectory } from '#test/support/journal-files.js'
+import type { Commit } from '#actors/model/commit.ts'
+import type { ActorRecord } from '#actors/model/record.ts'
+import { openJournal } from '#journal/index.ts'
+import { decompressed } from '#journal/segment/compression.ts'
+import { CommitMaker } from '#test/support/journal-commits.ts'
+import { copyJournal, openForTest, temporaryDirectory } from '#test/support/journal-files.ts'
 
 /** Returns a function that makes the next commit, in which each of these actors has one new id among its 64. */
 function commitsFor(addresses: readonly string[]): () => Commit {

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import * as fc from 'fast-check'
-import type { Commit } from '#actors/model/commit.js'
-import { contentsOf, packSegment } from '#journal/segment/segment.js'
-import { anyCharacter } from '#test/support/any-value.js'
-import { runs } from '#test/support/effort.js'
-import { CommitMaker } from '#test/support/journal-commits.js'
+import type { Commit } from '#actors/model/commit.ts'
+import { contentsOf, packSegment } from '#journal/segment/segment.ts'
+import { anyCharacter } from '#test/support/any-value.ts'
+import { runs } from '#test/support/effort.ts'
+import { CommitMaker } from '#test/support/journal-commits.ts'
 
 const number = fc.oneof(
   fc.nat(),

@@ -1,9 +1,9 @@
 /** A blob counts as referenced from the commit that names it on, before that commit has become rows. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { asStored } from '#actors/codec/blob.js'
-import { CommitMaker } from '#test/support/journal-commits.js'
-import { openForTest, temporaryDirectory } from '#test/support/journal-files.js'
+import { asStored } from '#actors/codec/blob.ts'
+import { CommitMaker } from '#test/support/journal-commits.ts'
+import { openForTest, temporaryDirectory } from '#test/support/journal-files.ts'
 
 const [NAMED, OTHER] = ['a'.repeat(64), 'b'.repeat(64)]
 const event = { type: 'PUT', item: asStored(new Blob(['content']), NAMED) }

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { CheckpointFiles, commitForm, openJournal } from '#journal/index.js'
-import { SCHEMA_OF_1_7, SCHEMA_OF_FORMAT_13, schemaAt } from '#test/support/earlier-schemas.js'
-import { CommitMaker } from '#test/support/journal-commits.js'
-import { copyJournal, openForTest, temporaryDirectory } from '#test/support/journal-files.js'
+import { CheckpointFiles, commitForm, openJournal } from '#journal/index.ts'
+import { SCHEMA_OF_1_7, SCHEMA_OF_FORMAT_13, schemaAt } from '#test/support/earlier-schemas.ts'
+import { CommitMaker } from '#test/support/journal-commits.ts'
+import { copyJournal, openForTest, temporaryDirectory } from '#test/support/journal-files.ts'
 
 function setUp(t: TestContext) {
   const { path, remove } = temporaryDirectory()

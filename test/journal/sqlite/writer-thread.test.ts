@@ -8,15 +8,15 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import type { Worker } from 'node:worker_threads'
-import { JournalThread, openJournal, type SqliteJournal } from '#journal/index.js'
-import { slowTest } from '#test/support/effort.js'
-import { type Applied, type CommitExtras, CommitMaker, T0 } from '#test/support/journal-commits.js'
-import { assertSameAsModel } from '#test/support/journal-comparison.js'
-import { openForTest, testHolder, walSize } from '#test/support/journal-files.js'
-import { journalFixture } from '#test/support/journal-fixture.js'
-import { refusal } from '#test/support/journal-refusal.js'
-import { MemoryJournal } from '#test/support/memory-journal.js'
-import { until } from '#test/support/until.js'
+import { JournalThread, openJournal, type SqliteJournal } from '#journal/index.ts'
+import { slowTest } from '#test/support/effort.ts'
+import { type Applied, type CommitExtras, CommitMaker, T0 } from '#test/support/journal-commits.ts'
+import { assertSameAsModel } from '#test/support/journal-comparison.ts'
+import { openForTest, testHolder, walSize } from '#test/support/journal-files.ts'
+import { journalFixture } from '#test/support/journal-fixture.ts'
+import { refusal } from '#test/support/journal-refusal.ts'
+import { MemoryJournal } from '#test/support/memory-journal.ts'
+import { until } from '#test/support/until.ts'
 
 const ADDRESSES = ['order/1', 'order/2', 'order/2/pay', 'stock/a']
 const HELD_MS_MAX = 20_000
@@ -166,7 +166,7 @@ describe('a writer thread', () => {
     await commit([{ address: 'order/2' }])
     // The missing table makes the next materialization fail.
     execFileSync(process.execPath, ['-e', DROP_A_TABLE, join(path, 'journal.db')], {
-      cwd: new URL('../../../../', import.meta.url),
+      cwd: new URL('../../../', import.meta.url),
     })
     journal.materialize()
     const failed = /no such table/
@@ -233,8 +233,8 @@ describe('a writer thread', () => {
     const preloaded = join(path, 'preloaded.cjs')
     writeFileSync(preloaded, "console.log('loaded')")
     const program = `
-      const { openJournal } = await import(${JSON.stringify(new URL('../../../journal/index.js', import.meta.url).href)})
-      const { CommitMaker } = await import(${JSON.stringify(new URL('../../support/journal-commits.js', import.meta.url).href)})
+      const { openJournal } = await import(${JSON.stringify(new URL('../../../journal/index.ts', import.meta.url).href)})
+      const { CommitMaker } = await import(${JSON.stringify(new URL('../../support/journal-commits.ts', import.meta.url).href)})
       const holder = { pid: 1, host: 'h', since: 0, program: 'p' }
       const journal = openJournal({ path: ${JSON.stringify(join(path, 'other'))}, holder, ownThread: true })
       await journal.append(new CommitMaker().make([{ address: 'order/1' }]))
@@ -303,7 +303,7 @@ describe('a thread that writes several journals', () => {
     const whole = openedBeside('whole')
     await broken.append(new CommitMaker().make([{ address: 'order/1' }]))
     execFileSync(process.execPath, ['-e', DROP_A_TABLE, join(path, 'broken', 'journal.db')], {
-      cwd: new URL('../../../../', import.meta.url),
+      cwd: new URL('../../../', import.meta.url),
     })
     await assert.rejects(broken.compact(), /no such table/)
     const others = new CommitMaker()

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { test } from 'node:test'
 import { Worker } from 'node:worker_threads'
-import { prepareTermination, terminationLock } from '#journal/threads/termination.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { elsewhere } from '#test/support/journal-visitors.js'
+import { prepareTermination, terminationLock } from '#journal/threads/termination.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { elsewhere } from '#test/support/journal-visitors.ts'
 
 const urlOf = (path: string) => JSON.stringify(new URL(`../../../journal/${path}`, import.meta.url).href)
 
@@ -24,8 +24,8 @@ for (const call of ['brotliCompressSync', 'brotliDecompressSync'])
         Atomics.add(calls, 1, 1)
         return original(...given)
       } })
-      import(${urlOf('threads/termination.js')}).then(async ({ setTerminationLock }) => {
-        const { compressed, decompressed } = await import(${urlOf('segment/compression.js')})
+      import(${urlOf('threads/termination.ts')}).then(async ({ setTerminationLock }) => {
+        const { compressed, decompressed } = await import(${urlOf('segment/compression.ts')})
         setTerminationLock(lock)
         for (;;) decompressed(compressed(Buffer.alloc(2048)))
       })`

@@ -1,11 +1,11 @@
 /** An agent whose prompt is the name of a node. It pays by a tool, and answers with its receipts as JSON. */
 import { tool } from 'ai'
 import { MockLanguageModelV4 } from 'ai/test'
-import { type AnyDefinition, defineMachine } from 'perdure'
-import { defineAgent, modelActivity, toolScope } from 'perdure/agents'
 import { emit, setup } from 'xstate'
 import { z } from 'zod'
-import type { Outside } from '../outside.js'
+import { defineAgent, modelActivity, toolScope } from '#machines/agent/index.ts'
+import { type AnyDefinition, defineMachine } from '#runtime/index.ts'
+import type { Outside } from '../outside.ts'
 
 type Generate = MockLanguageModelV4['doGenerate']
 type Generated = Awaited<ReturnType<Generate>>

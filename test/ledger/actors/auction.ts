@@ -1,6 +1,7 @@
 /** An auction that several bidders share, and the `authorize` hook that tells the auction who is bidding. */
-import { defineWorkflow, type RuntimeOptions } from 'perdure'
+
 import { z } from 'zod'
+import { defineWorkflow, type RuntimeOptions } from '#runtime/index.ts'
 
 /** The request header that stands for a bidder's login. */
 export const BIDDER_HEADER = 'x-bidder'

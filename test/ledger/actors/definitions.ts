@@ -8,19 +8,19 @@ import {
   defineWorkflow,
   each,
   starts,
-} from 'perdure'
-import type { Outside } from '../outside.js'
-import { echoAgent, echoMachine, helpdeskAgent, payingAgent, refundingAgent, voucherAgent } from './agent.js'
-import { auctionWorkflow } from './auction.js'
-import { errandWorkflow } from './errand.js'
-import { billMachine, invoiceParts } from './invoice.js'
+} from '#runtime/index.ts'
+import type { Outside } from '../outside.ts'
+import { echoAgent, echoMachine, helpdeskAgent, payingAgent, refundingAgent, voucherAgent } from './agent.ts'
+import { auctionWorkflow } from './auction.ts'
+import { errandWorkflow } from './errand.ts'
+import { billMachine, invoiceParts } from './invoice.ts'
 import {
   accountMachine,
   editedAccountMachine,
   parcelMachine,
   shipmentMachine,
   voucherMachine,
-} from './machines.js'
+} from './machines.ts'
 import {
   activities,
   type Code,
@@ -30,14 +30,14 @@ import {
   type Settings,
   schemaAdding,
   types,
-} from './parts.js'
-import { payroll } from './payroll.js'
-import type { RootType } from './programs.js'
-import { leaseOf, renewalOf } from './renewal.js'
-import { tabMachine } from './tab.js'
-import { courierOf, tallyOf } from './tally.js'
-import { tripWorkflow } from './trip.js'
-import { follow, payForCallers, type Steps, serve } from './workflows.js'
+} from './parts.ts'
+import { payroll } from './payroll.ts'
+import type { RootType } from './programs.ts'
+import { leaseOf, renewalOf } from './renewal.ts'
+import { tabMachine } from './tab.ts'
+import { courierOf, tallyOf } from './tally.ts'
+import { tripWorkflow } from './trip.ts'
+import { follow, payForCallers, type Steps, serve } from './workflows.ts'
 
 export type Definitions = Record<
   | RootType

@@ -1,11 +1,11 @@
 /** A workflow that makes the mistake which its input names, until the code is corrected for its key. */
 import { tool } from 'ai'
 import { MockLanguageModelV4 } from 'ai/test'
-import { type AnyDefinition, defineWorkflow, NonRetryableError, type Step, step } from 'perdure'
-import { defineAgent } from 'perdure/agents'
 import { z } from 'zod'
-import type { Outside } from '../outside.js'
-import { generated } from './agent.js'
+import { defineAgent } from '#machines/agent/index.ts'
+import { type AnyDefinition, defineWorkflow, NonRetryableError, type Step, step } from '#runtime/index.ts'
+import type { Outside } from '../outside.ts'
+import { generated } from './agent.ts'
 
 export type Mistake =
   'latePatch' | 'missingInput' | 'returnedGenerator' | 'uncaughtSubclass' | 'laxToolSchema'

@@ -1,7 +1,7 @@
 /** The nodes that use the plain imports `step` and `undo`. */
-import { type ActivityArguments, type Step, step, undo } from 'perdure'
-import { type Outside, receiptOf } from '../outside.js'
-import type { Code, Receipts, Settings } from './parts.js'
+import { type ActivityArguments, type Step, step, undo } from '#runtime/index.ts'
+import { type Outside, receiptOf } from '../outside.ts'
+import type { Code, Receipts, Settings } from './parts.ts'
 
 export function inlineNodes(outside: Outside, code: Code, { attemptMs }: Settings) {
   const options = { retry: { attempts: 2, initialMs: 1 }, attemptMs, overallMs: '1000d' } as const

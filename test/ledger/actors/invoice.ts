@@ -1,6 +1,7 @@
 /** An invoice is overdue as soon as it exists, so only a payment that was stored before its start is in time. */
-import { activity, NonRetryableError } from 'perdure'
+
 import { assign, setup } from 'xstate'
+import { activity, NonRetryableError } from '#runtime/index.ts'
 
 /** The keys of the invoices whose booking fails. */
 export const unbookable = new Set<string>()

@@ -1,5 +1,5 @@
 /** The machines. A shipment follows the program in its input, and an account only books events. */
-import { type ActivityArguments, type AnyDefinition, activity, type starts } from 'perdure'
+
 import {
   type AnyEventObject,
   type AnyStateMachine,
@@ -10,7 +10,8 @@ import {
   sendTo,
   setup,
 } from 'xstate'
-import type { Outside } from '../outside.js'
+import { type ActivityArguments, type AnyDefinition, activity, type starts } from '#runtime/index.ts'
+import type { Outside } from '../outside.ts'
 import {
   account,
   type activities,
@@ -24,8 +25,8 @@ import {
   type Receipts,
   throwIfBuggy,
   types,
-} from './parts.js'
-import type { Node } from './programs.js'
+} from './parts.ts'
+import type { Node } from './programs.ts'
 
 type Parts = Pick<ReturnType<typeof activities>, 'pay' | 'payEach'> & {
   child: AnyDefinition['machine']

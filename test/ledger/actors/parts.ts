@@ -1,9 +1,9 @@
 /** What the workflows and machines share: their activities, their events, and the books that each keeps in its context. */
 import { setImmediate as turn } from 'node:timers/promises'
-import { type ActivityArguments, activity, asks, calls, type Duration, each, ref } from 'perdure'
 import type { z } from 'zod'
-import type { Outside } from '../outside.js'
-import { ITEMS, type Node } from './programs.js'
+import { type ActivityArguments, activity, asks, calls, type Duration, each, ref } from '#runtime/index.ts'
+import type { Outside } from '../outside.ts'
+import { ITEMS, type Node } from './programs.ts'
 
 export const ACCOUNT = 'acct'
 /** Only a `fill` reaches it. */

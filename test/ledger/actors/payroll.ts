@@ -9,9 +9,9 @@ import {
   saga,
   step,
   undo,
-} from 'perdure'
-import type { Bank } from '../bank.js'
-import { fulfilled, type Settings } from './parts.js'
+} from '#runtime/index.ts'
+import type { Bank } from '../bank.ts'
+import { fulfilled, type Settings } from './parts.ts'
 
 export const TRANSFERS = ['wage', 'tax', 'bonus.0', 'bonus.1']
 /** In units of `Settings.sleepMs`. */

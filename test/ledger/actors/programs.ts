@@ -2,7 +2,7 @@
  * The programs that generated actors follow. Each node has a name such as `a.3`, which says what business step it stands for: the
  * third of actor `a`. Inputs carry that name, so the outside world can tell calls apart without trusting their keys.
  */
-import type { Random } from '#test/simulation/random.js'
+import type { Random } from '#test/simulation/random.ts'
 
 export type RootType = 'order' | 'shipment' | 'wallet' | 'account'
 /** Whose code follows a program: a root's, or that of the workflow that is used as a child and as a linked actor. */

@@ -1,7 +1,8 @@
 /** A renewal waits for its date, and is then paid. */
-import { type ActivityArguments, activity, defineMachine, defineWorkflow, sleep } from 'perdure'
+
 import { setup } from 'xstate'
-import type { Outside } from '../outside.js'
+import { type ActivityArguments, activity, defineMachine, defineWorkflow, sleep } from '#runtime/index.ts'
+import type { Outside } from '../outside.ts'
 
 interface Renewal {
   readonly step: string

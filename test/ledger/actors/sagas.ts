@@ -1,9 +1,9 @@
 /** The nodes that are sagas. Each charges, and then follows its body. */
-import { type ActivityArguments, type Step, saga, sleep, step, undo } from 'perdure'
-import type { Outside } from '../outside.js'
-import type { Receipts, Settings } from './parts.js'
-import type { Node } from './programs.js'
-import type { Steps } from './workflows.js'
+import { type ActivityArguments, type Step, saga, sleep, step, undo } from '#runtime/index.ts'
+import type { Outside } from '../outside.ts'
+import type { Receipts, Settings } from './parts.ts'
+import type { Node } from './programs.ts'
+import type { Steps } from './workflows.ts'
 
 /** Begins the id of such a charge or refund. The business step follows. */
 export const SAGA_CALL = 'saga:'

@@ -1,6 +1,7 @@
 /** A tab is busy until it is opened, and again while it books each note. */
-import { activity } from 'perdure'
+
 import { assign, raise, setup } from 'xstate'
+import { activity } from '#runtime/index.ts'
 
 export const tabMachine = setup({
   types: { context: {} as { booked: string[] } },

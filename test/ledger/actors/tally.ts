@@ -1,5 +1,5 @@
 /** A workflow that reads no note until it is opened, so that notes queue for it, and another that sends it some. */
-import { activity, calls, defineWorkflow, NonRetryableError, sends } from 'perdure'
+import { activity, calls, defineWorkflow, NonRetryableError, sends } from '#runtime/index.ts'
 
 /** The keys of the tallies that cannot be opened. */
 export const refusedTallies = new Set<string>()

@@ -1,8 +1,8 @@
 /**
  * A workflow that pays in the obvious way which its input names, and must keep the money only if its trip is booked.
  */
-import { type AnyDefinition, defineWorkflow, type Step, saga, step, undo } from 'perdure'
-import type { Outside } from '../outside.js'
+import { type AnyDefinition, defineWorkflow, type Step, saga, step, undo } from '#runtime/index.ts'
+import type { Outside } from '../outside.ts'
 
 export const TRIPS = [
   'undo after its charge',

@@ -1,6 +1,6 @@
 /** The module that `perdure verify --actors` loads. `LEDGER_CODE` holds the code and the settings of the run. */
-import { Outside } from '../outside.js'
-import { definitions } from './definitions.js'
+import { Outside } from '../outside.ts'
+import { definitions } from './definitions.ts'
 
 const { code, settings } = JSON.parse(process.env.LEDGER_CODE!)
 const all = definitions(new Outside(), code, settings)

@@ -1,7 +1,7 @@
 /** The code of the workflows. One follows the program in its input, and a wallet pays for each event. */
-import type { Step, WorkflowSteps } from 'perdure'
-import type { Outside } from '../outside.js'
-import { inlineNodes } from './inline.js'
+import type { Step, WorkflowSteps } from '#runtime/index.ts'
+import type { Outside } from '../outside.ts'
+import { inlineNodes } from './inline.ts'
 import {
   ACCOUNT,
   account,
@@ -18,9 +18,9 @@ import {
   type Receipts,
   type Settings,
   throwIfBuggy,
-} from './parts.js'
-import { type Node, PARTNERS } from './programs.js'
-import { followSaga } from './sagas.js'
+} from './parts.ts'
+import { type Node, PARTNERS } from './programs.ts'
+import { followSaga } from './sagas.ts'
 
 type Settled<Value> = Step<PromiseSettledResult<Value>[]>
 

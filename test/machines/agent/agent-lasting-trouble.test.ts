@@ -4,12 +4,12 @@ import { test } from 'node:test'
 import { APICallError, DownloadError, tool } from 'ai'
 import { MockLanguageModelV4 } from 'ai/test'
 import { z } from 'zod'
-import { defineAgent } from '#machines/agent/index.js'
-import { defineWorkflow, step } from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { Deploys } from '#test/support/edited-code.js'
-import { assertReplays, engineFixture, listeningLogger } from '#test/support/engine-fixture.js'
-import { until } from '#test/support/until.js'
+import { defineAgent } from '#machines/agent/index.ts'
+import { defineWorkflow, step } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { Deploys } from '#test/support/edited-code.ts'
+import { assertReplays, engineFixture, listeningLogger } from '#test/support/engine-fixture.ts'
+import { until } from '#test/support/until.ts'
 
 const OK = { type: 'text', text: 'ok' }
 const REFUND = { type: 'tool-call', toolCallId: '1', toolName: 'refund', input: '{"amount":5}' }

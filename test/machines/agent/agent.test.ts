@@ -12,12 +12,12 @@ import {
   slow,
   startModelServer,
   status,
-} from '#examples/agents/model-server.js'
-import { defineAgent } from '#machines/agent/index.js'
-import { defineWorkflow } from '#machines/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { agentFixture, type TestSettings } from '#test/support/agent-fixture.js'
-import { historyOf } from '#test/support/engine-fixture.js'
+} from '#examples/agents/model-server.ts'
+import { defineAgent } from '#machines/agent/index.ts'
+import { defineWorkflow } from '#machines/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { agentFixture, type TestSettings } from '#test/support/agent-fixture.ts'
+import { historyOf } from '#test/support/engine-fixture.ts'
 
 async function opened(answers: readonly Answer[], settings: TestSettings = {}) {
   const fixture = await agentFixture(answers, () => settings)

@@ -3,10 +3,10 @@ import { test } from 'node:test'
 import { tool } from 'ai'
 import { MockLanguageModelV4 } from 'ai/test'
 import { z } from 'zod'
-import { type Answered, defineAgent } from '#machines/agent/index.js'
-import { generated } from '#test/ledger/actors/agent.js'
-import { Deploys } from '#test/support/edited-code.js'
-import { assertReplays, engineFixture } from '#test/support/engine-fixture.js'
+import { type Answered, defineAgent } from '#machines/agent/index.ts'
+import { generated } from '#test/ledger/actors/agent.ts'
+import { Deploys } from '#test/support/edited-code.ts'
+import { assertReplays, engineFixture } from '#test/support/engine-fixture.ts'
 
 /** Calls the tool that a message names, and repeats any other message. Each call takes two tokens. */
 const model = new MockLanguageModelV4({

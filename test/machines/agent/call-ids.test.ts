@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { tool } from 'ai'
 import { z } from 'zod'
-import { callsTools, says } from '#examples/agents/model-server.js'
-import { agentFixture } from '#test/support/agent-fixture.js'
+import { callsTools, says } from '#examples/agents/model-server.ts'
+import { agentFixture } from '#test/support/agent-fixture.ts'
 
 async function idOfCall(prompt: string, input: object, stream: boolean): Promise<string> {
   let id = ''

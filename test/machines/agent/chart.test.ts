@@ -3,12 +3,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { tool } from 'ai'
 import { z } from 'zod'
-import { behavior } from '#actors/model/definition.js'
-import type { Effect, Stimulus } from '#actors/model/logic.js'
-import { defineAgent } from '#machines/agent/index.js'
-import { type AgentData, type ModelResult, noUsage, type OpenCall } from '#machines/agent/state.js'
-import { describeLogic } from '#machines/index.js'
-import { Random } from '#test/simulation/random.js'
+import { behavior } from '#actors/model/definition.ts'
+import type { Effect, Stimulus } from '#actors/model/logic.ts'
+import { defineAgent } from '#machines/agent/index.ts'
+import { type AgentData, type ModelResult, noUsage, type OpenCall } from '#machines/agent/state.ts'
+import { describeLogic } from '#machines/index.ts'
+import { Random } from '#test/simulation/random.ts'
 
 const definition = defineAgent({
   type: 'clerk',

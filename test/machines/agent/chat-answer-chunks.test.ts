@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { UIMessageChunk } from 'ai'
 import * as fc from 'fast-check'
-import { AnswerChunks } from '#machines/agent/answer-chunks.js'
-import { type Block, LIVE_TEXT } from '#machines/agent/live-text.js'
-import { StreamReader } from '#test/support/agent-fixture.js'
+import { AnswerChunks } from '#machines/agent/answer-chunks.ts'
+import { type Block, LIVE_TEXT } from '#machines/agent/live-text.ts'
+import { StreamReader } from '#test/support/agent-fixture.ts'
 
 const deltas = fc.array(
   fc.record({

@@ -3,12 +3,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isToolUIPart, type LanguageModel, tool } from 'ai'
 import { z } from 'zod'
-import { type Answer, callsTools, says } from '#examples/agents/model-server.js'
-import { type AgentOutline, defineAgent } from '#machines/agent/index.js'
-import { STEERED } from '#machines/agent/messages.js'
-import { agentFixture, haltAfter } from '#test/support/agent-fixture.js'
-import { routeFixture, routeOf, staffReply, written } from '#test/support/chat-route.js'
-import { refund, tools } from '#test/support/refusing-chat.js'
+import { type Answer, callsTools, says } from '#examples/agents/model-server.ts'
+import { type AgentOutline, defineAgent } from '#machines/agent/index.ts'
+import { STEERED } from '#machines/agent/messages.ts'
+import { agentFixture, haltAfter } from '#test/support/agent-fixture.ts'
+import { routeFixture, routeOf, staffReply, written } from '#test/support/chat-route.ts'
+import { refund, tools } from '#test/support/refusing-chat.ts'
 
 const REGENERATE = { trigger: 'regenerate-message' }
 const APPROVED = { tools, toolApproval: { refund: 'user-approval' } } as const

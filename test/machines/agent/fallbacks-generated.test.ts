@@ -1,15 +1,15 @@
 /** Generated chats that favor trouble keep the properties of lives/properties.ts. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { runs } from '#test/support/effort.js'
-import { generateLife } from './lives/life.js'
-import { playLife } from './lives/play.js'
+import { runs } from '#test/support/effort.ts'
+import { generateLife } from './lives/life.ts'
+import { playLife } from './lives/play.ts'
 
 test('no life ends a chat, hides a reply from the model, pays twice or shows a private call', async () => {
   for (let seed = 1; seed <= runs(400); seed++) {
     const life = generateLife(seed)
     const { failures } = await playLife(life)
-    assert.deepEqual([...failures], [], `seed ${seed}: run.js --life '${JSON.stringify(life)}'`)
+    assert.deepEqual([...failures], [], `seed ${seed}: run.ts --life '${JSON.stringify(life)}'`)
   }
 })
 

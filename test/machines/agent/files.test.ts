@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { runInNewContext } from 'node:vm'
-import { packFiles, storedBytes, unpackFiles } from '#machines/agent/files.js'
+import { packFiles, storedBytes, unpackFiles } from '#machines/agent/files.ts'
 
 const BYTES = 30_000
 

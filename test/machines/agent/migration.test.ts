@@ -1,9 +1,9 @@
 /** The timer of `idleMs` after the upgrade of an idle conversation. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { modelAt, says, startModelServer } from '#examples/agents/model-server.js'
-import { defineAgent } from '#machines/agent/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
+import { modelAt, says, startModelServer } from '#examples/agents/model-server.ts'
+import { defineAgent } from '#machines/agent/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
 
 const HOUR = 3_600_000
 /** The upgrade is one hour after the answer. `endsAfter` counts hours from the upgrade. */

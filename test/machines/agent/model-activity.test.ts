@@ -15,13 +15,13 @@ import {
   says,
   startModelServer,
   status,
-} from '#examples/agents/model-server.js'
-import { type ModelActivityOutput, modelActivity } from '#machines/agent/index.js'
-import { defineMachine, defineWorkflow } from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { agentFixture } from '#test/support/agent-fixture.js'
-import { listeningLogger } from '#test/support/engine-fixture.js'
-import { TIMEOUT_MS } from '#test/support/timeouts.js'
+} from '#examples/agents/model-server.ts'
+import { type ModelActivityOutput, modelActivity } from '#machines/agent/index.ts'
+import { defineMachine, defineWorkflow } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { agentFixture } from '#test/support/agent-fixture.ts'
+import { listeningLogger } from '#test/support/engine-fixture.ts'
+import { TIMEOUT_MS } from '#test/support/timeouts.ts'
 
 const messages = [{ role: 'user', content: 'Hi' }] as const
 const find = tool({

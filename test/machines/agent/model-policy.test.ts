@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MockLanguageModelV4 } from 'ai/test'
-import { defineAgent, modelActivity } from '#machines/agent/index.js'
-import { defineWorkflow } from '#runtime/index.js'
-import { assertReplays, engineFixture } from '#test/support/engine-fixture.js'
+import { defineAgent, modelActivity } from '#machines/agent/index.ts'
+import { defineWorkflow } from '#runtime/index.ts'
+import { assertReplays, engineFixture } from '#test/support/engine-fixture.ts'
 
 test("a model's timeouts name the setting of defineAgent that gives it more time", async () => {
   const model = new MockLanguageModelV4({ doGenerate: () => new Promise(() => {}) })

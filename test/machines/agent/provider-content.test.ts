@@ -5,12 +5,12 @@ import { anthropic } from '@ai-sdk/anthropic'
 import { google } from '@ai-sdk/google'
 import { openai } from '@ai-sdk/openai'
 import type { ToolSet } from 'ai'
-import { type Answer, says } from '#examples/agents/model-server.js'
-import type { ChatResponseOptions } from '#machines/agent/index.js'
-import { agentFixture } from '#test/support/agent-fixture.js'
-import { routeOf, written } from '#test/support/chat-route.js'
-import { FORMATS } from '#test/support/provider-formats.js'
-import { until } from '#test/support/until.js'
+import { type Answer, says } from '#examples/agents/model-server.ts'
+import type { ChatResponseOptions } from '#machines/agent/index.ts'
+import { agentFixture } from '#test/support/agent-fixture.ts'
+import { routeOf, written } from '#test/support/chat-route.ts'
+import { FORMATS } from '#test/support/provider-formats.ts'
+import { until } from '#test/support/until.ts'
 
 const sse = (events: object[]) => events.map(event => `data: ${JSON.stringify(event)}\n\n`).join('')
 const sendsEvents =

@@ -1,9 +1,9 @@
 /** What a fallback removes comes back once the provider accepts it, unless a content filter has refused it. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { says, status } from '#examples/agents/model-server.js'
-import { reducedWindow } from '#machines/agent/reduced-window.js'
-import { refund, refusingChat } from '#test/support/refusing-chat.js'
+import { says, status } from '#examples/agents/model-server.ts'
+import { reducedWindow } from '#machines/agent/reduced-window.ts'
+import { refund, refusingChat } from '#test/support/refusing-chat.ts'
 
 type Chat = Awaited<ReturnType<typeof refusingChat>>
 

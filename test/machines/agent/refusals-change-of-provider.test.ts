@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { type ToolSet, tool, type UIMessage } from 'ai'
 import { z } from 'zod'
-import { startModelServer, status } from '#examples/agents/model-server.js'
-import { defineAgent } from '#machines/agent/index.js'
-import { assertReplays, engineFixture, listeningLogger } from '#test/support/engine-fixture.js'
-import { FORMATS, type Item } from '#test/support/provider-formats.js'
+import { startModelServer, status } from '#examples/agents/model-server.ts'
+import { defineAgent } from '#machines/agent/index.ts'
+import { assertReplays, engineFixture, listeningLogger } from '#test/support/engine-fixture.ts'
+import { FORMATS, type Item } from '#test/support/provider-formats.ts'
 
 type Provider = keyof typeof FORMATS
 const PROVIDERS = ['openai', 'anthropic', 'google'] as const

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isStepCount, tool } from 'ai'
 import { z } from 'zod'
-import { type Answer, callsTools, modelAt, says, startModelServer } from '#examples/agents/model-server.js'
-import { defineAgent } from '#machines/agent/index.js'
-import { agentFixture } from '#test/support/agent-fixture.js'
-import { refund, tools } from '#test/support/refusing-chat.js'
+import { type Answer, callsTools, modelAt, says, startModelServer } from '#examples/agents/model-server.ts'
+import { defineAgent } from '#machines/agent/index.ts'
+import { agentFixture } from '#test/support/agent-fixture.ts'
+import { refund, tools } from '#test/support/refusing-chat.ts'
 
 const endsWith =
   (reason: string): Answer =>

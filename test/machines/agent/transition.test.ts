@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { tool } from 'ai'
 import { z } from 'zod'
-import { behavior } from '#actors/model/definition.js'
-import type { Stimulus } from '#actors/model/logic.js'
-import { defineAgent } from '#machines/agent/index.js'
-import { noUsage } from '#machines/agent/state.js'
+import { behavior } from '#actors/model/definition.ts'
+import type { Stimulus } from '#actors/model/logic.ts'
+import { defineAgent } from '#machines/agent/index.ts'
+import { noUsage } from '#machines/agent/state.ts'
 
 const refund = tool({ inputSchema: z.object({}), execute: () => 'paid' })
 const { logic } = defineAgent({ type: 'clerk', version: '1', model: 'unused', tools: { refund } })[behavior]

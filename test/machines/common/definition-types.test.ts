@@ -12,7 +12,7 @@ import {
   sendTo,
   setup,
 } from 'xstate'
-import { type AnyDefinition, activity, asks, defineMachine, defineStore, each, ref } from '#machines/index.js'
+import { type AnyDefinition, activity, asks, defineMachine, defineStore, each, ref } from '#machines/index.ts'
 
 type Same<One, Other> = [One] extends [Other] ? ([Other] extends [One] ? true : false) : false
 const holds = <Claim extends true>(claim?: Claim) => claim

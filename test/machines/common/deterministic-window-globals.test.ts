@@ -67,8 +67,8 @@ function functions() {
 const changed = (from, to) => Object.keys({ ...from, ...to }).filter(name => from[name] !== to[name]).sort()
 
 const original = functions()
-const { defineWorkflow } = await import(${urlOf('index.js')})
-const { createTestRuntime } = await import(${urlOf('tools/testing/index.js')})
+const { defineWorkflow } = await import(${urlOf('index.ts')})
+const { createTestRuntime } = await import(${urlOf('tools/testing/index.ts')})
 const imported = functions()
 let stepping
 const probe = defineWorkflow({ type: 'probe', version: '1', *run() { stepping ??= functions() } })

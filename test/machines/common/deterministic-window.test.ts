@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { randomBits } from '#machines/common/random.js'
-import { runDeterministically } from '#machines/index.js'
+import { randomBits } from '#machines/common/random.ts'
+import { runDeterministically } from '#machines/index.ts'
 
 const context = { at: 1_700_000_000_000, seed: 42 }
 const inside = <Result>(task: () => Result) => runDeterministically(context, task)

@@ -3,9 +3,9 @@ import crypto, { randomBytes, randomFillSync, randomInt, randomUUID } from 'node
 import { test } from 'node:test'
 import { promisify } from 'node:util'
 import { assign, createMachine } from 'xstate'
-import { runDeterministically } from '#machines/index.js'
-import { type AnyDefinition, activity, defineMachine, defineStore, defineWorkflow } from '#runtime/index.js'
-import { assertReplays, engineFixture } from '#test/support/engine-fixture.js'
+import { runDeterministically } from '#machines/index.ts'
+import { type AnyDefinition, activity, defineMachine, defineStore, defineWorkflow } from '#runtime/index.ts'
+import { assertReplays, engineFixture } from '#test/support/engine-fixture.ts'
 
 const context = { at: 1_700_000_000_123, seed: 42 }
 const inside = <Result>(task: () => Result) => runDeterministically(context, task)

@@ -6,10 +6,10 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { runInThisContext } from 'node:vm'
 import { assign, createMachine } from 'xstate'
-import { runDeterministically } from '#machines/index.js'
-import { defineMachine, defineWorkflow } from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { runDeterministically } from '#machines/index.ts'
+import { defineMachine, defineWorkflow } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
 
 const FILLS: Record<string, (size: number) => Buffer> = {
   getRandomValues: size => crypto.getRandomValues(Buffer.alloc(size)),

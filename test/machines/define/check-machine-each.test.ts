@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type AnyActorLogic, type AnyStateMachine, createMachine } from 'xstate'
-import { activity, defineMachine, each } from '#runtime/index.js'
+import { activity, defineMachine, each } from '#runtime/index.ts'
 
 const charge = activity(async () => {})
 const part = createMachine({ id: 'part', initial: 'paid', states: { paid: { type: 'final' } } })

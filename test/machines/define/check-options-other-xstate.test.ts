@@ -17,7 +17,7 @@ async function refusalOfCopy(version: string) {
     const program = join(folder, 'orders.mjs')
     writeFileSync(
       program,
-      `import { defineMachine } from '${new URL('../../../machines/index.js', import.meta.url)}'
+      `import { defineMachine } from '${new URL('../../../machines/index.ts', import.meta.url)}'
        import { createMachine } from 'xstate'
        defineMachine({ machine: createMachine({ id: 'order' }), version: '1' })`,
     )

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createMachine, fromPromise, setup } from 'xstate'
-import { behavior } from '#actors/model/definition.js'
-import { fingerprint } from '#machines/define/define-actor.js'
-import { type AnyDefinition, activity, asks, defineMachine, defineStore, each } from '#machines/index.js'
-import { activityStructure } from '#machines/invoke/source-structure.js'
+import { behavior } from '#actors/model/definition.ts'
+import { fingerprint } from '#machines/define/define-actor.ts'
+import { type AnyDefinition, activity, asks, defineMachine, defineStore, each } from '#machines/index.ts'
+import { activityStructure } from '#machines/invoke/source-structure.ts'
 
 const nothing = () => Promise.resolve()
 const counter = defineStore({ type: 'counter', version: '1', store: { context: { n: 0 }, on: {} } })

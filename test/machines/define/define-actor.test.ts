@@ -3,11 +3,11 @@ import { test } from 'node:test'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { createStore, createStoreLogic } from '@xstate/store'
 import { assign, createActor, createMachine, setup } from 'xstate'
-import { SetupError } from '#actors/errors/errors.js'
-import { limits } from '#actors/limits/limits.js'
-import { type Behavior, behavior } from '#actors/model/definition.js'
-import { type AnyDefinition, defineMachine, defineStore } from '#machines/index.js'
-import { contextAt } from '#test/contracts/logic.contract.js'
+import { SetupError } from '#actors/errors/errors.ts'
+import { limits } from '#actors/limits/limits.ts'
+import { type Behavior, behavior } from '#actors/model/definition.ts'
+import { type AnyDefinition, defineMachine, defineStore } from '#machines/index.ts'
+import { contextAt } from '#test/contracts/logic.contract.ts'
 
 const machine = setup({
   types: { context: {} as { n: number }, events: {} as { type: 'GO'; by: number } },

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, createActor, type OutputFrom, setup, toPromise } from 'xstate'
-import { activity, defineMachine, defineStore, defineWorkflow, each } from '#machines/index.js'
-import { assertReplays, engineFixture } from '#test/support/engine-fixture.js'
+import { activity, defineMachine, defineStore, defineWorkflow, each } from '#machines/index.ts'
+import { assertReplays, engineFixture } from '#test/support/engine-fixture.ts'
 
 interface Item {
   readonly name: string

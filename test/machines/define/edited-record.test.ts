@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { createMachine, fromTransition, sendTo } from 'xstate'
-import { each } from '#runtime/index.js'
-import { Deploys, HOUR_MS, orderWith } from '#test/support/edited-code.js'
+import { each } from '#runtime/index.ts'
+import { Deploys, HOUR_MS, orderWith } from '#test/support/edited-code.ts'
 
 /** Each deploy has a reducer with these fields, and adds 1 to each of them. */
 async function counted(t: TestContext, ...builds: readonly string[][]): Promise<Deploys> {

@@ -4,9 +4,9 @@ import { test } from 'node:test'
 import { tool } from 'ai'
 import { assign, createMachine } from 'xstate'
 import { z } from 'zod'
-import { defineAgent } from '#machines/agent/index.js'
-import { type AnyDefinition, defineMachine, defineStore, defineWorkflow } from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
+import { defineAgent } from '#machines/agent/index.ts'
+import { type AnyDefinition, defineMachine, defineStore, defineWorkflow } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
 
 const machine = createMachine({
   id: 'loan',

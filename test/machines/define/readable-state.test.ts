@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { fromTransition, setup } from 'xstate'
-import type { ActorLogic, StepContext } from '#actors/model/logic.js'
-import { machineLogic, readableState, storeLogic } from '#machines/index.js'
-import type { LogicShape } from '#machines/invoke/logic-kind.js'
-import { transitionLogic } from '#machines/statechart/interpreter/transition-logic.js'
+import type { ActorLogic, StepContext } from '#actors/model/logic.ts'
+import { machineLogic, readableState, storeLogic } from '#machines/index.ts'
+import type { LogicShape } from '#machines/invoke/logic-kind.ts'
+import { transitionLogic } from '#machines/statechart/interpreter/transition-logic.ts'
 
 const at = (seq: number): StepContext => ({ self: 'a/b', parent: undefined, seq, at: seq, seed: seq })
 

@@ -1,10 +1,10 @@
 /** Which finished activities an upgrade by `migrate` would run again. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, defineWorkflow } from '#runtime/index.js'
-import { Deploys } from '#test/support/edited-code.js'
-import { engineFixture, gate } from '#test/support/engine-fixture.js'
-import { HOUR, startOld } from '#test/support/versioned-orders.js'
+import { activity, defineWorkflow } from '#runtime/index.ts'
+import { Deploys } from '#test/support/edited-code.ts'
+import { engineFixture, gate } from '#test/support/engine-fixture.ts'
+import { HOUR, startOld } from '#test/support/versioned-orders.ts'
 
 const step = activity(async () => true)
 const shared = {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, defineWorkflow } from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
+import { activity, defineWorkflow } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
 
 test('the test runtime finds a value that is not replayed, before any call gets it', async () => {
   let drawn = 0

@@ -1,11 +1,11 @@
 /** The day on which a waiting workflow charges after an upgrade, and what the upgrade says about that. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { limits } from '#actors/limits/limits.js'
-import { noteText } from '#actors/model/upgrade-note.js'
-import { Bindings, tryUpgrades } from '#runtime/core/engine/index.js'
-import { type AnyDefinition, activity, defineStore, defineWorkflow, sleep, step } from '#runtime/index.js'
-import { assertReplays, engineFixture, listeningLogger } from '#test/support/engine-fixture.js'
+import { limits } from '#actors/limits/limits.ts'
+import { noteText } from '#actors/model/upgrade-note.ts'
+import { Bindings, tryUpgrades } from '#runtime/core/engine/index.ts'
+import { type AnyDefinition, activity, defineStore, defineWorkflow, sleep, step } from '#runtime/index.ts'
+import { assertReplays, engineFixture, listeningLogger } from '#test/support/engine-fixture.ts'
 
 const DAY = 86_400_000
 const START = Date.parse('2026-01-01T00:00:00Z')

@@ -20,8 +20,8 @@ import {
   spawnChild,
   stopChild,
 } from 'xstate'
-import { standIn } from '#machines/statechart/interpreter/inert-machine.js'
-import { unlawful } from '../xstate-fixtures.js'
+import { standIn } from '#machines/statechart/interpreter/inert-machine.ts'
+import { unlawful } from '../xstate-fixtures.ts'
 
 function installedVersion(name: string): string {
   const entry = createRequire(import.meta.url).resolve(name)

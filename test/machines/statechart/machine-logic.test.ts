@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { and, assign, createMachine, setup } from 'xstate'
-import { behavior } from '#actors/model/definition.js'
-import { defineMachine, defineStore, machineLogic, referenceLogic } from '#machines/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { contextAt } from '#test/contracts/logic.contract.js'
+import { behavior } from '#actors/model/definition.ts'
+import { defineMachine, defineStore, machineLogic, referenceLogic } from '#machines/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { contextAt } from '#test/contracts/logic.contract.ts'
 
 /** Simulate a future XState: a built-in guard and a built-in action that the compiler does not know. */
 const strangeGuard = Object.assign(() => true, { check: () => true })

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createStore } from '@xstate/store'
 import { z } from 'zod'
-import { type AnyDefinition, defineStore } from '#runtime/index.js'
-import { Deploys } from '#test/support/edited-code.js'
+import { type AnyDefinition, defineStore } from '#runtime/index.ts'
+import { Deploys } from '#test/support/edited-code.ts'
 
 interface Cart {
   items: unknown[]

@@ -12,9 +12,9 @@ import {
   defineWorkflow,
   each,
   starts,
-} from '#runtime/index.js'
-import { assertReplays, engineFixture, gate, historyOf } from '#test/support/engine-fixture.js'
-import { until } from '#test/support/until.js'
+} from '#runtime/index.ts'
+import { assertReplays, engineFixture, gate, historyOf } from '#test/support/engine-fixture.ts'
+import { until } from '#test/support/until.ts'
 
 const echo = activity(async ({ input }: { input: string }) => input)
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, defineWorkflow, type Step, step } from '#runtime/index.js'
-import { runtimeFor } from '#test/support/retry-fixture.js'
-import { SteppedWorkflow } from '#test/support/stepped-workflow.js'
+import { activity, defineWorkflow, type Step, step } from '#runtime/index.ts'
+import { runtimeFor } from '#test/support/retry-fixture.ts'
+import { SteppedWorkflow } from '#test/support/stepped-workflow.ts'
 
 const work = activity(async () => {})
 const common = { type: 'w', version: '1', actors: { work } }

@@ -5,9 +5,9 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { createMachine } from 'xstate'
-import { type AnyDefinition, activity, asks, defineMachine, defineWorkflow, ref } from '#runtime/index.js'
-import { assertReplays, deadLetters, engineFixture, entriesAt } from '#test/support/engine-fixture.js'
-import { ask } from '#test/support/http-fixture.js'
+import { type AnyDefinition, activity, asks, defineMachine, defineWorkflow, ref } from '#runtime/index.ts'
+import { assertReplays, deadLetters, engineFixture, entriesAt } from '#test/support/engine-fixture.ts'
+import { ask } from '#test/support/http-fixture.ts'
 
 type Event =
   | { type: 'ECHO'; value: unknown }

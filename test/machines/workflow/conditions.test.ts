@@ -1,9 +1,9 @@
 /** `receive` with `where` and `until`. The workflow model has them in joins, tasks and stops. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, defineWorkflow, type Step, type WorkflowSteps } from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { retryAll } from '#test/support/retry-fixture.js'
+import { activity, defineWorkflow, type Step, type WorkflowSteps } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { retryAll } from '#test/support/retry-fixture.ts'
 
 type Scan = { type: 'SCAN'; place: string }
 type Steps = WorkflowSteps<{ work: typeof work }, undefined, Scan, undefined, Scan>

@@ -1,10 +1,10 @@
 /** A `receive` is edited while a run waits in it. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { FORMAT_OF } from '#actors/model/formats.js'
-import { type AnyDefinition, defineWorkflow } from '#runtime/index.js'
-import { Deploys } from '#test/support/edited-code.js'
-import { SteppedWorkflow } from '#test/support/stepped-workflow.js'
+import { FORMAT_OF } from '#actors/model/formats.ts'
+import { type AnyDefinition, defineWorkflow } from '#runtime/index.ts'
+import { Deploys } from '#test/support/edited-code.ts'
+import { SteppedWorkflow } from '#test/support/stepped-workflow.ts'
 
 const DAY = { timeoutMs: '1d' }
 

@@ -1,10 +1,10 @@
 /** What operators see of a failed task, and what they can do about it. The workflow model judges the general case. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { type AnyDefinition, activity, defineWorkflow } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertReplays, retryFailed } from '#test/support/engine-fixture.js'
-import { SteppedWorkflow } from '#test/support/stepped-workflow.js'
+import { type AnyDefinition, activity, defineWorkflow } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { assertReplays, retryFailed } from '#test/support/engine-fixture.ts'
+import { SteppedWorkflow } from '#test/support/stepped-workflow.ts'
 
 type Add = { type: 'ADD'; sku: string }
 

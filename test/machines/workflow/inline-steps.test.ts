@@ -3,10 +3,10 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { createRuntime, defineWorkflow, NonRetryableError, type Step, sleep, step } from '#runtime/index.js'
-import { createTestRuntime, explore } from '#runtime/tools/testing/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertReplays } from '#test/support/engine-fixture.js'
+import { createRuntime, defineWorkflow, NonRetryableError, type Step, sleep, step } from '#runtime/index.ts'
+import { createTestRuntime, explore } from '#runtime/tools/testing/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { assertReplays } from '#test/support/engine-fixture.ts'
 
 const logger = { warn() {}, error() {} }
 const named = { type: 'order', version: '1' } as const

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { inspect } from 'node:util'
 import * as fc from 'fast-check'
-import { decode, encode, normalize } from '#actors/codec/codec.js'
-import { Reference } from '#actors/model/address.js'
-import { callInputHash, inputHash, invokeHash } from '#machines/workflow/input-hash.js'
-import { anyCharacter, anyValue } from '#test/support/any-value.js'
-import { runs } from '#test/support/effort.js'
+import { decode, encode, normalize } from '#actors/codec/codec.ts'
+import { Reference } from '#actors/model/address.ts'
+import { callInputHash, inputHash, invokeHash } from '#machines/workflow/input-hash.ts'
+import { anyCharacter, anyValue } from '#test/support/any-value.ts'
+import { runs } from '#test/support/effort.ts'
 
 const VALUES: readonly unknown[] = [
   ...[undefined, null, true, 'true', 0, 1, '1', 1n, 1.5, Number.NaN, 2 ** 32 + 1, '', 'é\ud800'],

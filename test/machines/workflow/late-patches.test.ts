@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type AnyDefinition, defineWorkflow, NonRetryableError, type Step, step } from '#runtime/index.js'
-import { Random } from '#test/simulation/random.js'
-import { Deploys } from '#test/support/edited-code.js'
-import { fewRuns } from '#test/support/effort.js'
+import { type AnyDefinition, defineWorkflow, NonRetryableError, type Step, step } from '#runtime/index.ts'
+import { Random } from '#test/simulation/random.ts'
+import { Deploys } from '#test/support/edited-code.ts'
+import { fewRuns } from '#test/support/effort.ts'
 
 interface Line {
   readonly kind: 'step' | 'all' | 'receive' | 'sleep'

@@ -1,8 +1,8 @@
 /** A stopped saga gets a late result only as far as it needs that result for an `undo`. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Step, saga, sleep, undo } from '#runtime/index.js'
-import { type OrderTools, startOrder } from '#test/support/stopped-orders.js'
+import { type Step, saga, sleep, undo } from '#runtime/index.ts'
+import { type OrderTools, startOrder } from '#test/support/stopped-orders.ts'
 
 type Booking = (on: OrderTools, book: () => void) => Step<unknown>
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import { LongList } from '#machines/workflow/long-list.js'
-import { runs } from '#test/support/effort.js'
+import { LongList } from '#machines/workflow/long-list.ts'
+import { runs } from '#test/support/effort.ts'
 
 test('a list of few entries behaves as a map', async () => {
   const changes = fc.array(fc.tuple(fc.constantFrom('set', 'delete'), fc.nat(2), fc.nat()))

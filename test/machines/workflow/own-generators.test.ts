@@ -1,8 +1,8 @@
 /** Watching generators leaves those of data as they are, also when they take steps between their items. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { defineWorkflow, type Step } from '#runtime/index.js'
-import { SteppedWorkflow } from '#test/support/stepped-workflow.js'
+import { defineWorkflow, type Step } from '#runtime/index.ts'
+import { SteppedWorkflow } from '#test/support/stepped-workflow.ts'
 
 const types = { events: {} as { type: 'PAGE' } }
 

@@ -1,8 +1,8 @@
 /** The code after a `shield` that a stop has waited for. The workflow model judges the general case. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, defineWorkflow, ref, type Step, type WorkflowSteps } from '#runtime/index.js'
-import { SteppedWorkflow } from '#test/support/stepped-workflow.js'
+import { activity, defineWorkflow, ref, type Step, type WorkflowSteps } from '#runtime/index.ts'
+import { SteppedWorkflow } from '#test/support/stepped-workflow.ts'
 
 const actors = { rent: activity(async () => 'server'), release: activity(async (_: { input: string }) => {}) }
 const types = { emitted: {} as { type: 'RENTED' | 'RELEASED' } }

@@ -5,10 +5,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { inspect } from 'node:util'
-import { type AnyDefinition, activity, defineClass, defineWorkflow } from '#runtime/index.js'
-import { assertReplays, deadLetters, engineFixture, listeningLogger } from '#test/support/engine-fixture.js'
-import { createRuntime } from '#test/support/runtime-here.js'
-import { SteppedWorkflow } from '#test/support/stepped-workflow.js'
+import { type AnyDefinition, activity, defineClass, defineWorkflow } from '#runtime/index.ts'
+import { assertReplays, deadLetters, engineFixture, listeningLogger } from '#test/support/engine-fixture.ts'
+import { createRuntime } from '#test/support/runtime-here.ts'
+import { SteppedWorkflow } from '#test/support/stepped-workflow.ts'
 
 const echo = activity(async ({ input }: { input: unknown }) => input)
 const types = { events: {} as { type: 'NEXT' } | { type: 'OTHER' } }

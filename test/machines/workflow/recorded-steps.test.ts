@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { begin, cart, checkout, definitions } from '#test/released/formats/workflows.js'
-import { assertReplays, deadLetters, engineFixture, releasedFixture } from '#test/support/engine-fixture.js'
+import { begin, cart, checkout, definitions } from '#test/released/formats/workflows.ts'
+import { assertReplays, deadLetters, engineFixture, releasedFixture } from '#test/support/engine-fixture.ts'
 
 const DAY = 86_400_000
 

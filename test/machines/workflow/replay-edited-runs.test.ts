@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { z } from 'zod'
-import { limits } from '#actors/limits/limits.js'
-import { verifyWaiting } from '#runtime/core/engine/index.js'
+import { limits } from '#actors/limits/limits.ts'
+import { verifyWaiting } from '#runtime/core/engine/index.ts'
 import {
   type AnyDefinition,
   defineWorkflow,
@@ -11,8 +11,8 @@ import {
   type Step,
   step,
   undo,
-} from '#runtime/index.js'
-import { Deploys } from '#test/support/edited-code.js'
+} from '#runtime/index.ts'
+import { Deploys } from '#test/support/edited-code.ts'
 
 interface Tools {
   receive(type: string): Step<unknown>

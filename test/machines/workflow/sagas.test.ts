@@ -1,10 +1,10 @@
 /** What a saga undoes, and when. The workflow model has the combinations, and compensations-sagas.test.ts the retries. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { saga, sleep, step, undo } from '#runtime/index.js'
-import { gate } from '#test/support/engine-fixture.js'
-import { getJson } from '#test/support/retry-fixture.js'
-import { caught, sagaShop } from '#test/support/saga-shop.js'
+import { saga, sleep, step, undo } from '#runtime/index.ts'
+import { gate } from '#test/support/engine-fixture.ts'
+import { getJson } from '#test/support/retry-fixture.ts'
+import { caught, sagaShop } from '#test/support/saga-shop.ts'
 
 test('a saga that throws is undone newest first, before its error is caught, and is no problem', async t => {
   const shop = await sagaShop(t, function* ({ act, take }) {

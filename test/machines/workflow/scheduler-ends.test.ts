@@ -1,8 +1,8 @@
 /** What becomes of a run's tasks, mailbox and `finally` blocks when it returns or continues as new. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { NonRetryableError, sleep, step, undo } from '#runtime/index.js'
-import { type OrderBody, startOrder } from '#test/support/stopped-orders.js'
+import { NonRetryableError, sleep, step, undo } from '#runtime/index.ts'
+import { type OrderBody, startOrder } from '#test/support/stopped-orders.ts'
 
 const PAID = { type: 'PAID', cents: 900 } as const
 

@@ -1,8 +1,8 @@
 /** A branch ends once, however it is stopped. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, defineWorkflow, type Step, type WorkflowSteps } from '#runtime/index.js'
-import { SteppedWorkflow } from '#test/support/stepped-workflow.js'
+import { activity, defineWorkflow, type Step, type WorkflowSteps } from '#runtime/index.ts'
+import { SteppedWorkflow } from '#test/support/stepped-workflow.ts'
 
 const restartingInRace = defineWorkflow({
   type: 'w',

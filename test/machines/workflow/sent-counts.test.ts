@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { AnyEventObject } from 'xstate'
-import { verifyWaiting } from '#runtime/core/engine/verify/verify.js'
-import { defineWorkflow, ref, type Step, sleep, type WorkflowSteps } from '#runtime/index.js'
-import { SteppedWorkflow } from '#test/support/stepped-workflow.js'
-import { withWallets } from '#test/support/wallets.js'
+import { verifyWaiting } from '#runtime/core/engine/verify/verify.ts'
+import { defineWorkflow, ref, type Step, sleep, type WorkflowSteps } from '#runtime/index.ts'
+import { SteppedWorkflow } from '#test/support/stepped-workflow.ts'
+import { withWallets } from '#test/support/wallets.ts'
 
 test('a run that an earlier format has stored goes on after a moved sendTo or emit, with a warning', async t => {
   let format = 12

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { itemsOf } from '#actors/util/shared-list.js'
-import { activity, defineWorkflow, each } from '#runtime/index.js'
-import { assertReplays, deadLetters, engineFixture } from '#test/support/engine-fixture.js'
+import { itemsOf } from '#actors/util/shared-list.ts'
+import { activity, defineWorkflow, each } from '#runtime/index.ts'
+import { assertReplays, deadLetters, engineFixture } from '#test/support/engine-fixture.ts'
 
 const range = (length: number) => Array.from({ length }, (_, index) => index)
 const LIMITS = {

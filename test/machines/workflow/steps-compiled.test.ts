@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { transformSync } from '@swc/core'
-import { activity, defineWorkflow, type Step } from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
+import { activity, defineWorkflow, type Step } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
 
 const TARGET = /set the compiler's target to ES2015 or later/
 

@@ -1,9 +1,9 @@
 /** A step runs once. To yield it again is a mistake, except in a run that has done so before format 6. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, defineWorkflow, type Step, type WorkflowSteps } from '#runtime/index.js'
-import { deadLetters, engineFixture, lastStack } from '#test/support/engine-fixture.js'
-import { SteppedWorkflow } from '#test/support/stepped-workflow.js'
+import { activity, defineWorkflow, type Step, type WorkflowSteps } from '#runtime/index.ts'
+import { deadLetters, engineFixture, lastStack } from '#test/support/engine-fixture.ts'
+import { SteppedWorkflow } from '#test/support/stepped-workflow.ts'
 
 const charge = activity(
   async (): Promise<string> => {

@@ -4,9 +4,9 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { type AnyDefinition, activity, defineWorkflow } from '#runtime/index.js'
-import { engineFixture, lastStack, listeningLogger } from '#test/support/engine-fixture.js'
-import { createRuntime } from '#test/support/runtime-here.js'
+import { type AnyDefinition, activity, defineWorkflow } from '#runtime/index.ts'
+import { engineFixture, lastStack, listeningLogger } from '#test/support/engine-fixture.ts'
+import { createRuntime } from '#test/support/runtime-here.ts'
 
 const echo = activity(async ({ input }: { input: string }) => input)
 const types = { events: {} as { type: 'GO' } | { type: 'NEXT' } }

@@ -1,9 +1,9 @@
 /** What a stop waits for, and what it undoes. The workflow model has the combinations. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Step, saga, sleep, step, undo } from '#runtime/index.js'
-import { getJson } from '#test/support/retry-fixture.js'
-import { type OrderBody, type OrderTools, startOrder } from '#test/support/stopped-orders.js'
+import { type Step, saga, sleep, step, undo } from '#runtime/index.ts'
+import { getJson } from '#test/support/retry-fixture.ts'
+import { type OrderBody, type OrderTools, startOrder } from '#test/support/stopped-orders.ts'
 
 function* payThenUndo({ act }: OrderTools): Step<void> {
   const id = yield* act('charge')

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import type { ActorEvent } from '#actors/model/command.js'
-import { patchOf } from '#journal/segment/patch.js'
-import type { StoredCall } from '#machines/workflow/calls.js'
-import { Mailbox } from '#machines/workflow/mailbox.js'
-import { PendingWaits, type Wait } from '#machines/workflow/pending-waits.js'
-import { RecordedSteps } from '#machines/workflow/recorded-steps.js'
-import { callsIn, WorkflowSnapshot, writeWorkflowState } from '#machines/workflow/stored-workflow.js'
-import { LongData, type WorkflowData } from '#machines/workflow/workflow-data.js'
+import type { ActorEvent } from '#actors/model/command.ts'
+import { patchOf } from '#journal/segment/patch.ts'
+import type { StoredCall } from '#machines/workflow/calls.ts'
+import { Mailbox } from '#machines/workflow/mailbox.ts'
+import { PendingWaits, type Wait } from '#machines/workflow/pending-waits.ts'
+import { RecordedSteps } from '#machines/workflow/recorded-steps.ts'
+import { callsIn, WorkflowSnapshot, writeWorkflowState } from '#machines/workflow/stored-workflow.ts'
+import { LongData, type WorkflowData } from '#machines/workflow/workflow-data.ts'
 
 const EMPTY: WorkflowData = { status: 'active', waits: [], receives: [], context: {}, events: [] }
 const RECORDED = RecordedSteps.none().head

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { generatorAround } from '#machines/workflow/try-statements.js'
+import { generatorAround } from '#machines/workflow/try-statements.ts'
 
 /** In each, `«` and `»` mark the body of the generator that has the call of `here`. */
 const SOURCES = {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Step as LogicStep } from '#actors/model/logic.js'
-import type { Step } from '#machines/workflow/types.js'
-import { activity, defineWorkflow, undo, type WorkflowSteps } from '#runtime/index.js'
-import { explore } from '#runtime/tools/testing/index.js'
-import { SteppedWorkflow } from '#test/support/stepped-workflow.js'
+import type { Step as LogicStep } from '#actors/model/logic.ts'
+import type { Step } from '#machines/workflow/types.ts'
+import { activity, defineWorkflow, undo, type WorkflowSteps } from '#runtime/index.ts'
+import { explore } from '#runtime/tools/testing/index.ts'
+import { SteppedWorkflow } from '#test/support/stepped-workflow.ts'
 
 const work = activity(async () => {})
 const actors = {

@@ -1,8 +1,8 @@
 /** What a stopped branch runs, and which events stay. The reference interpreter (test/contracts/workflow-model.test.ts) tries their combinations. */
 import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
-import { activity, defineWorkflow, type Step, type WorkflowSteps } from '#runtime/index.js'
-import { assertNoFailedSteps, assertReplays, engineFixture } from '#test/support/engine-fixture.js'
+import { activity, defineWorkflow, type Step, type WorkflowSteps } from '#runtime/index.ts'
+import { assertNoFailedSteps, assertReplays, engineFixture } from '#test/support/engine-fixture.ts'
 
 const DAY = 86_400_000
 const act = activity(

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import type { ActorLogic, Effect, Step, Stimulus } from '#actors/model/logic.js'
-import type { StepRequest } from '#machines/workflow/types.js'
-import type { WorkflowState } from '#machines/workflow/workflow-data.js'
-import { WorkflowActorLogic } from '#machines/workflow/workflow-logic.js'
-import { runs } from '#test/support/effort.js'
+import type { ActorLogic, Effect, Step, Stimulus } from '#actors/model/logic.ts'
+import type { StepRequest } from '#machines/workflow/types.ts'
+import type { WorkflowState } from '#machines/workflow/workflow-data.ts'
+import { WorkflowActorLogic } from '#machines/workflow/workflow-logic.ts'
+import { runs } from '#test/support/effort.ts'
 
 /** A workflow body as data: steps that run in sequence or concurrently. */
 type Part =

@@ -1,9 +1,9 @@
 /** The work that 0.1 had begun when it was killed. Its cluster got these commands through a client. */
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { createRuntime } from 'perdure'
-import { type Host, hostOptions } from '../hosts.js'
-import { gateway, shop, visitor } from './actors.js'
+import { createRuntime } from '#runtime/index.ts'
+import { type Host, hostOptions } from '../hosts.ts'
+import { gateway, shop, visitor } from './actors.ts'
 
 export async function begin(host: Host): Promise<void> {
   gateway.isDown = true

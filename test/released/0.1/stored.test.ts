@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
-import { createRuntime } from 'perdure'
-import { hostOptions, testStored } from '../hosts.js'
-import { shop, visitor } from './actors.js'
+import { createRuntime } from '#runtime/index.ts'
+import { hostOptions, testStored } from '../hosts.ts'
+import { shop, visitor } from './actors.ts'
 
 testStored('0.1', 'machines keep their values, children, timers and retries', async host => {
   const { servers } = host

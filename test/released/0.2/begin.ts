@@ -1,9 +1,9 @@
 /** The work that 0.2 had begun when it was killed. */
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { createRuntime } from 'perdure'
-import { type Host, hostOptions } from '../hosts.js'
-import { cart, cartV1, counter, order, others, report, support } from './actors.js'
+import { createRuntime } from '#runtime/index.ts'
+import { type Host, hostOptions } from '../hosts.ts'
+import { cart, cartV1, counter, order, others, report, support } from './actors.ts'
 
 export async function begin(host: Host): Promise<void> {
   const place = { queues: 'elsewhere' as const, ...hostOptions(host) }

@@ -1,9 +1,9 @@
 /** The work that 0.3 had begun when it was killed. `<path>.keys.json` gets the keys of the open work. */
 import { writeFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
-import { createRuntime } from 'perdure'
-import { type Host, hostOptions } from '../hosts.js'
-import { actors, basket, gateway, long, payment } from './actors.js'
+import { createRuntime } from '#runtime/index.ts'
+import { type Host, hostOptions } from '../hosts.ts'
+import { actors, basket, gateway, long, payment } from './actors.ts'
 
 export async function begin(host: Host): Promise<void> {
   const runtime = await createRuntime({ actors: [...actors], queues: 'elsewhere', ...hostOptions(host) })

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
-import { createRuntime, createWorker } from 'perdure'
-import { until } from '#test/support/until.js'
-import { readJson } from '../archives.js'
-import { hostOptions, testStored } from '../hosts.js'
-import { actors, basket, charge, effects, long, payment } from './actors.js'
+import { createRuntime, createWorker } from '#runtime/index.ts'
+import { until } from '#test/support/until.ts'
+import { readJson } from '../archives.ts'
+import { hostOptions, testStored } from '../hosts.ts'
+import { actors, basket, charge, effects, long, payment } from './actors.ts'
 
 testStored('0.3', 'calls, blobs and tasks continue, and open work keeps its keys', async host => {
   const { path, servers } = host

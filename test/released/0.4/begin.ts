@@ -1,9 +1,9 @@
 /** The work that 0.4 had begun when it was killed. `<path>.keys.json` gets the keys of the open work. */
 import { writeFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
-import { createRuntime } from 'perdure'
-import { type Host, hostOptions } from '../hosts.js'
-import { actors, counter, gateway, loan, parcel, payment, tracker } from './actors.js'
+import { createRuntime } from '#runtime/index.ts'
+import { type Host, hostOptions } from '../hosts.ts'
+import { actors, counter, gateway, loan, parcel, payment, tracker } from './actors.ts'
 
 export async function begin(host: Host): Promise<void> {
   const runtime = await createRuntime({ actors: [...actors], ...hostOptions(host) })

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
-import { createRuntime } from 'perdure'
-import { readJson } from '../archives.js'
-import { hostOptions, testStored } from '../hosts.js'
-import { actors, counter, effects, loan, parcel, payment, tracker } from './actors.js'
+import { createRuntime } from '#runtime/index.ts'
+import { readJson } from '../archives.ts'
+import { hostOptions, testStored } from '../hosts.ts'
+import { actors, counter, effects, loan, parcel, payment, tracker } from './actors.ts'
 
 testStored('0.4', 'ids and random values are remembered, and canceled runs clean up', async host => {
   effects.length = 0

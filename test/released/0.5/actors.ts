@@ -3,10 +3,11 @@
  * events, a large result, a machine that was edited without a version, an imported snapshot, a store, and a
  * source.
  */
-import { defineMachine, defineStore, defineWorkflow, NonRetryableError, step, undo } from 'perdure'
-import { streamSource } from 'perdure/nats'
+
 import { createMachine } from 'xstate'
-import { type Host, hostOptions } from '../hosts.js'
+import { streamSource } from '#runtime/addons/source/index.ts'
+import { defineMachine, defineStore, defineWorkflow, NonRetryableError, step, undo } from '#runtime/index.ts'
+import { type Host, hostOptions } from '../hosts.ts'
 
 const century = 3_153_600_000_000
 export const world = { hasBug: false, call: async (_name: string, key: string) => key }

@@ -3,9 +3,9 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { jetstream, jetstreamManager } from '@nats-io/jetstream'
 import { connect } from '@nats-io/transport-node'
-import { createRuntime } from 'perdure'
-import type { Host } from '../hosts.js'
-import { checkout, optionsOf, report, tally, ticketOf, world } from './actors.js'
+import { createRuntime } from '#runtime/index.ts'
+import type { Host } from '../hosts.ts'
+import { checkout, optionsOf, report, tally, ticketOf, world } from './actors.ts'
 
 export async function begin(host: Host): Promise<void> {
   const { servers } = host

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
 import { jetstream } from '@nats-io/jetstream'
 import { connect } from '@nats-io/transport-node'
-import { createRuntime } from 'perdure'
-import { readJson } from '../archives.js'
-import { testStored } from '../hosts.js'
-import { checkout, optionsOf, report, tally, ticketOf, world } from './actors.js'
+import { createRuntime } from '#runtime/index.ts'
+import { readJson } from '../archives.ts'
+import { testStored } from '../hosts.ts'
+import { checkout, optionsOf, report, tally, ticketOf, world } from './actors.ts'
 
 testStored('0.5', 'steps and compensations keep their keys, and edited machines continue', async host => {
   const { servers } = host

@@ -3,10 +3,11 @@
  * late patch, work that an edit has not begun, two actors with the same large value, and events that are queued
  * for a suspended run.
  */
-import { defineMachine, defineWorkflow, NonRetryableError, saga, step, undo } from 'perdure'
-import { streamSource } from 'perdure/nats'
+
 import { createMachine, fromPromise } from 'xstate'
-import { type Host, hostOptions } from '../hosts.js'
+import { streamSource } from '#runtime/addons/source/index.ts'
+import { defineMachine, defineWorkflow, NonRetryableError, saga, step, undo } from '#runtime/index.ts'
+import { type Host, hostOptions } from '../hosts.ts'
 
 export const LINES = 300
 export const world = { hasBug: false, call: async (_name: string, key: string) => key }

@@ -3,9 +3,9 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { jetstream, jetstreamManager } from '@nats-io/jetstream'
 import { connect } from '@nats-io/transport-node'
-import { createRuntime, NonRetryableError } from 'perdure'
-import type { Host } from '../hosts.js'
-import { booking, claimOf, contract, LINES, ledger, optionsOf, payout, signupOf, world } from './actors.js'
+import { createRuntime, NonRetryableError } from '#runtime/index.ts'
+import type { Host } from '../hosts.ts'
+import { booking, claimOf, contract, LINES, ledger, optionsOf, payout, signupOf, world } from './actors.ts'
 
 export async function begin(host: Host): Promise<void> {
   const { servers } = host

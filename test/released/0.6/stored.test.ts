@@ -1,9 +1,9 @@
 /** `<path>.keys.json` has the idempotency keys that 0.6 gave the same calls on a copy of the data. */
 import assert from 'node:assert/strict'
-import { createRuntime } from 'perdure'
-import { until } from '#test/support/until.js'
-import { readJson } from '../archives.js'
-import { testStored } from '../hosts.js'
+import { createRuntime } from '#runtime/index.ts'
+import { until } from '#test/support/until.ts'
+import { readJson } from '../archives.ts'
+import { testStored } from '../hosts.ts'
 import {
   booking,
   claimOf,
@@ -15,7 +15,7 @@ import {
   signupOf,
   text,
   world,
-} from './actors.js'
+} from './actors.ts'
 
 testStored('0.6', 'paused calls, sagas and patched runs continue', async host => {
   const { servers } = host

@@ -4,10 +4,10 @@
  * whose answers nobody has read.
  */
 import { convertArrayToReadableStream, MockLanguageModelV4 } from 'ai/test'
-import { asks, calls, defineMachine, defineStore, defineWorkflow, sends, step, undo } from 'perdure'
-import { defineAgent } from 'perdure/agents'
 import { assign, createMachine } from 'xstate'
-import { type Host, hostOptions } from '../hosts.js'
+import { defineAgent } from '#machines/agent/index.ts'
+import { asks, calls, defineMachine, defineStore, defineWorkflow, sends, step, undo } from '#runtime/index.ts'
+import { type Host, hostOptions } from '../hosts.ts'
 
 /** More than a suspended actor has room for. */
 export const LINES = 280

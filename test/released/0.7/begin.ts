@@ -1,9 +1,9 @@
 /** The work that 0.7 had begun when it was killed. `<path>.seen.json` gets what the outside world has seen. */
 import { writeFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
-import { createRuntime } from 'perdure'
-import type { Host } from '../hosts.js'
-import { bot, census, desk, optionsOf, payday, payout, raffle, sale, world } from './actors.js'
+import { createRuntime } from '#runtime/index.ts'
+import type { Host } from '../hosts.ts'
+import { bot, census, desk, optionsOf, payday, payout, raffle, sale, world } from './actors.ts'
 
 export async function begin(host: Host): Promise<void> {
   const never = new Promise<never>(() => {})

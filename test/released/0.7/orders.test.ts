@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { unpack } from '../archives.js'
-import { assertHas, type Shop } from '../shop.js'
-import { booked, openShop } from './orders.js'
+import { unpack } from '../archives.ts'
+import { assertHas, type Shop } from '../shop.ts'
+import { booked, openShop } from './orders.ts'
 
 test('the service finishes the orders of 0.7, with the same settings, routes and requests', async t => {
   await using shop = await openShop(unpack(t, '0.7/stored.tar.gz'), '2026-12-31T03:00:00Z')

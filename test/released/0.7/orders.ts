@@ -1,5 +1,5 @@
 /** The shop of 0.7, and the two orders that it stored. */
-import { Shop } from '../shop.js'
+import { Shop } from '../shop.ts'
 
 export const booked = { orderId: 'booked é', customer: 'ann', amount: 19.99 }
 

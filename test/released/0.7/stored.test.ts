@@ -1,10 +1,10 @@
 /** `<path>.keys.json` has the idempotency keys that 0.7 gave the same calls on a copy of the data. */
 import assert from 'node:assert/strict'
-import { createRuntime, type Debt, type Runtime } from 'perdure'
-import type { Answered } from 'perdure/agents'
-import { until } from '#test/support/until.js'
-import { readJson } from '../archives.js'
-import { testStored } from '../hosts.js'
+import type { Answered } from '#machines/agent/index.ts'
+import { createRuntime, type Debt, type Runtime } from '#runtime/index.ts'
+import { until } from '#test/support/until.ts'
+import { readJson } from '../archives.ts'
+import { testStored } from '../hosts.ts'
 import {
   bot,
   census,
@@ -17,7 +17,7 @@ import {
   sale,
   wallet,
   world,
-} from './actors.js'
+} from './actors.ts'
 
 const describeDebts = (debts: readonly Debt[] = []) =>
   debts

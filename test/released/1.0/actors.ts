@@ -3,6 +3,8 @@
  * holds, an event that was ignored during an invoke, a store that is edited afterwards, and calls that are made
  * after a backup.
  */
+
+import { assign, setup } from 'xstate'
 import {
   type ActivityArguments,
   activity,
@@ -14,9 +16,8 @@ import {
   type Runtime,
   step,
   undo,
-} from 'perdure'
-import { assign, setup } from 'xstate'
-import { type Host, hostOptions } from '../hosts.js'
+} from '#runtime/index.ts'
+import { type Host, hostOptions } from '../hosts.ts'
 
 export const world = { hasBug: false, call: async (_name: string, _key: string) => {} }
 const typo = () => {

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
-import { createRuntime } from 'perdure'
-import type { Host } from '../hosts.js'
+import { createRuntime } from '#runtime/index.ts'
+import type { Host } from '../hosts.ts'
 import {
   buyer,
   caller,
@@ -15,7 +15,7 @@ import {
   ticket,
   workAfterBackup,
   world,
-} from './actors.js'
+} from './actors.ts'
 
 export async function begin(host: Host): Promise<void> {
   const seen: Record<string, string> = {}

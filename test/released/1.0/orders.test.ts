@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { readJson, unpack } from '../archives.js'
-import { assertHas, type Order } from '../shop.js'
-import { chargeback, extras, openCases, ReleasedShop, reviewer, stage, twoPayments, wordy } from './orders.js'
+import { readJson, unpack } from '../archives.ts'
+import { assertHas, type Order } from '../shop.ts'
+import { chargeback, extras, openCases, ReleasedShop, reviewer, stage, twoPayments, wordy } from './orders.ts'
 
 const kinds = (...all: string[]) => ({ cases: all.map(kind => ({ kind })) })
 /** The orders at rest, as 1.0 showed them. */

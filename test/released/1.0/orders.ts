@@ -1,8 +1,8 @@
 /** The shop of 1.0, and the orders that it stored: with refunds, a chargeback, open cases and calls in flight. */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
-import { readJson } from '../archives.js'
-import { type Fields, Shop } from '../shop.js'
+import { readJson } from '../archives.ts'
+import { type Fields, Shop } from '../shop.ts'
 
 export const reviewer = 'the-token-of-a-reviewer'
 export const stage = (stage: string) => ({ state: { open: { stage } } })

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
-import { createRuntime } from 'perdure'
-import { until } from '#test/support/until.js'
-import { readJson } from '../archives.js'
-import { restoreBackup, testStored } from '../hosts.js'
+import { createRuntime } from '#runtime/index.ts'
+import { until } from '#test/support/until.ts'
+import { readJson } from '../archives.ts'
+import { restoreBackup, testStored } from '../hosts.ts'
 import {
   buyer,
   caller,
@@ -14,7 +14,7 @@ import {
   ticket,
   workAfterBackup,
   world,
-} from './actors.js'
+} from './actors.ts'
 
 testStored(
   '1.0',

@@ -5,6 +5,9 @@
  */
 import { APICallError, type ModelMessage, simulateStreamingMiddleware, tool, wrapLanguageModel } from 'ai'
 import { MockLanguageModelV4 } from 'ai/test'
+import { assign, enqueueActions, raise, setup } from 'xstate'
+import { z } from 'zod'
+import { defineAgent, modelActivity } from '#machines/agent/index.ts'
 import {
   type ActivityArguments,
   activity,
@@ -16,11 +19,8 @@ import {
   ref,
   sends,
   starts,
-} from 'perdure'
-import { defineAgent, modelActivity } from 'perdure/agents'
-import { assign, enqueueActions, raise, setup } from 'xstate'
-import { z } from 'zod'
-import { type Host, hostOptions } from '../hosts.js'
+} from '#runtime/index.ts'
+import { type Host, hostOptions } from '../hosts.ts'
 
 export const world = {
   hasBug: false,

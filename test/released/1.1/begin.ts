@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
-import { createRuntime, type Runtime } from 'perdure'
-import type { Host } from '../hosts.js'
+import { createRuntime, type Runtime } from '#runtime/index.ts'
+import type { Host } from '../hosts.ts'
 import {
   adviser,
   booking,
@@ -21,7 +21,7 @@ import {
   optionsOf,
   peer,
   world,
-} from './actors.js'
+} from './actors.ts'
 
 export async function begin(host: Host): Promise<void> {
   const { servers } = host

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { createHmac } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { unpack } from '../archives.js'
-import { assertHas } from '../shop.js'
-import { chargeback, elsewhere, paid, ReleasedShop, released, risky, twoPayments } from './orders.js'
+import { unpack } from '../archives.ts'
+import { assertHas } from '../shop.ts'
+import { chargeback, elsewhere, paid, ReleasedShop, released, risky, twoPayments } from './orders.ts'
 
 test('the service finishes the orders of 1.1, and charges, refunds and releases exactly what is due', async t => {
   await using shop = await new ReleasedShop(unpack(t, '1.1/stored.tar.gz')).open()

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { createHmac } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
-import { readJson } from '../archives.js'
-import { type Fields, type Order, type ProviderAnswer, type ProviderRequest, Shop } from '../shop.js'
+import { readJson } from '../archives.ts'
+import { type Fields, type Order, type ProviderAnswer, type ProviderRequest, Shop } from '../shop.ts'
 
 const secret = 'the secret of the webhook'
 /** The calls that get no answer before the kill. */

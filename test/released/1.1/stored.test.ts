@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
-import { createRuntime, type Runtime } from 'perdure'
-import { readJson } from '../archives.js'
-import { type Host, restoreBackup, testStored } from '../hosts.js'
+import { createRuntime, type Runtime } from '#runtime/index.ts'
+import { readJson } from '../archives.ts'
+import { type Host, restoreBackup, testStored } from '../hosts.ts'
 import {
   adviser,
   booking,
@@ -18,7 +18,7 @@ import {
   upTo,
   watch,
   world,
-} from './actors.js'
+} from './actors.ts'
 
 const extras = { held: 2, halfway: 2, suspended: 2, crowded: 9 }
 const prices = (count: number) => upTo(count).map(euros => 100 * euros)

@@ -2,9 +2,10 @@
  * A program written against 1.2: equal payments with and without `doubleClickMs: 0`, a `pauseAfterMs` that depends on
  * the input, and calls whose input is too large.
  */
-import { type ActivityArguments, activity, defineMachine, defineWorkflow, sends } from 'perdure'
+
 import { setup } from 'xstate'
-import { type Host, hostOptions } from '../hosts.js'
+import { type ActivityArguments, activity, defineMachine, defineWorkflow, sends } from '#runtime/index.ts'
+import { type Host, hostOptions } from '../hosts.ts'
 
 export const TOO_LARGE = 'x'.repeat(600_000)
 export const EXTRA = { type: 'EXTRA' } as const

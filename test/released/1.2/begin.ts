@@ -1,10 +1,10 @@
 /** The work that 1.2 had begun when it was killed. `<path>.seen.json` gets the keys of the unanswered calls. */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
-import { createRuntime } from 'perdure'
-import { until } from '#test/support/until.js'
-import type { Host } from '../hosts.js'
-import { audit, EXTRA, optionsOf, payout, room, TOO_LARGE, table, waiter, world } from './actors.js'
+import { createRuntime } from '#runtime/index.ts'
+import { until } from '#test/support/until.ts'
+import type { Host } from '../hosts.ts'
+import { audit, EXTRA, optionsOf, payout, room, TOO_LARGE, table, waiter, world } from './actors.ts'
 
 export async function begin(host: Host): Promise<void> {
   const seen: Record<string, string> = {}

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { freePort } from '#runtime/tools/testing/nats-server/start-server.js'
-import { unpack } from '../archives.js'
-import { assertHas } from '../shop.js'
-import { coupons, paid, ReleasedShop, warning } from './orders.js'
+import { freePort } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { unpack } from '../archives.ts'
+import { assertHas } from '../shop.ts'
+import { coupons, paid, ReleasedShop, warning } from './orders.ts'
 
 test('after 30 hours, the service finishes the orders of 1.2 under the settings of their purchases', async t => {
   await using shop = await new ReleasedShop(unpack(t, '1.2/stored.tar.gz'), 30).open()

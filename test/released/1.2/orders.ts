@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { createHmac } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
-import { type Fields, type ProviderAnswer, type ProviderRequest, Shop } from '../shop.js'
+import { type Fields, type ProviderAnswer, type ProviderRequest, Shop } from '../shop.ts'
 
 const STORED_AT = Date.parse('2027-01-01T08:00:00Z')
 const secrets = { STAFF_TOKEN: 'staff', SIGNAL_KEY: 'the secret of the signals' }

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
-import { createRuntime, type Runtime } from 'perdure'
-import { perdure } from '#test/scenarios/cli/in-process.js'
-import { until } from '#test/support/until.js'
-import { readJson } from '../archives.js'
-import { type Host, testStored } from '../hosts.js'
-import { audit, EXTRA, optionsOf, payout, room, table, waiter, world } from './actors.js'
+import { createRuntime, type Runtime } from '#runtime/index.ts'
+import { perdure } from '#test/scenarios/cli/in-process.ts'
+import { until } from '#test/support/until.ts'
+import { readJson } from '../archives.ts'
+import { type Host, testStored } from '../hosts.ts'
+import { audit, EXTRA, optionsOf, payout, room, table, waiter, world } from './actors.ts'
 
 testStored('1.2', 'equal payments, double clicks and interrupted calls continue', async host => {
   // As at a provider, a call that is repeated under its key counts once.

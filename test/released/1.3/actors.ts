@@ -1,7 +1,8 @@
 /** A program written against 1.3, which moves. Where it has NATS, its payments come from a source with `onOutage`. */
-import { type ActivityArguments, activity, defineWorkflow } from 'perdure'
-import { streamSource } from 'perdure/nats'
-import { type Host, hostOptions } from '../hosts.js'
+
+import { streamSource } from '#runtime/addons/source/index.ts'
+import { type ActivityArguments, activity, defineWorkflow } from '#runtime/index.ts'
+import { type Host, hostOptions } from '../hosts.ts'
 
 export const world = { call: async (_name: string, _key: string) => {} }
 

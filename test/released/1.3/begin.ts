@@ -6,12 +6,12 @@ import { writeFileSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
 import { jetstream, jetstreamManager } from '@nats-io/jetstream'
 import { connect } from '@nats-io/transport-node'
-import { createRuntime } from 'perdure'
-import { connectWithFailover } from 'perdure/nats'
-import { succeed } from '#test/support/moves.js'
-import { until } from '#test/support/until.js'
-import type { Host } from '../hosts.js'
-import { flagsOf, invoice, optionsOf, world } from './actors.js'
+import { connectWithFailover } from '#runtime/addons/source/index.ts'
+import { createRuntime } from '#runtime/index.ts'
+import { succeed } from '#test/support/moves.ts'
+import { until } from '#test/support/until.ts'
+import type { Host } from '../hosts.ts'
+import { flagsOf, invoice, optionsOf, world } from './actors.ts'
 
 export async function begin(host: Host): Promise<void> {
   const { path, servers } = host

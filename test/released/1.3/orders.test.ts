@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { unpack } from '../archives.js'
-import { assertHas, type Fields } from '../shop.js'
-import { chargeback, paid, ReleasedShop, unpaid } from './orders.js'
+import { unpack } from '../archives.ts'
+import { assertHas, type Fields } from '../shop.ts'
+import { chargeback, paid, ReleasedShop, unpaid } from './orders.ts'
 
 test('after 30 hours, the shop of 1.3 goes live', async t => {
   await using shop = await new ReleasedShop(unpack(t, '1.3/stored.tar.gz'), 30).open()

@@ -1,6 +1,6 @@
 /** The shop of 1.3, and what it stored: the orders of a trial, the staff's marks, and payments under a STRIPE_MARK. */
 import assert from 'node:assert/strict'
-import { type Fields, type ProviderAnswer, type ProviderRequest, Shop } from '../shop.js'
+import { type Fields, type ProviderAnswer, type ProviderRequest, Shop } from '../shop.ts'
 
 const STORED_AT = Date.parse('2027-01-02T08:00:00Z')
 export const paid = { state: { open: { stage: 'awaitingCarrier' } } }

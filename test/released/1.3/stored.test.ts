@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
-import { type ConsumerGroupOptions, createRuntime, type Runtime } from 'perdure'
-import { succeed } from '#test/support/moves.js'
-import { until } from '#test/support/until.js'
-import { readJson } from '../archives.js'
-import { type Host, testStored } from '../hosts.js'
-import { flagsOf, invoice, optionsOf, world } from './actors.js'
+import { type ConsumerGroupOptions, createRuntime, type Runtime } from '#runtime/index.ts'
+import { succeed } from '#test/support/moves.ts'
+import { until } from '#test/support/until.ts'
+import { readJson } from '../archives.ts'
+import { type Host, testStored } from '../hosts.ts'
+import { flagsOf, invoice, optionsOf, world } from './actors.ts'
 
 testStored('1.3', 'the last backup of a move continues in a new directory', async host => {
   const keys = recordKeys()

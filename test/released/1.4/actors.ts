@@ -1,7 +1,8 @@
 /** A program written against 1.4: a parcel that names its depot by the depot's definition. */
-import { type ActivityArguments, activity, defineMachine, ref } from 'perdure'
+
 import { assign, emit, sendTo, setup } from 'xstate'
-import { type Host, hostOptions } from '../hosts.js'
+import { type ActivityArguments, activity, defineMachine, ref } from '#runtime/index.ts'
+import { type Host, hostOptions } from '../hosts.ts'
 
 export const world = { call: async (_key: string, _signal: AbortSignal) => {} }
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { unpack } from '../archives.js'
-import type { Fields } from '../shop.js'
-import { paid, ReleasedShop } from './orders.js'
+import { unpack } from '../archives.ts'
+import type { Fields } from '../shop.ts'
+import { paid, ReleasedShop } from './orders.ts'
 
 test('after an hour, the shop of 1.4 starts with other conditions', async t => {
   await using shop = await new ReleasedShop(unpack(t, '1.4/stored.tar.gz'), 1).open()

@@ -1,7 +1,7 @@
 /** The shop of 1.4, and what it stored: orders that have met a condition of REVIEW_IF, and an import with a fraud. */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
-import { type Fields, type ProviderAnswer, type ProviderRequest, Shop } from '../shop.js'
+import { type Fields, type ProviderAnswer, type ProviderRequest, Shop } from '../shop.ts'
 
 const STORED_AT = Date.parse('2027-01-03T06:00:00Z')
 const secrets = { SIGNAL_KEY: 'the secret of the signals', STAFF_TOKEN: 'staff' }

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
-import { createRuntime, httpStatusOf } from 'perdure'
-import { untilEqual } from '#test/support/until.js'
-import { readJson } from '../archives.js'
-import { testStored } from '../hosts.js'
-import { depot, optionsOf, parcel, world } from './actors.js'
+import { createRuntime, httpStatusOf } from '#runtime/index.ts'
+import { untilEqual } from '#test/support/until.ts'
+import { readJson } from '../archives.ts'
+import { testStored } from '../hosts.ts'
+import { depot, optionsOf, parcel, world } from './actors.ts'
 
 testStored('1.4', 'one parcel reaches its depot, and the call of the other is canceled', async host => {
   const calls = new Map<string, { signal: AbortSignal; finish(): void }>()

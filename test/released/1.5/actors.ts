@@ -1,6 +1,6 @@
 /** A program written against 1.5: a subscription whose error class has a name that no build can change. */
-import { type ActivityArguments, activity, defineWorkflow, NonRetryableError } from 'perdure'
-import { type Host, hostOptions } from '../hosts.js'
+import { type ActivityArguments, activity, defineWorkflow, NonRetryableError } from '#runtime/index.ts'
+import { type Host, hostOptions } from '../hosts.ts'
 
 export const world = { charge: async (_subscription: string, _key: string) => {} }
 

@@ -3,10 +3,10 @@
  * waits for its charge. `<path>.seen.json` gets the idempotency key of that charge.
  */
 import { writeFileSync } from 'node:fs'
-import { createRuntime } from 'perdure'
-import { untilEqual } from '#test/support/until.js'
-import type { Host } from '../hosts.js'
-import { Declined, optionsOf, subscription, world } from './actors.js'
+import { createRuntime } from '#runtime/index.ts'
+import { untilEqual } from '#test/support/until.ts'
+import type { Host } from '../hosts.ts'
+import { Declined, optionsOf, subscription, world } from './actors.ts'
 
 export async function begin(host: Host): Promise<void> {
   const keys: string[] = []

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { unpack } from '../archives.js'
-import { paid, ReleasedShop, rejected } from './orders.js'
+import { unpack } from '../archives.ts'
+import { paid, ReleasedShop, rejected } from './orders.ts'
 
 test('after an hour, the reviewer of the shop of 1.5 goes on with the orders of a bot', async t => {
   await using shop = await new ReleasedShop(unpack(t, '1.5/stored.tar.gz'), 1).open()

@@ -1,6 +1,6 @@
 /** The shop of 1.5, and what it stored: the orders of a bot, two of which a reviewer has rejected together. */
 import assert from 'node:assert/strict'
-import { type Fields, type ProviderAnswer, type ProviderRequest, Shop } from '../shop.js'
+import { type Fields, type ProviderAnswer, type ProviderRequest, Shop } from '../shop.ts'
 
 const STORED_AT = Date.parse('2027-01-04T06:00:00Z')
 const BOT_IP = '198.51.100.7'

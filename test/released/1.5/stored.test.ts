@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
-import { createRuntime } from 'perdure'
-import { readJson } from '../archives.js'
-import { testStored } from '../hosts.js'
-import { optionsOf, subscription, world } from './actors.js'
+import { createRuntime } from '#runtime/index.ts'
+import { readJson } from '../archives.ts'
+import { testStored } from '../hosts.ts'
+import { optionsOf, subscription, world } from './actors.ts'
 
 testStored(
   '1.5',

@@ -1,11 +1,11 @@
 /** A program written against 1.6, which uses each feature of format 12. */
 import { tool } from 'ai'
 import { MockLanguageModelV4 } from 'ai/test'
-import { type ActivityArguments, activity, defineMachine, defineWorkflow, step } from 'perdure'
-import { defineAgent } from 'perdure/agents'
 import { setup } from 'xstate'
 import { z } from 'zod'
-import { type Host, hostOptions } from '../hosts.js'
+import { defineAgent } from '#machines/agent/index.ts'
+import { type ActivityArguments, activity, defineMachine, defineWorkflow, step } from '#runtime/index.ts'
+import { type Host, hostOptions } from '../hosts.ts'
 
 export const DAY = 86_400_000
 /** The dates are far ahead, so that no timer is due when a later release opens the archive. */

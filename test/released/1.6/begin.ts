@@ -10,10 +10,10 @@
  */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
-import { createRuntime, type Runtime } from 'perdure'
-import { chatResponse } from 'perdure/agents'
-import { untilEqual } from '#test/support/until.js'
-import type { Host } from '../hosts.js'
+import { chatResponse } from '#machines/agent/index.ts'
+import { createRuntime, type Runtime } from '#runtime/index.ts'
+import { untilEqual } from '#test/support/until.ts'
+import type { Host } from '../hosts.ts'
 import {
   firstOptionsOf,
   invoice,
@@ -25,7 +25,7 @@ import {
   trial,
   trialV1,
   world,
-} from './actors.js'
+} from './actors.ts'
 
 export async function begin(host: Host): Promise<void> {
   const first = await createRuntime(firstOptionsOf(host))

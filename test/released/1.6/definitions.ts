@@ -1,2 +1,2 @@
 /** The newest definitions alone, as a module for `perdure verify`. */
-export { invoice, subscription, support, trial } from './actors.js'
+export { invoice, subscription, support, trial } from './actors.ts'

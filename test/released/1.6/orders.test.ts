@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { paid, ReleasedShop, rejected } from '../1.5/orders.js'
-import { unpack } from '../archives.js'
+import { paid, ReleasedShop, rejected } from '../1.5/orders.ts'
+import { unpack } from '../archives.ts'
 
 test('after an hour, a form skips the order that a reviewer of the shop of 1.6 has left out', async t => {
   await using shop = await new ReleasedShop(unpack(t, '1.6/stored.tar.gz'), 1).open()

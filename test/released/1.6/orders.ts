@@ -1,5 +1,5 @@
 /** What the shop of 1.6 stored: the orders of a bot, and a stranger's order that a reviewer has left out of a form. */
-import { ReleasedShop, rejected } from '../1.5/orders.js'
+import { ReleasedShop, rejected } from '../1.5/orders.ts'
 
 export async function storeOrders(directory: string): Promise<void> {
   await using shop = await new ReleasedShop(directory, 0).open()

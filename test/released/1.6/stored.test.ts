@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
-import { createRuntime, type Runtime } from 'perdure'
-import { perdure } from '#test/scenarios/cli/in-process.js'
-import { until } from '#test/support/until.js'
-import { readJson } from '../archives.js'
-import { testStored } from '../hosts.js'
-import { CORRECT_DATE, DAY, invoice, optionsOf, subscription, support, WRONG_DATE, world } from './actors.js'
+import { createRuntime, type Runtime } from '#runtime/index.ts'
+import { perdure } from '#test/scenarios/cli/in-process.ts'
+import { until } from '#test/support/until.ts'
+import { readJson } from '../archives.ts'
+import { testStored } from '../hosts.ts'
+import { CORRECT_DATE, DAY, invoice, optionsOf, subscription, support, WRONG_DATE, world } from './actors.ts'
 
 testStored('1.6', 'the work that uses format 12 is finished', async host => {
   const keys: string[] = []

@@ -3,12 +3,12 @@ import { jetstream } from '@nats-io/jetstream'
 import { connect } from '@nats-io/transport-node'
 import { APICallError, tool } from 'ai'
 import { MockLanguageModelV4 } from 'ai/test'
-import { type Client, defineMachine, defineStore } from 'perdure'
-import { defineAgent } from 'perdure/agents'
-import { streamSource } from 'perdure/nats'
 import { emit, setup } from 'xstate'
 import { z } from 'zod'
-import { type Host, hostOptions } from '../hosts.js'
+import { defineAgent } from '#machines/agent/index.ts'
+import { streamSource } from '#runtime/addons/source/index.ts'
+import { type Client, defineMachine, defineStore } from '#runtime/index.ts'
+import { type Host, hostOptions } from '../hosts.ts'
 
 /** The ids must outlast the age of the archive. */
 const REMEMBER_IDS_MS = 36_500 * 86_400_000

@@ -12,10 +12,10 @@
 import { writeFileSync } from 'node:fs'
 import { jetstreamManager } from '@nats-io/jetstream'
 import { connect } from '@nats-io/transport-node'
-import { createRuntime, type Runtime } from 'perdure'
-import { succeed } from '#test/support/moves.js'
-import { untilEqual } from '#test/support/until.js'
-import type { Host } from '../hosts.js'
+import { createRuntime, type Runtime } from '#runtime/index.ts'
+import { succeed } from '#test/support/moves.ts'
+import { untilEqual } from '#test/support/until.ts'
+import type { Host } from '../hosts.ts'
 import {
   approve,
   KEPT_ENTRIES,
@@ -25,7 +25,7 @@ import {
   sendReading,
   support,
   ticket,
-} from './actors.js'
+} from './actors.ts'
 
 /** In each shard, they are more than the sample with which a start checks the index. */
 const TICKETS = 200

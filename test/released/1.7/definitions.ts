@@ -1,2 +1,2 @@
 /** The deployed definitions alone, as a module for `perdure verify`. */
-export { meter, support, ticket } from './actors.js'
+export { meter, support, ticket } from './actors.ts'

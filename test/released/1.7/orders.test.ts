@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { unpack } from '../archives.js'
-import { assertHas, type Fields } from '../shop.js'
-import { paid, ReleasedShop } from './orders.js'
+import { unpack } from '../archives.ts'
+import { assertHas, type Fields } from '../shop.ts'
+import { paid, ReleasedShop } from './orders.ts'
 
 const UNSCORED = ['yen-2', 'guest-2', 'till-2']
 

@@ -1,5 +1,5 @@
 /** The shop of 1.7, and what it stored: orders in yen, of guests, and with a phone number that the shop ignores. */
-import { type ProviderAnswer, type ProviderRequest, Shop } from '../shop.js'
+import { type ProviderAnswer, type ProviderRequest, Shop } from '../shop.ts'
 
 const STORED_AT = Date.parse('2027-01-05T06:00:00Z')
 const IGNORED_VALUES = 'phone=0000000000,customer=walk-in'

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
-import { createRuntime, type Runtime } from 'perdure'
-import { chatMessages } from 'perdure/agents'
-import { untilEqual, untilMatches } from '#test/support/until.js'
-import { readJson } from '../archives.js'
-import { type Host, testStored } from '../hosts.js'
+import { chatMessages } from '#machines/agent/index.ts'
+import { createRuntime, type Runtime } from '#runtime/index.ts'
+import { untilEqual, untilMatches } from '#test/support/until.ts'
+import { readJson } from '../archives.ts'
+import { type Host, testStored } from '../hosts.ts'
 import {
   approve,
   editedMeter,
@@ -16,7 +16,7 @@ import {
   ticket,
   ticketWithoutIndex,
   world,
-} from './actors.js'
+} from './actors.ts'
 
 /** The number of entries by which the manual lets this history exceed `keep`. */
 const SLACK_ENTRIES = 16

@@ -1,6 +1,9 @@
 /** A program written against 2.0. Apart from its limits of time, which outlast the archive, it has default options. */
 import { tool } from 'ai'
 import { MockLanguageModelV4 } from 'ai/test'
+import { setup } from 'xstate'
+import { z } from 'zod'
+import { defineAgent } from '#machines/agent/index.ts'
 import {
   type ActivityArguments,
   activity,
@@ -12,11 +15,8 @@ import {
   starts,
   step,
   undo,
-} from 'perdure'
-import { defineAgent } from 'perdure/agents'
-import { setup } from 'xstate'
-import { z } from 'zod'
-import { type Host, hostOptions } from '../hosts.js'
+} from '#runtime/index.ts'
+import { type Host, hostOptions } from '../hosts.ts'
 
 const CENTURY_MS = 36_500 * 86_400_000
 

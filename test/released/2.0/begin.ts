@@ -11,10 +11,10 @@
  * `<path>.seen.json` gets the idempotency key of each call, and the tokens.
  */
 import { writeFileSync } from 'node:fs'
-import { createRuntime, type Runtime } from 'perdure'
-import { until, untilEqual } from '#test/support/until.js'
-import type { Host } from '../hosts.js'
-import { optionsOf, order, payment, support, ticketBeforeEdit, world } from './actors.js'
+import { createRuntime, type Runtime } from '#runtime/index.ts'
+import { until, untilEqual } from '#test/support/until.ts'
+import type { Host } from '../hosts.ts'
+import { optionsOf, order, payment, support, ticketBeforeEdit, world } from './actors.ts'
 
 const HANGING = ['held refund', 'draining charge', 'aborted charge']
 const FAILING = ['paused payout', 'late charge', 'chat refund']

@@ -1,2 +1,2 @@
 /** The definitions alone, as a module for `perdure verify`. The ticket's start has run before its edit. */
-export { order, payment, support, ticketBeforeEdit } from './actors.js'
+export { order, payment, support, ticketBeforeEdit } from './actors.ts'

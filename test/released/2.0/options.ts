@@ -1,8 +1,9 @@
 /** How programs of 2.0 name its other new options and types. This file only has to compile. */
-import { type ActivityArguments, activity, createRuntime, defineWorkflow } from 'perdure'
-import { chatResponse } from 'perdure/agents'
-import { createTestRuntime } from 'perdure/testing'
-import { order, support } from './actors.js'
+
+import { chatResponse } from '#machines/agent/index.ts'
+import { type ActivityArguments, activity, createRuntime, defineWorkflow } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { order, support } from './actors.ts'
 
 const pay = activity(({ input }: ActivityArguments<string>) => input, {
   lookup: ({ input, idempotencyKey }) => (idempotencyKey === undefined ? 'noEffect' : { result: input }),

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { unpack } from '../archives.js'
-import { paid, ReleasedShop } from './orders.js'
+import { unpack } from '../archives.ts'
+import { paid, ReleasedShop } from './orders.ts'
 
 test('after an hour, the shop of 2.0 finishes its orders, and charges no erased one again', async t => {
   await using shop = await new ReleasedShop(unpack(t, '2.0/stored.tar.gz'), 1).open()

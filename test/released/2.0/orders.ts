@@ -2,7 +2,7 @@
  * The shop of 2.0, and what it stored: orders in two currencies, one that a stand-in has charged, and an erased one.
  */
 import assert from 'node:assert/strict'
-import { type ProviderAnswer, type ProviderRequest, Shop } from '../shop.js'
+import { type ProviderAnswer, type ProviderRequest, Shop } from '../shop.ts'
 
 const STORED_AT = Date.parse('2027-01-08T12:00:00Z')
 export const paid = { state: { open: { stage: 'awaitingCarrier' } } }

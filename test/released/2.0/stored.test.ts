@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
-import { createRuntime, type Runtime } from 'perdure'
-import { untilEqual } from '#test/support/until.js'
-import { readJson } from '../archives.js'
-import { testStored } from '../hosts.js'
-import { optionsOf, order, payment, support, world } from './actors.js'
+import { createRuntime, type Runtime } from '#runtime/index.ts'
+import { untilEqual } from '#test/support/until.ts'
+import { readJson } from '../archives.ts'
+import { testStored } from '../hosts.ts'
+import { optionsOf, order, payment, support, world } from './actors.ts'
 
 type Seen = Record<string, string>
 

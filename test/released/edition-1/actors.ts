@@ -5,10 +5,19 @@
  */
 import { tool } from 'ai'
 import { MockLanguageModelV4 } from 'ai/test'
-import { activity, defineMachine, defineStore, defineWorkflow, type Runtime, saga, step, undo } from 'perdure'
-import { defineAgent } from 'perdure/agents'
 import { assign, createMachine, emit, fromPromise, sendTo, setup } from 'xstate'
 import { z } from 'zod'
+import { defineAgent } from '#machines/agent/index.ts'
+import {
+  activity,
+  defineMachine,
+  defineStore,
+  defineWorkflow,
+  type Runtime,
+  saga,
+  step,
+  undo,
+} from '#runtime/index.ts'
 
 export const world = {
   /** While this is true, slow calls never return, and the bugs are not fixed. */

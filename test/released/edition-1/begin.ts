@@ -7,10 +7,10 @@
  */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
-import { createRuntime, type Runtime } from 'perdure'
-import { untilEqual } from '#test/support/until.js'
-import type { Host } from '../hosts.js'
-import * as program from './actors.js'
+import { createRuntime, type Runtime } from '#runtime/index.ts'
+import { untilEqual } from '#test/support/until.ts'
+import type { Host } from '../hosts.ts'
+import * as program from './actors.ts'
 
 const { world } = program
 

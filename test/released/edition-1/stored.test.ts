@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { createRuntime } from 'perdure'
-import { chatMessages } from 'perdure/agents'
-import { untilEqual } from '#test/support/until.js'
-import { clockFrom, readJson, unpack } from '../archives.js'
-import * as program from './actors.js'
+import { chatMessages } from '#machines/agent/index.ts'
+import { createRuntime } from '#runtime/index.ts'
+import { untilEqual } from '#test/support/until.ts'
+import { clockFrom, readJson, unpack } from '../archives.ts'
+import * as program from './actors.ts'
 
 const { world, listDeadLetters } = program
 

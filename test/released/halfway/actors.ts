@@ -1,6 +1,17 @@
 /** Workflows that 1.7 has stored halfway through the cases whose rules format 13 has changed. */
-import { activity, defineMachine, defineWorkflow, type Step, saga, sleep, starts, step, undo } from 'perdure'
+
 import { setup } from 'xstate'
+import {
+  activity,
+  defineMachine,
+  defineWorkflow,
+  type Step,
+  saga,
+  sleep,
+  starts,
+  step,
+  undo,
+} from '#runtime/index.ts'
 
 export const world = {
   /** While it is set, slow calls never return. */

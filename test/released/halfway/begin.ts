@@ -3,10 +3,10 @@
  * key says. `<path>.seen.json` gets the time of the kill.
  */
 import { writeFileSync } from 'node:fs'
-import { createRuntime } from 'perdure'
-import { until } from '#test/support/until.js'
-import type { Host } from '../hosts.js'
-import { actors, order, world } from './actors.js'
+import { createRuntime } from '#runtime/index.ts'
+import { until } from '#test/support/until.ts'
+import type { Host } from '../hosts.ts'
+import { actors, order, world } from './actors.ts'
 
 export async function begin({ path }: Host): Promise<void> {
   world.isBeforeUpgrade = true

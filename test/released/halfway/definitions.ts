@@ -1,4 +1,4 @@
 /** The definitions as a module for `perdure verify`. */
-import { actors } from './actors.js'
+import { actors } from './actors.ts'
 
 export default actors

@@ -5,10 +5,10 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { createRuntime } from 'perdure'
-import { perdure } from '#test/scenarios/cli/terminal.js'
-import { clockFrom, readJson, unpack } from '../archives.js'
-import { actors, order, world } from './actors.js'
+import { createRuntime } from '#runtime/index.ts'
+import { perdure } from '#test/scenarios/cli/terminal.ts'
+import { clockFrom, readJson, unpack } from '../archives.ts'
+import { actors, order, world } from './actors.ts'
 
 /** The status, and the calls after the upgrade. */
 const EXPECTED: Readonly<Record<string, string>> = {
@@ -43,7 +43,7 @@ test('runs that 1.7 has stored halfway continue, and their entries of both forma
   assert.equal(await runtime.actor(order, 'takenEvent').output(), 'PAID')
   await runtime.stop()
 
-  const definitions = fileURLToPath(import.meta.resolve('./definitions.js'))
+  const definitions = fileURLToPath(import.meta.resolve('./definitions.ts'))
   const { code, stdout, stderr } = await perdure(
     undefined,
     'verify',

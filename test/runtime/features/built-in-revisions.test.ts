@@ -1,11 +1,11 @@
 /** What reset, fork and retry do to schedules and batches. consumer-groups/rewind.test.ts has the groups. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { defineWorkflow } from '#machines/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { all } from '#test/support/bank.js'
-import { newsroom, publish } from '#test/support/newsroom.js'
-import { untilEqual } from '#test/support/until.js'
+import { defineWorkflow } from '#machines/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { all } from '#test/support/bank.ts'
+import { newsroom, publish } from '#test/support/newsroom.ts'
+import { untilEqual } from '#test/support/until.ts'
 
 const HOUR_MS = 3_600_000
 const job = defineWorkflow({ type: 'job', version: '1', *run(_, _input: { at: number }) {} })

@@ -1,10 +1,10 @@
 /** The calls that a stop has interrupted follow the limits of the next deploy. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import type { ActivityOptions } from '#runtime/index.js'
-import { BackupFixture } from '#test/support/bank.js'
-import { JOBS, jobsWith } from '#test/support/limited-jobs.js'
-import { until } from '#test/support/until.js'
+import type { ActivityOptions } from '#runtime/index.ts'
+import { BackupFixture } from '#test/support/bank.ts'
+import { JOBS, jobsWith } from '#test/support/limited-jobs.ts'
+import { until } from '#test/support/until.ts'
 
 async function deploy(
   t: TestContext,

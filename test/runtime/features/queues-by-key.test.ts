@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import * as fc from 'fast-check'
-import { behavior } from '#actors/model/definition.js'
-import type { ShardQueues } from '#runtime/features/queues/shard-queues.js'
-import { type ActivityOptions, activity, defineWorkflow } from '#runtime/index.js'
-import { type VirtualTimeOptions, VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { runs } from '#test/support/effort.js'
-import { assertReplays, listeningLogger } from '#test/support/engine-fixture.js'
-import { mostInASecond, queuedJob, startJobs } from '#test/support/queued-job.js'
+import { behavior } from '#actors/model/definition.ts'
+import type { ShardQueues } from '#runtime/features/queues/shard-queues.ts'
+import { type ActivityOptions, activity, defineWorkflow } from '#runtime/index.ts'
+import { type VirtualTimeOptions, VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { runs } from '#test/support/effort.ts'
+import { assertReplays, listeningLogger } from '#test/support/engine-fixture.ts'
+import { mostInASecond, queuedJob, startJobs } from '#test/support/queued-job.ts'
 
 function fixture(t: Pick<TestContext, 'after'>, options: VirtualTimeOptions) {
   const rt = new VirtualTimeRuntime({ activityWaitMs: 0, logger: listeningLogger(), ...options })

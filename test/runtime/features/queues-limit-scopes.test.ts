@@ -1,10 +1,10 @@
 /** Which activities are counted together for a key that a function computes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Bindings } from '#runtime/core/engine/step/bindings.js'
-import { limitScopes } from '#runtime/features/queues/limit-scopes.js'
-import { type AnyDefinition, activity, defineWorkflow, each } from '#runtime/index.js'
-import { engineFixture } from '#test/support/engine-fixture.js'
+import { Bindings } from '#runtime/core/engine/step/bindings.ts'
+import { limitScopes } from '#runtime/features/queues/limit-scopes.ts'
+import { type AnyDefinition, activity, defineWorkflow, each } from '#runtime/index.ts'
+import { engineFixture } from '#test/support/engine-fixture.ts'
 
 /** Activities that never end, with one slot for each tenant. */
 function tenants() {

@@ -1,13 +1,13 @@
 /** Queues, leases and limits on a virtual clock, through the verbs that workers use. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import type { Input } from '#actors/contract/contract.js'
-import { SetupError } from '#actors/errors/errors.js'
-import type { Commit } from '#actors/model/commit.js'
-import { activity, createRuntime } from '#runtime/index.js'
-import { type VirtualTimeOptions, VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertReplays, listeningLogger } from '#test/support/engine-fixture.js'
-import { mostInASecond, queuedJob, startJobs, type Work } from '#test/support/queued-job.js'
+import type { Input } from '#actors/contract/contract.ts'
+import { SetupError } from '#actors/errors/errors.ts'
+import type { Commit } from '#actors/model/commit.ts'
+import { activity, createRuntime } from '#runtime/index.ts'
+import { type VirtualTimeOptions, VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { assertReplays, listeningLogger } from '#test/support/engine-fixture.ts'
+import { mostInASecond, queuedJob, startJobs, type Work } from '#test/support/queued-job.ts'
 
 function fixture(t: TestContext, options: VirtualTimeOptions) {
   const logger = listeningLogger()

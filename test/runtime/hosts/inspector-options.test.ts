@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createRuntime } from '#runtime/index.js'
-import { orderWith } from '#test/support/edited-code.js'
+import { createRuntime } from '#runtime/index.ts'
+import { orderWith } from '#test/support/edited-code.ts'
 
 test("XState's observer, or anything else without actors, is refused as 'inspect' with what it takes", async () => {
   const start = (inspect: unknown) => createRuntime({ actors: [orderWith()], inspect: inspect as never })

@@ -1,16 +1,16 @@
 /** A month of outages, faulty deploys, cancellations, repeated webhooks and killed processes, which no operator attends. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { connect } from 'perdure'
-import { startNatsServer } from 'perdure/testing'
-import { isSoak } from '#test/support/effort.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { testLimits } from '#test/support/timeouts.js'
-import { untilCostly } from '#test/support/until.js'
-import { type Build, visitor } from './checkout.js'
-import { processesOf } from './fleet.js'
-import { CANCEL_POINTS, type Order, readOrders } from './orders.js'
-import { checkout, Shop } from './shop.js'
+import { connect } from '#runtime/index.ts'
+import { startNatsServer } from '#runtime/tools/testing/index.ts'
+import { isSoak } from '#test/support/effort.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { testLimits } from '#test/support/timeouts.ts'
+import { untilCostly } from '#test/support/until.ts'
+import { type Build, visitor } from './checkout.ts'
+import { processesOf } from './fleet.ts'
+import { CANCEL_POINTS, type Order, readOrders } from './orders.ts'
+import { checkout, Shop } from './shop.ts'
 
 const MINUTE = 60_000
 const DAY = 24 * 60 * MINUTE

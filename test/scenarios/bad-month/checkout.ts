@@ -1,7 +1,8 @@
 /** The checkout as a new user writes it, with no option of retries or timeouts, and two faulty builds of it. */
-import { defineMachine, defineWorkflow, NonRetryableError, saga, step, undo } from 'perdure'
+
 import { createMachine } from 'xstate'
 import { z } from 'zod'
+import { defineMachine, defineWorkflow, NonRetryableError, saga, step, undo } from '#runtime/index.ts'
 
 export type Build = 'good' | 'typeError' | 'changedStep' | 'saga'
 

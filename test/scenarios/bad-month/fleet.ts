@@ -1,13 +1,13 @@
 /** The processes of the shop: one embedded runtime, or the members of a cluster. */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
-import { ChildProgram } from '#test/support/child-program.js'
-import { memberLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
-import type { Build, Call } from './checkout.js'
-import type { Response, Setting, ToChild } from './shop-child.js'
+import { ChildProgram } from '#test/support/child-program.ts'
+import { memberLimits } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
+import type { Build, Call } from './checkout.ts'
+import type { Response, Setting, ToChild } from './shop-child.ts'
 
-const PROGRAM = new URL('./shop-child.js', import.meta.url)
+const PROGRAM = new URL('./shop-child.ts', import.meta.url)
 
 export interface Caller {
   readonly ended: Promise<unknown>

@@ -2,8 +2,8 @@
  * A payment gateway with the habits of real ones. It stores each response under its idempotency key, also an error, and forgets the key
  * after 24 hours. A decline is an error like any other, and some replies are lost.
  */
-import type { Call } from './checkout.js'
-import type { Response } from './shop-child.js'
+import type { Call } from './checkout.ts'
+import type { Response } from './shop-child.ts'
 
 const KEY_MS = 24 * 3_600_000
 export const DECLINED = 'Your card was declined'

@@ -1,9 +1,9 @@
 /** A scripted operator, who sees only the alert, Problems and the gateway's records, and settles only with commands that Perdure prints. */
 import assert from 'node:assert/strict'
-import { until } from '#test/support/until.js'
-import { perdure } from '../cli/in-process.js'
-import type { Fleet } from './fleet.js'
-import { DECLINED, type Gateway, REFUNDED, UNREACHABLE } from './gateway.js'
+import { until } from '#test/support/until.ts'
+import { perdure } from '../cli/in-process.ts'
+import type { Fleet } from './fleet.ts'
+import { DECLINED, type Gateway, REFUNDED, UNREACHABLE } from './gateway.ts'
 
 interface Problem {
   readonly id: string

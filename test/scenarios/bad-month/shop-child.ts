@@ -5,9 +5,9 @@
  * stay in real time, as the NATS server does.
  */
 import { createInterface } from 'node:readline'
-import { createRuntime, type RuntimeOptions } from 'perdure'
-import { engineClock, SystemClock } from '#runtime/core/util/system-clock.js'
-import { type Build, checkoutOf, type Provider, sagaCheckoutOf, visitor } from './checkout.js'
+import { engineClock, SystemClock } from '#runtime/core/util/system-clock.ts'
+import { createRuntime, type RuntimeOptions } from '#runtime/index.ts'
+import { type Build, checkoutOf, type Provider, sagaCheckoutOf, visitor } from './checkout.ts'
 
 export interface Setting {
   readonly build: Build

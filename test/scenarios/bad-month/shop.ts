@@ -1,10 +1,10 @@
 /** Everything around the checkout: customers, the carrier's webhooks, the stock and the gateway. There is no operator. */
-import { type Client, PerdureError } from 'perdure'
-import { until } from '#test/support/until.js'
-import { type Call, checkoutOf, visitor } from './checkout.js'
-import { type Caller, Fleet } from './fleet.js'
-import type { Order } from './orders.js'
-import type { Response, Setting } from './shop-child.js'
+import { type Client, PerdureError } from '#runtime/index.ts'
+import { until } from '#test/support/until.ts'
+import { type Call, checkoutOf, visitor } from './checkout.ts'
+import { type Caller, Fleet } from './fleet.ts'
+import type { Order } from './orders.ts'
+import type { Response, Setting } from './shop-child.ts'
 
 export const checkout = checkoutOf('good', () => Promise.reject(new Error('a client runs no step')))
 /** Enough to reach every shard. */

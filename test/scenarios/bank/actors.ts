@@ -1,6 +1,7 @@
 /** The actors of the bank: those that book payments, and those that make them by each kind of message. */
-import type * as Perdure from 'perdure'
+
 import type * as XState from 'xstate'
+import type * as Perdure from '#runtime/index.ts'
 
 /** What differs between deploys. The actors read it as they run. */
 export interface Build {

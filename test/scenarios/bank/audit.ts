@@ -1,8 +1,8 @@
 /** Judges the bank by what its clients can read: each payment is in exactly one place, and in its account unless there was a reason. */
 import assert from 'node:assert/strict'
-import { until } from '#test/support/until.js'
-import { type Credit, type Payment, REFUNDS, RELIABLE } from './actors.js'
-import type { Host } from './hosts.js'
+import { until } from '#test/support/until.ts'
+import { type Credit, type Payment, REFUNDS, RELIABLE } from './actors.ts'
+import type { Host } from './hosts.ts'
 
 type Place = 'account' | 'refund' | 'dead letter' | 'unreceived'
 interface Found {

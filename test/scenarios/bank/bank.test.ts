@@ -1,10 +1,10 @@
 /** Stores, machines and workflows move money by every kind of message, under generated troubles. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isSoak } from '#test/support/effort.js'
-import { audit } from './audit.js'
-import { Business } from './business.js'
-import { clusterHost, embeddedHost } from './hosts.js'
+import { isSoak } from '#test/support/effort.ts'
+import { audit } from './audit.ts'
+import { Business } from './business.ts'
+import { clusterHost, embeddedHost } from './hosts.ts'
 
 const SETTINGS = [
   { where: 'embedded', open: embeddedHost, rounds: 10, seeds: isSoak ? 100 : 1 },

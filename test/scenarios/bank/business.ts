@@ -1,7 +1,7 @@
 /** Generates the bank's payments and its troubles from a seed. */
-import { Random } from '#test/simulation/random.js'
-import { type Credit, type Payment, RELIABLE, type Receiver } from './actors.js'
-import type { Host } from './hosts.js'
+import { Random } from '#test/simulation/random.ts'
+import { type Credit, type Payment, RELIABLE, type Receiver } from './actors.ts'
+import type { Host } from './hosts.ts'
 
 type Kind = readonly [Payment['from'], Payment['by'], readonly Receiver[], Payment['type']?]
 

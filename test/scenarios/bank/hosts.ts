@@ -3,14 +3,14 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import * as perdure from 'perdure'
-import { startNatsServer } from 'perdure/testing'
 import * as xstate from 'xstate'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { ChildProgram } from '#test/support/child-program.js'
-import { testLimits } from '#test/support/timeouts.js'
-import { type Bank, type Build, bankOf, type Service } from './actors.js'
-import type { Setting } from './member.js'
+import * as perdure from '#runtime/index.ts'
+import { startNatsServer } from '#runtime/tools/testing/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { ChildProgram } from '#test/support/child-program.ts'
+import { testLimits } from '#test/support/timeouts.ts'
+import { type Bank, type Build, bankOf, type Service } from './actors.ts'
+import type { Setting } from './member.ts'
 
 export interface Host extends AsyncDisposable {
   readonly client: perdure.Client
@@ -21,8 +21,8 @@ export interface Host extends AsyncDisposable {
   restart(changes: Partial<Build>, downMs?: number): Promise<void>
 }
 
-export const THIS_BUILD = new URL('../../../bundle/index.js', import.meta.url).href
-const MEMBER = new URL('./member.js', import.meta.url)
+export const THIS_BUILD = new URL('../../../dist/bundle/index.js', import.meta.url).href
+const MEMBER = new URL('./member.ts', import.meta.url)
 const logger = { warn() {}, error() {} }
 
 /** Its wallets never learn of tips, since its definitions are made once. */

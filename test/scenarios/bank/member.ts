@@ -2,8 +2,8 @@
 import { existsSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
-import type * as Perdure from 'perdure'
-import { type Build, bankOf } from './actors.js'
+import type * as Perdure from '#runtime/index.ts'
+import { type Build, bankOf } from './actors.ts'
 
 export interface Setting {
   /** URL of the package's main module. */

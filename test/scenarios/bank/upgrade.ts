@@ -1,10 +1,10 @@
 /** Takes the bank from a built checkout of a release to this one, with payments under way: part of `npm run test:upgrade -- DIR`. */
-import { CURRENT_FORMAT } from '#actors/model/formats.js'
-import { withCluster } from '#runtime/tools/cli/sources/source.js'
-import { until } from '#test/support/until.js'
-import { audit } from './audit.js'
-import { Business } from './business.js'
-import { clusterHost } from './hosts.js'
+import { CURRENT_FORMAT } from '#actors/model/formats.ts'
+import { withCluster } from '#runtime/tools/cli/sources/source.ts'
+import { until } from '#test/support/until.ts'
+import { audit } from './audit.ts'
+import { Business } from './business.ts'
+import { clusterHost } from './hosts.ts'
 
 /** @param release URL of its main module */
 export async function upgradeBank(release: string): Promise<void> {

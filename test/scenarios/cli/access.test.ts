@@ -3,11 +3,11 @@ import { writeFileSync } from 'node:fs'
 import { userInfo } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { listeningOf } from '#runtime/tools/cli/input/tokens.js'
-import { ask } from '#test/support/http-fixture.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { perdure } from './in-process.js'
-import { Running, shop } from './terminal.js'
+import { listeningOf } from '#runtime/tools/cli/input/tokens.ts'
+import { ask } from '#test/support/http-fixture.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { perdure } from './in-process.ts'
+import { Running, shop } from './terminal.ts'
 
 const secretOf = (name: string) => `${name}-0123456789abcdef`
 const as = (name: string) => ({ authorization: `Bearer ${secretOf(name)}` })

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { createRuntime, defineStore, queryJournal } from '#runtime/index.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { untilEqual } from '#test/support/until.js'
-import { perdure } from './in-process.js'
+import { createRuntime, defineStore, queryJournal } from '#runtime/index.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { untilEqual } from '#test/support/until.ts'
+import { perdure } from './in-process.ts'
 
 const order = defineStore({ type: 'order', version: '1', store: { context: {}, on: {} } })
 

@@ -4,8 +4,8 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { createRuntime, defineStore } from '#runtime/index.js'
-import { perdure } from './in-process.js'
+import { createRuntime, defineStore } from '#runtime/index.ts'
+import { perdure } from './in-process.ts'
 
 const counter = defineStore({
   type: 'counter',

@@ -7,8 +7,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, it } from 'node:test'
-import { perdure } from './in-process.js'
-import { Running, type Seen, shop } from './terminal.js'
+import { perdure } from './in-process.ts'
+import { Running, type Seen, shop } from './terminal.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'perdure-clients-text-'))
 const data = join(directory, 'data')

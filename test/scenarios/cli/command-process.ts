@@ -12,7 +12,7 @@ export interface Request {
   readonly isTerminal: boolean
 }
 
-const MAIN = new URL('../../../runtime/tools/cli/main.js', import.meta.url)
+const MAIN = new URL('../../../runtime/tools/cli/main.ts', import.meta.url)
 let count = 0
 
 process.on('message', async ({ args, env, cwd, isTerminal }: Request) => {

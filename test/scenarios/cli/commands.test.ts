@@ -7,10 +7,10 @@ import { mkdtempSync, realpathSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
-import { until } from '#test/support/until.js'
-import { assertGolden } from './golden.js'
-import { perdure } from './in-process.js'
-import { Running, type Seen, shop, transcript } from './terminal.js'
+import { until } from '#test/support/until.ts'
+import { assertGolden } from './golden.ts'
+import { perdure } from './in-process.ts'
+import { Running, type Seen, shop, transcript } from './terminal.ts'
 
 const directory = realpathSync(mkdtempSync(join(tmpdir(), 'perdure-cli-')))
 const data = join(directory, 'data')

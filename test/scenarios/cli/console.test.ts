@@ -4,9 +4,9 @@ import { once } from 'node:events'
 import { get } from 'node:http'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { perdure } from './in-process.js'
-import { Running, shop } from './terminal.js'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { perdure } from './in-process.ts'
+import { Running, shop } from './terminal.ts'
 
 test('the console follows a directory whose runtime stops and starts', async t => {
   const { path, remove } = temporaryDirectory()

@@ -1,5 +1,5 @@
 /** A module with one small definition, for commands that take `--actors`. */
-import { defineStore } from '#runtime/index.js'
+import { defineStore } from '#runtime/index.ts'
 
 export const counter = defineStore({
   type: 'counter',

@@ -1,11 +1,11 @@
 /** What the command line says about debts, with a runtime and without one. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createRuntime } from '#runtime/index.js'
-import { inShort, keptLines, owingWithdrawal, withdrawal } from '#test/support/debtors.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { testLimits } from '#test/support/timeouts.js'
-import { perdure } from './in-process.js'
+import { createRuntime } from '#runtime/index.ts'
+import { inShort, keptLines, owingWithdrawal, withdrawal } from '#test/support/debtors.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { testLimits } from '#test/support/timeouts.ts'
+import { perdure } from './in-process.ts'
 
 test('commands show debts, and warn of those that they drop', async t => {
   const { path, remove } = temporaryDirectory()

@@ -4,16 +4,16 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { createMachine } from 'xstate'
-import { openDatabase } from '#journal/files/database.js'
-import { type AnyDefinition, activity, createRuntime, defineMachine } from '#runtime/index.js'
-import { spaceFinding } from '#runtime/tools/cli/doctor/directory-findings.js'
-import { makeDeadLetter } from '#test/support/dead-letter.js'
-import { listeningLogger } from '#test/support/engine-fixture.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { until } from '#test/support/until.js'
-import { perdure } from './in-process.js'
-import { cart, order } from './shop.js'
-import { shop } from './terminal.js'
+import { openDatabase } from '#journal/files/database.ts'
+import { type AnyDefinition, activity, createRuntime, defineMachine } from '#runtime/index.ts'
+import { spaceFinding } from '#runtime/tools/cli/doctor/directory-findings.ts'
+import { makeDeadLetter } from '#test/support/dead-letter.ts'
+import { listeningLogger } from '#test/support/engine-fixture.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { until } from '#test/support/until.ts'
+import { perdure } from './in-process.ts'
+import { cart, order } from './shop.ts'
+import { shop } from './terminal.ts'
 
 function directory(t: TestContext) {
   const { path, remove } = temporaryDirectory()
@@ -100,7 +100,7 @@ test('the actors of an edited definition without a version do not count as those
   writeFileSync(
     edited,
     `import { createMachine } from '${import.meta.resolve('xstate')}'
-     import { defineMachine } from '${import.meta.resolve('#runtime/index.js')}'
+     import { defineMachine } from '${import.meta.resolve('#runtime/index.ts')}'
      const machine = createMachine({ initial: 'open', states: { open: {} } })
      export const ticket = defineMachine({ type: 'ticket', machine, retainMs: '1d' })`,
   )

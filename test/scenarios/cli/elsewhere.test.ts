@@ -9,11 +9,11 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { createRuntime } from '#runtime/index.js'
-import { workerOf } from '#test/support/engine-worker.js'
-import { ask, codeOf } from '#test/support/http-fixture.js'
-import { until } from '#test/support/until.js'
-import { perdure } from './in-process.js'
+import { createRuntime } from '#runtime/index.ts'
+import { workerOf } from '#test/support/engine-worker.ts'
+import { ask, codeOf } from '#test/support/http-fixture.ts'
+import { until } from '#test/support/until.ts'
+import { perdure } from './in-process.ts'
 
 const OUTPUT = { receipt: 7 }
 

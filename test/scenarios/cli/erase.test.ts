@@ -1,12 +1,12 @@
 /** `perdure erase` and `perdure compact`, with a runtime and without. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createRuntime } from '#runtime/index.js'
-import { parcel } from '#test/support/http-fixture.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { person } from '#test/support/note-taker.js'
-import { filesWith } from '#test/support/stored-text.js'
-import { perdure } from './in-process.js'
+import { createRuntime } from '#runtime/index.ts'
+import { parcel } from '#test/support/http-fixture.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { person } from '#test/support/note-taker.ts'
+import { filesWith } from '#test/support/stored-text.ts'
+import { perdure } from './in-process.ts'
 
 test('erase leaves nothing of an actor and says what it does not cover', async t => {
   const { path, remove } = temporaryDirectory()

@@ -4,19 +4,19 @@ import { copyFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { readClusterManifest } from '#runtime/hosts/backup/backup-format.js'
-import { createRuntime, type Runtime, type RuntimeOptions } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { SCHEMA_OF_1_7, SCHEMA_OF_FORMAT_13, schemaAt } from '#test/support/earlier-schemas.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { restoreAndResume } from '#test/support/restores.js'
-import { testLimits } from '#test/support/timeouts.js'
-import { untilEqual } from '#test/support/until.js'
-import { counter } from './counter.js'
-import { perdure } from './in-process.js'
+import { readClusterManifest } from '#runtime/hosts/backup/backup-format.ts'
+import { createRuntime, type Runtime, type RuntimeOptions } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { SCHEMA_OF_1_7, SCHEMA_OF_FORMAT_13, schemaAt } from '#test/support/earlier-schemas.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { restoreAndResume } from '#test/support/restores.ts'
+import { testLimits } from '#test/support/timeouts.ts'
+import { untilEqual } from '#test/support/until.ts'
+import { counter } from './counter.ts'
+import { perdure } from './in-process.ts'
 
-const ACTORS = fileURLToPath(new URL('./counter.js', import.meta.url))
+const ACTORS = fileURLToPath(new URL('./counter.ts', import.meta.url))
 const HELD = { written: 12, isHeld: true, schema: SCHEMA_OF_1_7 }
 const NOT_HELD = { written: 12, isHeld: false, schema: SCHEMA_OF_1_7 }
 const RAISED = { written: 13, isHeld: false, schema: SCHEMA_OF_FORMAT_13 }

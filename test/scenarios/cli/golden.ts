@@ -5,10 +5,9 @@
 import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
-import { sourceRoot } from '#test/support/source-root.js'
+import { root } from '#test/support/root.ts'
 
-const directory = join(sourceRoot(dirname(fileURLToPath(import.meta.url))), 'test/scenarios/cli/golden')
+const directory = join(root, 'test/scenarios/cli/golden')
 
 /** @throws AssertionError when `text` differs from the named golden file. */
 export function assertGolden(name: string, text: string): void {

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, createMachine } from 'xstate'
-import { defineMachine, defineWorkflow, sends } from '#runtime/index.js'
-import { BackupFixture } from '#test/support/bank.js'
-import { bookingWith } from '#test/support/early-booking.js'
-import { until } from '#test/support/until.js'
-import { perdure } from './in-process.js'
+import { defineMachine, defineWorkflow, sends } from '#runtime/index.ts'
+import { BackupFixture } from '#test/support/bank.ts'
+import { bookingWith } from '#test/support/early-booking.ts'
+import { until } from '#test/support/until.ts'
+import { perdure } from './in-process.ts'
 
 test('send, ask and dead retry end with 0 for a held event, and with 1 for an ignored one', async t => {
   let rates: { cents: number } | undefined

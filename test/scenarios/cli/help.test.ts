@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Command, CommanderError } from 'commander'
-import { perdureProgram } from '#runtime/tools/cli/program.js'
-import { assertGolden } from './golden.js'
-import { perdure } from './in-process.js'
-import { type Seen, transcript } from './terminal.js'
+import { perdureProgram } from '#runtime/tools/cli/program.ts'
+import { assertGolden } from './golden.ts'
+import { perdure } from './in-process.ts'
+import { type Seen, transcript } from './terminal.ts'
 
 const commands = [
   ...[

@@ -6,9 +6,9 @@
  */
 import { type ChildProcess, fork } from 'node:child_process'
 import type { Socket } from 'node:net'
-import { NEVER_MS } from '#test/support/timeouts.js'
-import type { Request } from './command-process.js'
-import { environmentOf, type Seen, perdure as started } from './terminal.js'
+import { NEVER_MS } from '#test/support/timeouts.ts'
+import type { Request } from './command-process.ts'
+import { environmentOf, type Seen, perdure as started } from './terminal.ts'
 
 const END = /\0(\d+) (\d+)\n$/
 /** A module of the user would stay loaded, and a later command would not see its edits. */
@@ -60,7 +60,7 @@ async function send(request: Request): Promise<Seen & { readonly cpuMs: number }
 
 /** The child ends when its channel closes, at the latest with this process. */
 function startProcess(env: NodeJS.ProcessEnv): ChildProcess {
-  const program = new URL('./command-process.js', import.meta.url)
+  const program = new URL('./command-process.ts', import.meta.url)
   const child = fork(program, { env, execArgv: [], stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
   for (const handle of [child, child.channel, child.stdout as Socket, child.stderr as Socket]) handle?.unref()
   return child

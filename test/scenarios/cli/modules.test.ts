@@ -16,13 +16,13 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { after, describe, it } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { isSoak } from '#test/support/effort.js'
-import { until } from '#test/support/until.js'
-import { perdure } from './in-process.js'
-import { Running } from './terminal.js'
+import { isSoak } from '#test/support/effort.ts'
+import { until } from '#test/support/until.ts'
+import { perdure } from './in-process.ts'
+import { Running } from './terminal.ts'
 
 const directory = realpathSync(mkdtempSync(join(tmpdir(), 'perdure-modules-')))
-const PACKAGE = new URL('../../../bundle/index.js', import.meta.url)
+const PACKAGE = new URL('../../../dist/bundle/index.js', import.meta.url)
 const PROGRAM = fileURLToPath(new URL('main.js', PACKAGE))
 const runs: Running[] = []
 

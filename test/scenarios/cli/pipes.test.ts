@@ -7,11 +7,11 @@ import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { createRuntime } from '#runtime/index.js'
-import { perdure } from './in-process.js'
-import { cart } from './shop.js'
+import { createRuntime } from '#runtime/index.ts'
+import { perdure } from './in-process.ts'
+import { cart } from './shop.ts'
 
-const main = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
+const main = fileURLToPath(new URL('../../../dist/bundle/main.js', import.meta.url))
 const directory = mkdtempSync(join(tmpdir(), 'perdure-pipes-'))
 /** More than one page. */
 const cartsThere = 1_100

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { createMachine } from 'xstate'
-import { UnavailableError } from '#actors/errors/errors.js'
-import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
-import { createRuntime, defineMachine } from '#runtime/index.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { perdure } from './in-process.js'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
+import { createRuntime, defineMachine } from '#runtime/index.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { perdure } from './in-process.ts'
 
 const machine = createMachine({ id: 'order', initial: 'open', states: { open: { tags: ['unpaid'] } } })
 const order = defineMachine({ machine, version: '1' })

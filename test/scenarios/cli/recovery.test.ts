@@ -10,11 +10,11 @@ import {
   saga,
   step,
   undo,
-} from '#runtime/index.js'
-import { importPage, type PageWorkflow } from '#test/support/import-page.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { ended, until } from '#test/support/until.js'
-import { perdure } from './in-process.js'
+} from '#runtime/index.ts'
+import { importPage, type PageWorkflow } from '#test/support/import-page.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { ended, until } from '#test/support/until.ts'
+import { perdure } from './in-process.ts'
 
 async function service(t: TestContext, definition: AnyDefinition) {
   const directory = temporaryDirectory()

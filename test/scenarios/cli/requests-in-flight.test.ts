@@ -1,12 +1,12 @@
 /** `perdure export` and `perdure dead retry` serve several actors at once, and keep the order of each. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { UnavailableError } from '#actors/errors/errors.js'
-import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
-import { createRuntime, defineStore } from '#runtime/index.js'
-import { sendUnawaited } from '#test/support/engine-fixture.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { perdure } from './in-process.js'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
+import { createRuntime, defineStore } from '#runtime/index.ts'
+import { sendUnawaited } from '#test/support/engine-fixture.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { perdure } from './in-process.ts'
 
 const KEYS = Array.from({ length: 40 }, (_, n) => `k${String(n).padStart(2, '0')}`)
 

@@ -1,9 +1,9 @@
 /** What `perdure restore` tells its operator about the time after the backup. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { BackupFixture } from '#test/support/bank.js'
-import { person } from '#test/support/note-taker.js'
-import { perdure } from './in-process.js'
+import { BackupFixture } from '#test/support/bank.ts'
+import { person } from '#test/support/note-taker.ts'
+import { perdure } from './in-process.ts'
 
 test('a restore names consumer groups, and a move finds the time of a last commit that was erased', async t => {
   const fixture = await BackupFixture.open(t, [person])

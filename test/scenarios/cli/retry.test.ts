@@ -1,10 +1,10 @@
 /** Retries and their previews on the command line, against a running runtime. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { connect, createRuntime, defineWorkflow } from '#runtime/index.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { Outside } from '#test/support/retry-fixture.js'
-import { perdure } from './in-process.js'
+import { connect, createRuntime, defineWorkflow } from '#runtime/index.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { Outside } from '#test/support/retry-fixture.ts'
+import { perdure } from './in-process.ts'
 
 test('a preview says how many actors resume and why the others are left, and the retry does that', async t => {
   const outside = new Outside()

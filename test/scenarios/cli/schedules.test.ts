@@ -4,10 +4,10 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { createRuntime, defineStore } from '#runtime/index.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { until } from '#test/support/until.js'
-import { perdure } from './in-process.js'
+import { createRuntime, defineStore } from '#runtime/index.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { until } from '#test/support/until.ts'
+import { perdure } from './in-process.ts'
 
 const report = defineStore({
   type: 'report',

@@ -3,7 +3,7 @@
  * on one event; and a cart, which is a store.
  */
 import { assign, setup } from 'xstate'
-import { activity, defineMachine, defineStore } from '#runtime/index.js'
+import { activity, defineMachine, defineStore } from '#runtime/index.ts'
 
 /** Simulates a deploy that fixes the failure on BREAK. */
 const isFixed = process.env.SHOP_IS_FIXED === 'yes'

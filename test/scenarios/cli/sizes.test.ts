@@ -1,9 +1,9 @@
 /** Every command works on data of ordinary size. `npm run bench -- commands` runs them on ten times as much. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isSoak } from '#test/support/effort.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { type Measured, measureCommands } from '#test/support/sized/commands.js'
+import { isSoak } from '#test/support/effort.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { type Measured, measureCommands } from '#test/support/sized/commands.ts'
 
 /** These report the failures in the data by their exit code. */
 const NEGATIVE = /^(doctor|dead retry)/

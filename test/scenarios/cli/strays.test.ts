@@ -12,12 +12,12 @@ import { join } from 'node:path'
 import { after, describe, it } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { createRuntime } from '#runtime/index.js'
-import { perdure } from './in-process.js'
-import { cart } from './shop.js'
-import { Running, shop } from './terminal.js'
+import { createRuntime } from '#runtime/index.ts'
+import { perdure } from './in-process.ts'
+import { cart } from './shop.ts'
+import { Running, shop } from './terminal.ts'
 
-const main = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
+const main = fileURLToPath(new URL('../../../dist/bundle/main.js', import.meta.url))
 const directory = realpathSync(mkdtempSync(join(tmpdir(), 'perdure-strays-')))
 const place = (name: string) => join(directory, name)
 

@@ -6,9 +6,9 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { pino } from 'pino'
 import { assign, setup } from 'xstate'
-import { activity, createRuntime, defineMachine, defineStore, sends } from '#runtime/index.js'
-import { until } from '#test/support/until.js'
-import { perdure } from './in-process.js'
+import { activity, createRuntime, defineMachine, defineStore, sends } from '#runtime/index.ts'
+import { until } from '#test/support/until.ts'
+import { perdure } from './in-process.ts'
 
 const till = defineStore({
   type: 'till',

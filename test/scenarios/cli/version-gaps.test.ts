@@ -5,11 +5,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { pathToFileURL } from 'node:url'
-import { createRuntime } from '#runtime/index.js'
-import { perdure } from './in-process.js'
+import { createRuntime } from '#runtime/index.ts'
+import { perdure } from './in-process.ts'
 
 const moduleWith = (options: string) => `
-  import { defineWorkflow } from '${new URL('../../../bundle/index.js', import.meta.url)}'
+  import { defineWorkflow } from '${new URL('../../../dist/bundle/index.js', import.meta.url)}'
   const shared = { type: 'invoice', *run() {} }
   const v1 = defineWorkflow({ ...shared, version: '1' })
   export const invoice = defineWorkflow({ ...shared, ${options} })`

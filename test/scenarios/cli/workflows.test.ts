@@ -1,9 +1,9 @@
 /** `perdure call` and `perdure cancel` against a running runtime. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createRuntime, defineWorkflow } from '#runtime/index.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { perdure } from './in-process.js'
+import { createRuntime, defineWorkflow } from '#runtime/index.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { perdure } from './in-process.ts'
 
 const doubler = defineWorkflow({
   type: 'doubler',

@@ -1,8 +1,8 @@
 /** A short life of a cluster. run.ts plays longer ones from seeds. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { playLife } from './life.js'
-import { type Plan, planOf } from './plan.js'
+import { playLife } from './life.ts'
+import { type Plan, planOf } from './plan.ts'
 
 test('no history or event is lost if the log is to be purged while two of three members are away', async () => {
   const absences = ['a', 'b'].map(

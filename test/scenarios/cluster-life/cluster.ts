@@ -4,10 +4,10 @@
 import { rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import type { Limits } from '#actors/limits/limits.js'
-import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { ChildProgram } from '#test/support/child-program.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
+import type { Limits } from '#actors/limits/limits.ts'
+import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { ChildProgram } from '#test/support/child-program.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
 
 const SHARDS = 6
 /** The log is purged after seconds instead of after 100,000 entries. */
@@ -53,7 +53,7 @@ export class Cluster {
       cluster: { servers: this.server.url, shards: SHARDS, member, zone: member },
     }
     const entryPoint = pathToFileURL(resolve(checkout, 'dist/bundle/index.js')).href
-    const child = new ChildProgram(new URL('./member.js', import.meta.url), [
+    const child = new ChildProgram(new URL('./member.ts', import.meta.url), [
       entryPoint,
       JSON.stringify(options),
     ])

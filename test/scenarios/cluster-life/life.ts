@@ -1,12 +1,12 @@
 /** Plays a plan on a cluster under load, and then audits every state, history and event. */
 import { setTimeout as delay } from 'node:timers/promises'
-import { toErrorValue } from '#actors/codec/codec.js'
-import { connect, defineStore, PerdureError } from '#runtime/index.js'
-import { perdure } from '#test/scenarios/cli/in-process.js'
-import { until, untilCostly } from '#test/support/until.js'
-import { Cluster } from './cluster.js'
-import { type Absence, describeStep, type Plan, type Step, type Trouble } from './plan.js'
-import { defineTally } from './tally.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import { connect, defineStore, PerdureError } from '#runtime/index.ts'
+import { perdure } from '#test/scenarios/cli/in-process.ts'
+import { until, untilCostly } from '#test/support/until.ts'
+import { Cluster } from './cluster.ts'
+import { type Absence, describeStep, type Plan, type Step, type Trouble } from './plan.ts'
+import { defineTally } from './tally.ts'
 
 const tally = defineTally(defineStore)
 const KEYS = Array.from({ length: 24 }, (_, n) => `t-${n}`)

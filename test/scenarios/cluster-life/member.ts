@@ -2,9 +2,9 @@
  * A member of the cluster's life. It prints a line once it has joined, and then a line for each event that it consumes.
  * Arguments: the URL of the build's entry point, and the runtime's options as JSON.
  */
-import { defineTally } from './tally.js'
+import { defineTally } from './tally.ts'
 
-const { createRuntime, defineStore }: typeof import('#runtime/index.js') = await import(process.argv[2]!)
+const { createRuntime, defineStore }: typeof import('#runtime/index.ts') = await import(process.argv[2]!)
 const tally = defineTally(defineStore)
 // Each trouble causes warnings. Errors go to the test's output, where they explain a failure.
 const logger = { warn() {}, error: (fields: object, message?: string) => console.error(message, fields) }

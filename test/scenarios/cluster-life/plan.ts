@@ -1,5 +1,5 @@
 /** Draws the life of a cluster from a seed. No step destroys more than one disk, so no history may ever be lost. */
-import { Random } from '#test/simulation/random.js'
+import { Random } from '#test/simulation/random.ts'
 
 export interface Absence {
   readonly member: string

@@ -3,8 +3,8 @@
  * With `--checkout DIR`, the members run the code of another built checkout.
  */
 import { parseArgs } from 'node:util'
-import { playLife } from './life.js'
-import { planOf } from './plan.js'
+import { playLife } from './life.ts'
+import { planOf } from './plan.ts'
 
 const { values } = parseArgs({
   options: {

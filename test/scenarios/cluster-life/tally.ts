@@ -1,6 +1,6 @@
 /** The actor of the cluster's life. It records the numbers that it gets, and publishes each of them. */
 import { z } from 'zod'
-import type { defineStore } from '#runtime/index.js'
+import type { defineStore } from '#runtime/index.ts'
 
 /** @param define the function of the build that is to run the actor */
 export function defineTally(define: typeof defineStore) {

@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import type { BaseClient } from '#runtime/api/client/base-client.js'
-import { redactingApi } from '#runtime/core/views/redaction.js'
-import type { Fixture } from '#test/support/console/fixture.js'
-import type { Tab } from '#test/support/console/tab.js'
-import { until } from '#test/support/until.js'
+import type { BaseClient } from '#runtime/api/client/base-client.ts'
+import { redactingApi } from '#runtime/core/views/redaction.ts'
+import type { Fixture } from '#test/support/console/fixture.ts'
+import type { Tab } from '#test/support/console/tab.ts'
+import { until } from '#test/support/until.ts'
 
 const row = ({ page }: Tab, name: RegExp) => page.getByRole('option', { name }).last()
 

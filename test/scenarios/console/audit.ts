@@ -1,12 +1,12 @@
 /** Signing in, what a viewer may not do, and an operator's task in the view Audit. */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import type { BaseClient } from '#runtime/api/client/base-client.js'
-import { consoleHandler } from '#runtime/api/http/console-handler.js'
-import { httpHandler } from '#runtime/api/http/handler.js'
-import { listeningOf } from '#runtime/tools/cli/input/tokens.js'
-import { type Fixture, serve } from '#test/support/console/fixture.js'
-import { Tab } from '#test/support/console/tab.js'
+import type { BaseClient } from '#runtime/api/client/base-client.ts'
+import { consoleHandler } from '#runtime/api/http/console-handler.ts'
+import { httpHandler } from '#runtime/api/http/handler.ts'
+import { listeningOf } from '#runtime/tools/cli/input/tokens.ts'
+import { type Fixture, serve } from '#test/support/console/fixture.ts'
+import { Tab } from '#test/support/console/tab.ts'
 
 const SECRETS = { ann: 'a'.repeat(16), vera: 'v'.repeat(16) }
 

@@ -3,11 +3,11 @@
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { z } from 'zod'
-import { createRuntime, defineWorkflow } from '#runtime/index.js'
-import { type Fixture, serve } from '#test/support/console/fixture.js'
-import { closePage, Tab } from '#test/support/console/tab.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { testLimits } from '#test/support/timeouts.js'
+import { createRuntime, defineWorkflow } from '#runtime/index.ts'
+import { type Fixture, serve } from '#test/support/console/fixture.ts'
+import { closePage, Tab } from '#test/support/console/tab.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { testLimits } from '#test/support/timeouts.ts'
 
 export async function builtInTasks(t: TestContext, fixture: Fixture): Promise<void> {
   if (fixture.isCluster) return

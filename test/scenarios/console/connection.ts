@@ -1,9 +1,9 @@
 /** What the page says while its server is frozen or restarts, and while the browser's clock is wrong. */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import { type Fixture, serve } from '#test/support/console/fixture.js'
-import { Tab } from '#test/support/console/tab.js'
-import { until } from '#test/support/until.js'
+import { type Fixture, serve } from '#test/support/console/fixture.ts'
+import { Tab } from '#test/support/console/tab.ts'
+import { until } from '#test/support/until.ts'
 
 export async function connectionTasks(
   t: TestContext,

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import type { AnyEventObject } from 'xstate'
-import { createRuntime, defineWorkflow } from '#runtime/index.js'
-import { type Fixture, serve } from '#test/support/console/fixture.js'
-import { Tab } from '#test/support/console/tab.js'
-import { keptLines, owingWithdrawal, withdrawal } from '#test/support/debtors.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { testLimits } from '#test/support/timeouts.js'
+import { createRuntime, defineWorkflow } from '#runtime/index.ts'
+import { type Fixture, serve } from '#test/support/console/fixture.ts'
+import { Tab } from '#test/support/console/tab.ts'
+import { keptLines, owingWithdrawal, withdrawal } from '#test/support/debtors.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { testLimits } from '#test/support/timeouts.ts'
 
 const migrated = defineWorkflow({
   type: 'withdrawal',

@@ -12,15 +12,15 @@ import {
   defineMachine,
   defineStore,
   defineWorkflow,
-} from '#runtime/index.js'
-import { type Fixture, serve } from '#test/support/console/fixture.js'
-import { Tab } from '#test/support/console/tab.js'
-import { listeningLogger } from '#test/support/engine-fixture.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { startRuntime } from '#test/support/members.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { memberLimits, NEVER_MS } from '#test/support/timeouts.js'
-import { until, untilEqual } from '#test/support/until.js'
+} from '#runtime/index.ts'
+import { type Fixture, serve } from '#test/support/console/fixture.ts'
+import { Tab } from '#test/support/console/tab.ts'
+import { listeningLogger } from '#test/support/engine-fixture.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { startRuntime } from '#test/support/members.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { memberLimits, NEVER_MS } from '#test/support/timeouts.ts'
+import { until, untilEqual } from '#test/support/until.ts'
 
 function actorsOf() {
   const gateway = { keys: new Map<string, Set<string>>(), isUp: false }

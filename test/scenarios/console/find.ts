@@ -1,9 +1,9 @@
 /** An operator's tasks in the view Find. */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import type { Fixture } from '#test/support/console/fixture.js'
-import type { Tab } from '#test/support/console/tab.js'
-import { until } from '#test/support/until.js'
+import type { Fixture } from '#test/support/console/fixture.ts'
+import type { Tab } from '#test/support/console/tab.ts'
+import { until } from '#test/support/until.ts'
 
 /** Waits until these are the actors in the table. */
 async function lists(tab: Tab, keys: readonly string[]): Promise<void> {

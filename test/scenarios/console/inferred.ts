@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { assign } from 'xstate'
-import { createRuntime } from '#runtime/index.js'
-import { type Fixture, serve } from '#test/support/console/fixture.js'
-import { Tab } from '#test/support/console/tab.js'
-import { LARGE, orderWith } from '#test/support/edited-code.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { testLimits } from '#test/support/timeouts.js'
+import { createRuntime } from '#runtime/index.ts'
+import { type Fixture, serve } from '#test/support/console/fixture.ts'
+import { Tab } from '#test/support/console/tab.ts'
+import { LARGE, orderWith } from '#test/support/edited-code.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { testLimits } from '#test/support/timeouts.ts'
 
 const discounting = (total: () => number) =>
   orderWith({ context: LARGE, on: { NOTE: {}, DISCOUNT: { actions: assign({ total }) } } })

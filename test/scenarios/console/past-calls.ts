@@ -1,11 +1,11 @@
 /** What was charged before a price change. It has runtimes of its own, as in settle.ts. */
 import type { TestContext } from 'node:test'
 import { setup } from 'xstate'
-import { activity, defineMachine, defineWorkflow, step } from '#runtime/index.js'
-import { BackupFixture } from '#test/support/bank.js'
-import { type Fixture, serve } from '#test/support/console/fixture.js'
-import { Tab } from '#test/support/console/tab.js'
-import { restoreAndResume } from '#test/support/restores.js'
+import { activity, defineMachine, defineWorkflow, step } from '#runtime/index.ts'
+import { BackupFixture } from '#test/support/bank.ts'
+import { type Fixture, serve } from '#test/support/console/fixture.ts'
+import { Tab } from '#test/support/console/tab.ts'
+import { restoreAndResume } from '#test/support/restores.ts'
 
 /** The gateway never responds for the customer `canceled`. */
 function gateway({ actor, signal }: { actor: { key: string }; signal: AbortSignal }): Promise<string> {

@@ -2,13 +2,13 @@
 
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import type { BaseClient } from '#runtime/api/client/base-client.js'
-import { consoleHandler } from '#runtime/api/http/console-handler.js'
-import { httpHandler } from '#runtime/api/http/handler.js'
-import type { Permission } from '#runtime/index.js'
-import { type Fixture, serve } from '#test/support/console/fixture.js'
-import { Tab } from '#test/support/console/tab.js'
-import { until } from '#test/support/until.js'
+import type { BaseClient } from '#runtime/api/client/base-client.ts'
+import { consoleHandler } from '#runtime/api/http/console-handler.ts'
+import { httpHandler } from '#runtime/api/http/handler.ts'
+import type { Permission } from '#runtime/index.ts'
+import { type Fixture, serve } from '#test/support/console/fixture.ts'
+import { Tab } from '#test/support/console/tab.ts'
+import { until } from '#test/support/until.ts'
 
 const named = (name: string, message: string) => Object.assign(new Error(message), { name })
 const groupOf = (tab: Tab, text: string) => tab.page.getByRole('listitem').filter({ hasText: text })
@@ -25,7 +25,7 @@ export async function problemTasks(t: TestContext, fixture: Fixture): Promise<vo
     const group = groupOf(tab, 'BankOffline')
     await group.getByText('12', { exact: true }).waitFor()
     await tab.click(group.getByRole('button', { expanded: false }))
-    await group.getByLabel('Stack trace').getByText('problems.js').first().waitFor()
+    await group.getByLabel('Stack trace').getByText('problems.ts').first().waitFor()
     await group.getByRole('link', { name: 'order/bank-0' }).first().waitFor()
     if (!fixture.isCluster) await tab.check('problems')
 

@@ -3,12 +3,12 @@
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { createMachine } from 'xstate'
-import { createRuntime, defineMachine, defineWorkflow } from '#runtime/index.js'
-import { type Fixture, serve } from '#test/support/console/fixture.js'
-import { Tab } from '#test/support/console/tab.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { Outside } from '#test/support/retry-fixture.js'
-import { until } from '#test/support/until.js'
+import { createRuntime, defineMachine, defineWorkflow } from '#runtime/index.ts'
+import { type Fixture, serve } from '#test/support/console/fixture.ts'
+import { Tab } from '#test/support/console/tab.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { Outside } from '#test/support/retry-fixture.ts'
+import { until } from '#test/support/until.ts'
 
 const outside = new Outside()
 const bugs = new Set(['buggy'])

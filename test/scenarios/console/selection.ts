@@ -1,8 +1,8 @@
 /** An operator's tasks with selected rows in the view Find. */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import type { Fixture } from '#test/support/console/fixture.js'
-import { until } from '#test/support/until.js'
+import type { Fixture } from '#test/support/console/fixture.ts'
+import { until } from '#test/support/until.ts'
 
 export async function selectionTasks(t: TestContext, fixture: Fixture): Promise<void> {
   const { runtime, order, shipment, failures } = fixture

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { getRequestListener } from '@hono/node-server'
-import { createRuntime } from '#runtime/index.js'
-import { type Fixture, serve } from '#test/support/console/fixture.js'
-import { closePage, Tab } from '#test/support/console/tab.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { restartPort } from '#test/support/restart-port.js'
-import { TIMEOUT_MS } from '#test/support/timeouts.js'
+import { createRuntime } from '#runtime/index.ts'
+import { type Fixture, serve } from '#test/support/console/fixture.ts'
+import { closePage, Tab } from '#test/support/console/tab.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { restartPort } from '#test/support/restart-port.ts'
+import { TIMEOUT_MS } from '#test/support/timeouts.ts'
 
 const FIRST_VIEW_BYTES_MAX = 150_000
 

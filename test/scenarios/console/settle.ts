@@ -4,13 +4,13 @@
  */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import { createRuntime } from '#runtime/index.js'
-import { type Fixture, serve } from '#test/support/console/fixture.js'
-import { Tab } from '#test/support/console/tab.js'
-import { listeningLogger } from '#test/support/engine-fixture.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { pausedPayout, payout } from '#test/support/paused-payouts.js'
-import { testLimits } from '#test/support/timeouts.js'
+import { createRuntime } from '#runtime/index.ts'
+import { type Fixture, serve } from '#test/support/console/fixture.ts'
+import { Tab } from '#test/support/console/tab.ts'
+import { listeningLogger } from '#test/support/engine-fixture.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { pausedPayout, payout } from '#test/support/paused-payouts.ts'
+import { testLimits } from '#test/support/timeouts.ts'
 
 export async function settleTasks(t: TestContext, { browser, isCluster }: Fixture): Promise<void> {
   if (isCluster) return

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { createMachine } from 'xstate'
-import { createRuntime, defineMachine } from '#runtime/index.js'
-import { type Fixture, serve } from '#test/support/console/fixture.js'
-import { Tab } from '#test/support/console/tab.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { person } from '#test/support/note-taker.js'
-import { testLimits } from '#test/support/timeouts.js'
+import { createRuntime, defineMachine } from '#runtime/index.ts'
+import { type Fixture, serve } from '#test/support/console/fixture.ts'
+import { Tab } from '#test/support/console/tab.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { person } from '#test/support/note-taker.ts'
+import { testLimits } from '#test/support/timeouts.ts'
 
 const wide = defineMachine({
   machine: createMachine({ id: 'wide' }),

@@ -4,16 +4,16 @@
  */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import { streamSource } from '#runtime/addons/source/index.js'
-import { writeFormatHold } from '#runtime/core/shard/format-hold.js'
-import { createRuntime } from '#runtime/index.js'
-import { type Fixture, serve } from '#test/support/console/fixture.js'
-import { Tab } from '#test/support/console/tab.js'
-import { listeningLogger } from '#test/support/engine-fixture.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { connectionTo, jetstreamOf, serverFor, streamFor } from '#test/support/nats/nats-fixture.js'
-import { NEVER_MS } from '#test/support/timeouts.js'
-import { untilEqual } from '#test/support/until.js'
+import { streamSource } from '#runtime/addons/source/index.ts'
+import { writeFormatHold } from '#runtime/core/shard/format-hold.ts'
+import { createRuntime } from '#runtime/index.ts'
+import { type Fixture, serve } from '#test/support/console/fixture.ts'
+import { Tab } from '#test/support/console/tab.ts'
+import { listeningLogger } from '#test/support/engine-fixture.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { connectionTo, jetstreamOf, serverFor, streamFor } from '#test/support/nats/nats-fixture.ts'
+import { NEVER_MS } from '#test/support/timeouts.ts'
+import { untilEqual } from '#test/support/until.ts'
 
 async function retryUnroutable(t: TestContext, { browser, newsletter }: Fixture, isHeld: boolean) {
   const { url: servers } = await serverFor(t)

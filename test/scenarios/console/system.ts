@@ -1,8 +1,8 @@
 /** An operator's tasks in the view System. */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import type { Fixture } from '#test/support/console/fixture.js'
-import type { Tab } from '#test/support/console/tab.js'
+import type { Fixture } from '#test/support/console/fixture.ts'
+import type { Tab } from '#test/support/console/tab.ts'
 
 const row = ({ page }: Tab, table: string, text: string | RegExp) =>
   page.getByRole('table', { name: table }).getByRole('row').filter({ hasText: text }).waitFor()

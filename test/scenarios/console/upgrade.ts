@@ -1,13 +1,13 @@
 /** An operator upgrades workflows, and is first told what would run again. */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import { connect, createRuntime } from '#runtime/index.js'
-import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { type Fixture, serve } from '#test/support/console/fixture.js'
-import { Tab } from '#test/support/console/tab.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { memberLimits } from '#test/support/timeouts.js'
-import { firstVersions, plan, startOnFirstVersions, trial } from '#test/support/versioned-plans.js'
+import { connect, createRuntime } from '#runtime/index.ts'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { type Fixture, serve } from '#test/support/console/fixture.ts'
+import { Tab } from '#test/support/console/tab.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { memberLimits } from '#test/support/timeouts.ts'
+import { firstVersions, plan, startOnFirstVersions, trial } from '#test/support/versioned-plans.ts'
 
 export async function upgradeTasks(t: TestContext, { browser, isCluster }: Fixture): Promise<void> {
   const { path, remove } = temporaryDirectory()

@@ -4,11 +4,11 @@ import { text } from 'node:stream/consumers'
 import type { TestContext } from 'node:test'
 import { setup } from 'xstate'
 import { z } from 'zod'
-import { activity, createRuntime, defineMachine } from '#runtime/index.js'
-import { type Fixture, serve } from '#test/support/console/fixture.js'
-import { Tab } from '#test/support/console/tab.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { NEVER_MS, testLimits } from '#test/support/timeouts.js'
+import { activity, createRuntime, defineMachine } from '#runtime/index.ts'
+import { type Fixture, serve } from '#test/support/console/fixture.ts'
+import { Tab } from '#test/support/console/tab.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { NEVER_MS, testLimits } from '#test/support/timeouts.ts'
 
 const Invoice = z.object({
   ledger: z.bigint(),

@@ -9,8 +9,8 @@ import { execFile } from 'node:child_process'
 import { type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { isSoak } from '#test/support/effort.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
+import { isSoak } from '#test/support/effort.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
 
 /** `bytes` are those of unoptimized code. `warmBytes` need a long warm-up, so only the soak measures them. */
 const BOUNDS = {
@@ -20,7 +20,7 @@ const BOUNDS = {
   order: { calls: 26_000, bytes: 410_000, warmBytes: 255_000 },
 }
 
-const program = fileURLToPath(new URL('program.js', import.meta.url))
+const program = fileURLToPath(new URL('program.ts', import.meta.url))
 const skip = !process.versions.node.startsWith('26.') && 'the bounds are those of Node.js 26'
 // Functions from the compile cache are not counted.
 const { NODE_COMPILE_CACHE, NODE_OPTIONS, ...env } = process.env

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { assign, createMachine, emit } from 'xstate'
-import { limits } from '#actors/limits/limits.js'
-import { MILESTONE_ENTRIES } from '#journal/common/snapshots.js'
-import { Connection } from '#journal/files/database.js'
-import { defineMachine } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { limits } from '#actors/limits/limits.ts'
+import { MILESTONE_ENTRIES } from '#journal/common/snapshots.ts'
+import { Connection } from '#journal/files/database.ts'
+import { defineMachine } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
 
 const ENTRIES = 4_400
 /** The last entry before a block's snapshot, and so the one that needs the longest replay. */

@@ -1,12 +1,12 @@
 /**
- * Prints what one unit of work costs the main thread: `node --predictable program.js WORK cold|warm DIRECTORY`.
+ * Prints what one unit of work costs the main thread: `node --predictable program.ts WORK cold|warm DIRECTORY`.
  * `cold` counts calls and bytes. `warm` counts bytes once V8 has optimized the code, which then allocates less but
  * makes the same calls.
  * The clocks stand still and the work comes in waves, so that the machine's load does not change how commands are grouped into commits.
  */
 import { Session } from 'node:inspector/promises'
 import { getHeapStatistics } from 'node:v8'
-import type { WorkName } from './work.js'
+import type { WorkName } from './work.ts'
 
 const [name, mode, path] = process.argv.slice(2) as [WorkName, 'cold' | 'warm', string]
 const WAVE = 128
@@ -14,7 +14,7 @@ const WAVE = 128
 Date.now = () => 1.8e12
 Object.getPrototypeOf(performance).now = () => 0
 const takeCalls = mode === 'cold' ? await countCalls() : undefined
-const { start } = await import('./work.js')
+const { start } = await import('./work.ts')
 const { run, warmUpWaves } = await start(name, path)
 
 let units = 0

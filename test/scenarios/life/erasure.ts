@@ -3,10 +3,10 @@
  * deploys and prunings. The manual's recipe must then leave nothing of those actors, and must spare a neighbor.
  */
 import { join } from 'node:path'
-import { erasePerson } from '#test/support/erase-person.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { filesWith } from '#test/support/stored-text.js'
-import type { Life } from './life.js'
+import { erasePerson } from '#test/support/erase-person.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { filesWith } from '#test/support/stored-text.ts'
+import type { Life } from './life.ts'
 
 /** The email address of each life's present person. */
 const emails = new WeakMap<Life, string>()

@@ -2,8 +2,8 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import Database from 'better-sqlite3'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import type { Life } from './life.js'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import type { Life } from './life.ts'
 
 export interface Files {
   /** The number of rows in each table. */

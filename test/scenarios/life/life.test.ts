@@ -1,8 +1,8 @@
 /** A service keeps its limits through weekly deploys and incidents. `run.ts` plays further seeds, and longer lives. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isFull, isSoak } from '#test/support/effort.js'
-import { playLife } from './play.js'
+import { isFull, isSoak } from '#test/support/effort.ts'
+import { playLife } from './play.ts'
 
 const SEEDS = isFull ? [1, 2, 3, 4] : [1, 4]
 const WEEKS = isSoak ? 52 : isFull ? 26 : 12

@@ -2,13 +2,13 @@
  * A service on the virtual clock, with its daily traffic. Every type has `keep` or `retainMs`, and the traffic plants
  * markers: texts that must be gone from the files once their limit has passed.
  */
-import { typeOf } from '#actors/model/address.js'
-import type { JournalEntry } from '#actors/model/commit.js'
-import type { AnyDefinition } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { Random } from '#test/simulation/random.js'
-import { type Code, DAY, definitionsOf, FIRST_CODE, type Keep, type Types } from './service.js'
-import { Witness } from './witness.js'
+import { typeOf } from '#actors/model/address.ts'
+import type { JournalEntry } from '#actors/model/commit.ts'
+import type { AnyDefinition } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { Random } from '#test/simulation/random.ts'
+import { type Code, DAY, definitionsOf, FIRST_CODE, type Keep, type Types } from './service.ts'
+import { Witness } from './witness.ts'
 
 /** These actors get traffic throughout the life. */
 export const BUSY = ['device/busy', 'tally/busy', 'loop/busy', 'agent/busy']

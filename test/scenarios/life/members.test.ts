@@ -2,16 +2,16 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { limits as usual } from '#actors/limits/limits.js'
-import { verifyJournal } from '#runtime/core/engine/index.js'
-import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
-import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { ChildProgram } from '#test/support/child-program.js'
-import { historyOf, listeningLogger } from '#test/support/engine-fixture.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { joinMember, owningAll, untilSettled } from '#test/support/members.js'
-import { until, untilMatches } from '#test/support/until.js'
-import { type Code, contextIn, definitionsOf, FIRST_CODE } from './service.js'
+import { limits as usual } from '#actors/limits/limits.ts'
+import { verifyJournal } from '#runtime/core/engine/index.ts'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { ChildProgram } from '#test/support/child-program.ts'
+import { historyOf, listeningLogger } from '#test/support/engine-fixture.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { joinMember, owningAll, untilSettled } from '#test/support/members.ts'
+import { until, untilMatches } from '#test/support/until.ts'
+import { type Code, contextIn, definitionsOf, FIRST_CODE } from './service.ts'
 
 const keep = { entries: 24 }
 /** The slack that docs/operate/retention.md states for this `keep`. */
@@ -106,7 +106,7 @@ class TwoMembers {
 test('histories are pruned through a takeover and rolling deploys', async t => {
   const cluster = await TwoMembers.open(t)
   const argument = JSON.stringify({ ...cluster.optionsOf('m1'), keep })
-  const doomed = await ChildProgram.start(new URL('./member.js', import.meta.url), [argument])
+  const doomed = await ChildProgram.start(new URL('./member.ts', import.meta.url), [argument])
   t.after(() => doomed.end())
   const survivor = await cluster.start('m2')
   await until(() => survivor.membership.members().length === 2 || undefined)

@@ -1,9 +1,9 @@
 /** Plays a generated life: each week has traffic, and ends with a seeded deploy or incident. */
-import { erasePresentPerson, welcomePerson } from './erasure.js'
-import { type Files, filesOf } from './files.js'
-import { BUSY, IDLE, Life } from './life.js'
-import { differences, historiesBeyondSlack, lateMarkers, operate, unboundedTables } from './promises.js'
-import { WEEKS } from './weeks.js'
+import { erasePresentPerson, welcomePerson } from './erasure.ts'
+import { type Files, filesOf } from './files.ts'
+import { BUSY, IDLE, Life } from './life.ts'
+import { differences, historiesBeyondSlack, lateMarkers, operate, unboundedTables } from './promises.ts'
+import { WEEKS } from './weeks.ts'
 
 export interface Played {
   /** What each week has brought. */

@@ -1,12 +1,12 @@
 /** What the manual promises for a service that has `keep` and `retainMs`. Each check returns what it finds broken. */
 import assert from 'node:assert/strict'
-import { typeOf } from '#actors/model/address.js'
-import { listAll } from '#runtime/core/engine/verify/list-all.js'
-import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
-import type { Files } from './files.js'
-import { BUSY, IDLE, type Life, SWEEP_MS } from './life.js'
-import { contextIn, DAY, RETAIN_MS } from './service.js'
-import { failAndRetry } from './weeks.js'
+import { typeOf } from '#actors/model/address.ts'
+import { listAll } from '#runtime/core/engine/verify/list-all.ts'
+import { verifyJournal } from '#runtime/core/engine/verify/verify.ts'
+import type { Files } from './files.ts'
+import { BUSY, IDLE, type Life, SWEEP_MS } from './life.ts'
+import { contextIn, DAY, RETAIN_MS } from './service.ts'
+import { failAndRetry } from './weeks.ts'
 
 /** The audit log is kept for 400 days, and each deploy stores its definitions (docs/operate/retention.md). */
 const GROWING = ['audit', 'fact', 'fingerprint', 'actor_kind']

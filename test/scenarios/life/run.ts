@@ -4,9 +4,9 @@
  */
 import { existsSync } from 'node:fs'
 import { parseArgs } from 'node:util'
-import '#test/support/distinct-clocks.js'
-import { playLife } from './play.js'
-import { WEEKS } from './weeks.js'
+import '#test/support/distinct-clocks.ts'
+import { playLife } from './play.ts'
+import { WEEKS } from './weeks.ts'
 
 const { values } = parseArgs({
   options: {

@@ -1,7 +1,7 @@
 /** The code of the generated life's service, as a function of the edits that have been deployed so far. */
 import { MockLanguageModelV4 } from 'ai/test'
 import { assign, createMachine, emit } from 'xstate'
-import { defineAgent } from '#machines/agent/index.js'
+import { defineAgent } from '#machines/agent/index.ts'
 import {
   type AnyDefinition,
   defineMachine,
@@ -9,7 +9,7 @@ import {
   defineWorkflow,
   NonRetryableError,
   step,
-} from '#runtime/index.js'
+} from '#runtime/index.ts'
 
 export const DAY = 86_400_000
 /** The `retainMs` of every type. */

@@ -1,8 +1,8 @@
 /** What can happen at the end of a week of the life: a deploy or an incident. A new kind of trouble is a new row. */
 import assert from 'node:assert/strict'
-import { erasePresentPerson, lastingActorsOfPerson, welcomePerson } from './erasure.js'
-import { BUSY, IDLE, type Life } from './life.js'
-import type { Code } from './service.js'
+import { erasePresentPerson, lastingActorsOfPerson, welcomePerson } from './erasure.ts'
+import { BUSY, IDLE, type Life } from './life.ts'
+import type { Code } from './service.ts'
 
 type Week = (life: Life) => Promise<unknown>
 

@@ -3,14 +3,14 @@
  * base of a pruned history with the record that the actor really had then.
  */
 import { inspect, isDeepStrictEqual } from 'node:util'
-import { joined } from '#actors/codec/split-bytes.js'
-import { isBuiltIn } from '#actors/model/address.js'
-import type { Commit } from '#actors/model/commit.js'
-import { type ActorRecord, plainRecord } from '#actors/model/record.js'
-import { readableState } from '#machines/index.js'
-import type { OpenCommit } from '#runtime/core/engine/commit/open-commit.js'
-import { Retention } from '#runtime/core/engine/maintenance/retention.js'
-import type { Keep } from './service.js'
+import { joined } from '#actors/codec/split-bytes.ts'
+import { isBuiltIn } from '#actors/model/address.ts'
+import type { Commit } from '#actors/model/commit.ts'
+import { type ActorRecord, plainRecord } from '#actors/model/record.ts'
+import { readableState } from '#machines/index.ts'
+import type { OpenCommit } from '#runtime/core/engine/commit/open-commit.ts'
+import { Retention } from '#runtime/core/engine/maintenance/retention.ts'
+import type { Keep } from './service.ts'
 
 export class Witness implements Disposable {
   readonly findings: string[] = []

@@ -1,8 +1,8 @@
 /** What the world outside the service knows of each order. It is also the gateway, the printer and the webhook. */
 import { createServer, type IncomingMessage } from 'node:http'
 import { json } from 'node:stream/consumers'
-import { PORTS } from './deployment.js'
-import { now, sleep } from './timeline.js'
+import { PORTS } from './deployment.ts'
+import { now, sleep } from './timeline.ts'
 
 export const AMOUNT = 20
 

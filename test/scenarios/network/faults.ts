@@ -1,9 +1,9 @@
 /** Each fault strikes a host, or all of them, and returns what heals it. Faults may overlap. */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { type Deployment, PORTS } from './deployment.js'
-import { from, HOSTS, othersThan, SHOP } from './network.js'
-import { waitFor } from './timeline.js'
+import { type Deployment, PORTS } from './deployment.ts'
+import { from, HOSTS, othersThan, SHOP } from './network.ts'
+import { waitFor } from './timeline.ts'
 
 type Heal = () => void
 type Fault = (deployment: Deployment, host: number) => Heal | Promise<Heal>

@@ -1,7 +1,7 @@
 /** The worker of labels.ts, as a program. */
-import { clusterOptionsOf } from '#cluster/index.js'
-import { createWorker } from '#runtime/index.js'
-import { print } from './labels.js'
+import { clusterOptionsOf } from '#cluster/index.ts'
+import { createWorker } from '#runtime/index.ts'
+import { print } from './labels.ts'
 
 await createWorker({
   ...clusterOptionsOf(process.env)!,

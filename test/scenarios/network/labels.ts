@@ -1,5 +1,5 @@
 /** The order service has no queue. So a second cluster, with default options, prints labels on a worker. */
-import { type ActivityArguments, activity, defineWorkflow } from '#runtime/index.js'
+import { type ActivityArguments, activity, defineWorkflow } from '#runtime/index.ts'
 
 export const print = activity(
   async ({ input, idempotencyKey, signal }: ActivityArguments<string>) => {

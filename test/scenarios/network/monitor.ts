@@ -1,11 +1,11 @@
 /** What a proxy and an operator see of the members and the servers. */
 import { Agent, request } from 'node:http'
 import { text } from 'node:stream/consumers'
-import { shardReports } from '#runtime/tools/cli/sources/shard-reports.js'
-import { withCluster } from '#runtime/tools/cli/sources/source.js'
-import { type Deployment, type Member, PORTS, SERVERS, TOKEN } from './deployment.js'
-import { HOSTS } from './network.js'
-import { repeat } from './timeline.js'
+import { shardReports } from '#runtime/tools/cli/sources/shard-reports.ts'
+import { withCluster } from '#runtime/tools/cli/sources/source.ts'
+import { type Deployment, type Member, PORTS, SERVERS, TOKEN } from './deployment.ts'
+import { HOSTS } from './network.ts'
+import { repeat } from './timeline.ts'
 
 /** In entries or messages. Under load, a copy is never quite up to date. */
 const LAG_MAX = 100

@@ -35,7 +35,7 @@ export class Network {
 
   constructor(directory: string) {
     const isIsolated = process.pid === 1 && Object.keys(networkInterfaces()).length === 0
-    assert.ok(isIsolated, 'a round changes mounts and links, so it runs only in the namespaces of run.js')
+    assert.ok(isIsolated, 'a round changes mounts and links, so it runs only in the namespaces of run.ts')
     this.#directory = directory
     this.configure(SHOP, [`link add br0 address ${macOf(SHOP)} type bridge`])
     this.#bringUp(SHOP, 'br0')

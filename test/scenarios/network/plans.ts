@@ -1,7 +1,7 @@
 /** What happens in a round: a named scenario, or a sequence of faults that follows from a seed. */
-import { Random } from '#test/simulation/random.js'
-import type { Layout } from './deployment.js'
-import type { FaultName } from './faults.js'
+import { Random } from '#test/simulation/random.ts'
+import type { Layout } from './deployment.ts'
+import type { FaultName } from './faults.ts'
 
 /** A host, by what it does for the first shard before any fault. `named` is the one whose server is named with `+tls`. */
 export type Role = 'owner' | 'standby' | 'third' | 'named'

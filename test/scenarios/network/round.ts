@@ -1,14 +1,14 @@
 /** One round. run.ts starts it as the first process of new namespaces, so all that it starts ends with it. */
 import { loadavg } from 'node:os'
-import { certificatesIn } from '#test/support/nats/certificates.js'
-import type { Order } from './books.js'
-import { Deployment, NAMED_HOST, PORTS } from './deployment.js'
-import { FAULTS } from './faults.js'
-import { Monitor } from './monitor.js'
-import { HOSTS, othersThan } from './network.js'
-import { planOf, type Role, type Strike } from './plans.js'
-import { Shop } from './shop.js'
-import { holdsWithin, longestGap, now, sleep, Timeline, waitFor } from './timeline.js'
+import { certificatesIn } from '#test/support/nats/certificates.ts'
+import type { Order } from './books.ts'
+import { Deployment, NAMED_HOST, PORTS } from './deployment.ts'
+import { FAULTS } from './faults.ts'
+import { Monitor } from './monitor.ts'
+import { HOSTS, othersThan } from './network.ts'
+import { planOf, type Role, type Strike } from './plans.ts'
+import { Shop } from './shop.ts'
+import { holdsWithin, longestGap, now, sleep, Timeline, waitFor } from './timeline.ts'
 
 const HEAL_SECONDS = 60
 /** The routes between the servers resume only at TCP's next retransmission. */

@@ -9,14 +9,14 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { findInstalledServer } from '#runtime/tools/testing/nats-server/find-server.js'
-import { onPath } from '#test/support/programs.js'
-import { sourceRoot } from '#test/support/source-root.js'
-import { planOf, roundOf, USAGE } from './plans.js'
+import { findInstalledServer } from '#runtime/tools/testing/nats-server/find-server.ts'
+import { onPath } from '#test/support/programs.ts'
+import { root } from '#test/support/root.ts'
+import { planOf, roundOf, USAGE } from './plans.ts'
 
-const ROUND = fileURLToPath(new URL('./round.js', import.meta.url))
+const ROUND = fileURLToPath(new URL('./round.ts', import.meta.url))
 const ROUND_MS_MAX = 15 * 60_000
-const TIMELINES = join(sourceRoot(import.meta.dirname), 'dist/timelines')
+const TIMELINES = join(root, 'dist/timelines')
 const NAMESPACES = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc']
 /** Debian's package of each program. */
 const PACKAGES = {
@@ -34,7 +34,7 @@ const { values, positionals } = parseArgs({
 })
 const rounds = values.seed === undefined ? positionals : [roundOf(Number(values.seed))]
 if (!values.check && (rounds.length === 0 || !rounds.every(planOf))) {
-  console.error(`usage: run.js ROUND… | --seed SEED | --check\n${USAGE}`)
+  console.error(`usage: run.ts ROUND… | --seed SEED | --check\n${USAGE}`)
   process.exit(2)
 }
 

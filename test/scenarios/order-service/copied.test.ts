@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { test } from 'node:test'
-import { launchBrowser, Tab } from '#test/support/console/tab.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { OrderService } from '#test/support/order-service.js'
-import { until } from '#test/support/until.js'
-import { copyTo } from './copy.js'
-import { Providers } from './providers.js'
+import { launchBrowser, Tab } from '#test/support/console/tab.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { OrderService } from '#test/support/order-service.ts'
+import { until } from '#test/support/until.ts'
+import { copyTo } from './copy.ts'
+import { Providers } from './providers.ts'
 
 test('a copy of the order service', async t => {
   const { path, remove } = temporaryDirectory()

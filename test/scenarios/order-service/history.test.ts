@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import type { SystemView } from '#actors/contract/system.js'
-import { startNatsServer } from '#runtime/tools/testing/index.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { connectionTo } from '#test/support/nats/nats-fixture.js'
-import { OrderService } from '#test/support/order-service.js'
-import { until, untilCostly } from '#test/support/until.js'
-import { ComposeProject } from './compose.js'
-import { Providers } from './providers.js'
+import type { SystemView } from '#actors/contract/system.ts'
+import { startNatsServer } from '#runtime/tools/testing/index.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { connectionTo } from '#test/support/nats/nats-fixture.ts'
+import { OrderService } from '#test/support/order-service.ts'
+import { until, untilCostly } from '#test/support/until.ts'
+import { ComposeProject } from './compose.ts'
+import { Providers } from './providers.ts'
 
 async function placeAndEnd(service: OrderService, orderId: string, type: string) {
   const reach = (state: RegExp) =>

@@ -1,11 +1,11 @@
 /** A reviewer in Chromium refuses a thief who has typed the same junk phone number as twelve good customers. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { FraudVerdict } from '#apps/orders/actors/fraud/scoring.js'
-import { launchBrowser, Tab } from '#test/support/console/tab.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { OrderService } from '#test/support/order-service.js'
-import { until } from '#test/support/until.js'
+import type { FraudVerdict } from '#apps/orders/actors/fraud/scoring.ts'
+import { launchBrowser, Tab } from '#test/support/console/tab.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { OrderService } from '#test/support/order-service.ts'
+import { until } from '#test/support/until.ts'
 
 const dayMs = 86_400_000
 const customers = Array.from({ length: 12 }, (_, n) => `customer-${n}`)

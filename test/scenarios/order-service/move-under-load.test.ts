@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { isSoak } from '#test/support/effort.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { Sender, succeed, TROUBLES } from '#test/support/moves.js'
-import { connectionTo, jetstreamOf, serverFor } from '#test/support/nats/nats-fixture.js'
-import { OrderService } from '#test/support/order-service.js'
-import { until, untilCostly } from '#test/support/until.js'
-import { Providers } from './providers.js'
+import { isSoak } from '#test/support/effort.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { Sender, succeed, TROUBLES } from '#test/support/moves.ts'
+import { connectionTo, jetstreamOf, serverFor } from '#test/support/nats/nats-fixture.ts'
+import { OrderService } from '#test/support/order-service.ts'
+import { until, untilCostly } from '#test/support/until.ts'
+import { Providers } from './providers.ts'
 
 const INTERVAL_MS = 400
 const NO_STREAM = /no responders/i

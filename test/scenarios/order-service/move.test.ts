@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { isSoak } from '#test/support/effort.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { blocksOf, readPage } from '#test/support/manual.js'
-import { OrderService } from '#test/support/order-service.js'
-import { until, untilCostly } from '#test/support/until.js'
-import { ComposeProject } from './compose.js'
-import { Providers } from './providers.js'
+import { isSoak } from '#test/support/effort.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { blocksOf, readPage } from '#test/support/manual.ts'
+import { OrderService } from '#test/support/order-service.ts'
+import { until, untilCostly } from '#test/support/until.ts'
+import { ComposeProject } from './compose.ts'
+import { Providers } from './providers.ts'
 
 const commandBlocks = blocksOf(readPage('docs/orders/cluster.md')).filter(({ language }) => language === 'sh')
 const [startNats, move, addShards] = commandBlocks.map(({ code }) => code)

@@ -6,13 +6,13 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { parse } from 'csv-parse/sync'
-import type { FraudVerdict } from '#apps/orders/actors/fraud/scoring.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { readPage } from '#test/support/manual.js'
-import { OrderService } from '#test/support/order-service.js'
-import { until } from '#test/support/until.js'
+import type { FraudVerdict } from '#apps/orders/actors/fraud/scoring.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { readPage } from '#test/support/manual.ts'
+import { OrderService } from '#test/support/order-service.ts'
+import { until } from '#test/support/until.ts'
 
-const TRAIN = fileURLToPath(new URL('../../../apps/orders/training/main.js', import.meta.url))
+const TRAIN = fileURLToPath(new URL('../../../apps/orders/training/main.ts', import.meta.url))
 const REVIEW_IF = /^REVIEW_IF=(.*)/m.exec(readPage('docs/orders/fraud.md').text)![1]!
 
 /** An order every 30 seconds. Of each 16, ten are the bot's, five are ordinary, and one has a bad rating. */

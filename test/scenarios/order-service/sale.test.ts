@@ -7,12 +7,12 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { after, type TestContext, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { isSoak } from '#test/support/effort.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { LIVE_SETTINGS, OrderService } from '#test/support/order-service.js'
-import { until, untilCostly } from '#test/support/until.js'
-import { Providers } from './providers.js'
+import { isSoak } from '#test/support/effort.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { LIVE_SETTINGS, OrderService } from '#test/support/order-service.ts'
+import { until, untilCostly } from '#test/support/until.ts'
+import { Providers } from './providers.ts'
 
 const ORDERS = isSoak ? 3_000 : 240
 const CALLERS = isSoak ? ORDERS : 80

@@ -6,14 +6,14 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import type { OrderEntry } from '#apps/orders/actors/order/events.js'
-import { PENDING_MAX } from '#runtime/features/consumer-groups/group-offsets.js'
-import type { GroupState } from '#runtime/features/consumer-groups/group-state.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { connectionTo, jetstreamOf, serverFor, streamFor } from '#test/support/nats/nats-fixture.js'
-import { OrderService } from '#test/support/order-service.js'
-import { untilCostly } from '#test/support/until.js'
-import { Providers } from './providers.js'
+import type { OrderEntry } from '#apps/orders/actors/order/events.ts'
+import { PENDING_MAX } from '#runtime/features/consumer-groups/group-offsets.ts'
+import type { GroupState } from '#runtime/features/consumer-groups/group-state.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { connectionTo, jetstreamOf, serverFor, streamFor } from '#test/support/nats/nats-fixture.ts'
+import { OrderService } from '#test/support/order-service.ts'
+import { untilCostly } from '#test/support/until.ts'
+import { Providers } from './providers.ts'
 
 const SHARDS = 6
 const PURCHASE = {

@@ -6,13 +6,13 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { bulkNotePrefix } from '#apps/orders/service/staff/answers.js'
-import { mapInChunks } from '#apps/orders/service/staff/marks.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { OrderService } from '#test/support/order-service.js'
-import { untilEqual } from '#test/support/until.js'
+import { bulkNotePrefix } from '#apps/orders/service/staff/answers.ts'
+import { mapInChunks } from '#apps/orders/service/staff/marks.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { OrderService } from '#test/support/order-service.ts'
+import { untilEqual } from '#test/support/until.ts'
 
-const TRAIN = fileURLToPath(new URL('../../../apps/orders/training/main.js', import.meta.url))
+const TRAIN = fileURLToPath(new URL('../../../apps/orders/training/main.ts', import.meta.url))
 const dayMs = 86_400_000
 const numbers = (length: number) => Array.from({ length }, (_, n) => n)
 

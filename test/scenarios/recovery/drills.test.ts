@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isSoak } from '#test/support/effort.js'
-import { until } from '#test/support/until.js'
-import { type Fact, followPage, Hotel, isDeclined } from './hotel.js'
+import { isSoak } from '#test/support/effort.ts'
+import { until } from '#test/support/until.ts'
+import { type Fact, followPage, Hotel, isDeclined } from './hotel.ts'
 
 /** The shares of a payment that a cancellation refunds. */
 const [OLD_CODE, NEW_CODE] = [0.5, 0.7]

@@ -6,14 +6,14 @@ import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { assign, setup } from 'xstate'
-import { streamSource } from '#runtime/addons/source/index.js'
-import { activity, defineMachine, NonRetryableError, type Runtime } from '#runtime/index.js'
-import { perdure } from '#test/scenarios/cli/in-process.js'
-import { BackupFixture, report } from '#test/support/bank.js'
-import { serverFor } from '#test/support/nats/nats-fixture.js'
-import { rawStream, sourceIs } from '#test/support/source-fixture.js'
-import { sourceRoot } from '#test/support/source-root.js'
-import { until } from '#test/support/until.js'
+import { streamSource } from '#runtime/addons/source/index.ts'
+import { activity, defineMachine, NonRetryableError, type Runtime } from '#runtime/index.ts'
+import { perdure } from '#test/scenarios/cli/in-process.ts'
+import { BackupFixture, report } from '#test/support/bank.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { root } from '#test/support/root.ts'
+import { rawStream, sourceIs } from '#test/support/source-fixture.ts'
+import { until } from '#test/support/until.ts'
 
 type Event = { type: 'CONFIRM' | 'CANCEL' | 'DISCOUNT' }
 type Payment = { guest: string; cents: number }
@@ -248,7 +248,7 @@ export class Hotel {
  * Takes the numbered steps of a section of the recovery page. It fails if the page has other steps, or another order.
  */
 export async function followPage(heading: string, steps: Record<string, () => unknown>): Promise<void> {
-  const page = readFileSync(join(sourceRoot(import.meta.dirname), 'docs/operate/recovery.md'), 'utf8')
+  const page = readFileSync(join(root, 'docs/operate/recovery.md'), 'utf8')
   const section = page.split(/^#+ /m).find(text => text.startsWith(heading)) ?? ''
   assert.deepEqual(
     [...section.matchAll(/^\d+\. \*\*(.+?)\.?\*\*/gm)].map(([, title]) => title),

@@ -11,15 +11,15 @@ import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
 import { promisify } from 'node:util'
-import { perdure } from '#test/scenarios/cli/in-process.js'
-import { report } from '#test/support/bank.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { until, untilEqual, untilMatches } from '#test/support/until.js'
-import { startInTerminal } from './terminal.js'
+import { perdure } from '#test/scenarios/cli/in-process.ts'
+import { report } from '#test/support/bank.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { until, untilEqual, untilMatches } from '#test/support/until.ts'
+import { startInTerminal } from './terminal.ts'
 
-const MAIN = join(import.meta.dirname, '../../../examples/starter/src/main.js')
-const REAL_GATEWAY = import.meta.resolve('./real-gateway.js')
-const SHIFTED_DATE = import.meta.resolve('#test/released/shifted-date.js')
+const MAIN = join(import.meta.dirname, '../../../examples/starter/src/main.ts')
+const REAL_GATEWAY = import.meta.resolve('./real-gateway.ts')
+const SHIFTED_DATE = import.meta.resolve('#test/released/shifted-date.ts')
 const DAY_MS = 86_400_000
 
 async function shopFor(t: TestContext) {

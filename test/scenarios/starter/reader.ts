@@ -9,8 +9,8 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { promisify } from 'node:util'
 import { connect } from '@nats-io/transport-node'
-import { startNatsServer } from '#runtime/tools/testing/index.js'
-import { until, untilCostly } from '#test/support/until.js'
+import { startNatsServer } from '#runtime/tools/testing/index.ts'
+import { until, untilCostly } from '#test/support/until.ts'
 
 const SHOWN_NATS = 'nats://127.0.0.1:4222'
 /** A reader repeats these commands after a timeout, or until the actors have got as far as the page says. */

@@ -7,7 +7,7 @@ const REQUEST =
 registerHooks({
   load(url, context, next) {
     const loaded = next(url, context)
-    if (!url.endsWith('/starter/src/payments.js')) return loaded
+    if (!url.endsWith('/starter/src/payments.ts')) return loaded
     return { ...loaded, source: String(loaded.source).replace(/console\.log\(.*\)/, REQUEST) }
   },
 })

@@ -7,10 +7,11 @@ import { get } from 'node:http'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { blocksOf, type Page, readPage, readTutorial, root } from '#test/support/manual.js'
-import { assertShows, Reader } from './reader.js'
-import { startInTerminal } from './terminal.js'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { blocksOf, type Page, readPage, readTutorial } from '#test/support/manual.ts'
+import { root } from '#test/support/root.ts'
+import { assertShows, Reader } from './reader.ts'
+import { startInTerminal } from './terminal.ts'
 
 const TEA = { product: 'tea', cents: 900 }
 

@@ -1,7 +1,7 @@
 /** Runs a command that starts the starter's service, and shows what it prints. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { until } from '#test/support/until.js'
+import { until } from '#test/support/until.ts'
 
 export function startInTerminal(cwd: string, [program, ...args]: string[], settings: Record<string, string>) {
   const { NODE_TEST_CONTEXT, NATS_URL, PERDURE_PATH, HOST, ...inherited } = process.env

@@ -1,7 +1,7 @@
 /** A machine whose events come early, for any build of Perdure. It pays a deposit, and once confirmed, each extra. */
 import { createRequire } from 'node:module'
 import type * as XState from 'xstate'
-import type * as Perdure from '#runtime/index.js'
+import type * as Perdure from '#runtime/index.ts'
 
 export const BOOKING_EVENTS = [
   { type: 'CONFIRM' },

@@ -2,9 +2,9 @@
  * Opens a data directory with the given build of Perdure, takes its booking one step further, and prints the payments.
  */
 import assert from 'node:assert/strict'
-import type * as Perdure from '#runtime/index.js'
-import { until } from '#test/support/until.js'
-import { BOOKING_EVENTS, BOOKING_PAYMENTS, defineBooking } from './booking.js'
+import type * as Perdure from '#runtime/index.ts'
+import { until } from '#test/support/until.ts'
+import { BOOKING_EVENTS, BOOKING_PAYMENTS, defineBooking } from './booking.ts'
 
 const [build, path, step] = process.argv.slice(2) as [string, string, 'start' | 'defer' | 'pay']
 const perdure = (await import(build)) as typeof Perdure

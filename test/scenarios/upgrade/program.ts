@@ -1,7 +1,7 @@
 /** One process of a rolling upgrade, on the build of Perdure that it is given. It reports what it sees to its parent (run.ts). */
 import { setTimeout as pause } from 'node:timers/promises'
-import type * as Perdure from '#runtime/index.js'
-import { BOOKING_EVENTS, defineBooking } from './booking.js'
+import type * as Perdure from '#runtime/index.ts'
+import { BOOKING_EVENTS, defineBooking } from './booking.ts'
 
 export interface Setup {
   /** URL of the package's main module. */

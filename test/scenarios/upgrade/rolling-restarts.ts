@@ -10,12 +10,12 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { cpus, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { root } from '#test/support/manual.js'
-import { onPath } from '#test/support/programs.js'
-import { holdsWithin, now, sleep, Timeline } from '../network/timeline.js'
-import { ComposeProject, MEMBERS, SERVERS } from '../order-service/compose.js'
-import { Providers } from '../order-service/providers.js'
-import { type Outcome, ShopRequests } from './shop-requests.js'
+import { onPath } from '#test/support/programs.ts'
+import { root } from '#test/support/root.ts'
+import { holdsWithin, now, sleep, Timeline } from '../network/timeline.ts'
+import { ComposeProject, MEMBERS, SERVERS } from '../order-service/compose.ts'
+import { Providers } from '../order-service/providers.ts'
+import { type Outcome, ShopRequests } from './shop-requests.ts'
 
 const SHOP_TOKEN = 's'.repeat(48)
 const FIRST_RESTART_SECONDS = 5

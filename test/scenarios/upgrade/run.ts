@@ -11,22 +11,22 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { isDeepStrictEqual, promisify } from 'node:util'
-import { CURRENT_FORMAT } from '#actors/model/formats.js'
-import { shardsIn } from '#runtime/core/shard/directory-mode.js'
-import { shardReports } from '#runtime/tools/cli/sources/shard-reports.js'
-import { withCluster } from '#runtime/tools/cli/sources/source.js'
-import { startNatsServer } from '#runtime/tools/testing/index.js'
-import { until, untilCostly } from '#test/support/until.js'
-import { upgradeBank } from '../bank/upgrade.js'
-import { BOOKING_PAYMENTS } from './booking.js'
-import { assertRefuses, perdure, THIS_DIST, TOO_NEW } from './command-line.js'
-import type { Report, Setup } from './program.js'
+import { CURRENT_FORMAT } from '#actors/model/formats.ts'
+import { shardsIn } from '#runtime/core/shard/directory-mode.ts'
+import { shardReports } from '#runtime/tools/cli/sources/shard-reports.ts'
+import { withCluster } from '#runtime/tools/cli/sources/source.ts'
+import { startNatsServer } from '#runtime/tools/testing/index.ts'
+import { until, untilCostly } from '#test/support/until.ts'
+import { upgradeBank } from '../bank/upgrade.ts'
+import { BOOKING_PAYMENTS } from './booking.ts'
+import { assertRefuses, perdure, THIS_DIST, TOO_NEW } from './command-line.ts'
+import type { Report, Setup } from './program.ts'
 
 assert.ok(process.argv[2], 'expected the directory of a built release')
 const OLD_DIST = resolve(process.argv[2], 'dist')
 const OLD = pathToFileURL(join(OLD_DIST, 'bundle/index.js')).href
-const NEW = new URL('../../../bundle/index.js', import.meta.url).href
-const PROGRAM = fileURLToPath(new URL('./program.js', import.meta.url))
+const NEW = new URL('../../../dist/bundle/index.js', import.meta.url).href
+const PROGRAM = fileURLToPath(new URL('./program.ts', import.meta.url))
 /**
  * By their consumers: only old ones, old and new ones together, an old one beside the local consumers of the new
  * members, and old ones that are killed and replaced.
@@ -171,7 +171,7 @@ async function deployDefer(members: Member[]): Promise<void> {
 
 /** The release must continue a held directory, also the events that this build has deferred there. */
 async function rollBackDirectory(): Promise<void> {
-  const program = fileURLToPath(new URL('./embedded-program.js', import.meta.url))
+  const program = fileURLToPath(new URL('./embedded-program.ts', import.meta.url))
   const path = join(directory, 'embedded')
   const run = (build: string, step: string) =>
     promisify(execFile)(process.execPath, [program, build, path, step])

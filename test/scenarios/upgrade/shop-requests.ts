@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { Agent, request } from 'node:http'
 import { text } from 'node:stream/consumers'
-import { now } from '../network/timeline.js'
+import { now } from '../network/timeline.ts'
 
 /** Longer than the proxy looks for a member (10 s) and then waits for its answer (25 s). */
 const TIMEOUT_MS = 40_000

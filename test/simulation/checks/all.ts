@@ -1,12 +1,12 @@
 /** Runs all checks on a finished simulation. */
-import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
-import { pendingWorkAddresses } from '#test/support/pending-work-pages.js'
-import { checkCounters } from './counters.js'
-import type { Evidence, ShardEvidence } from './evidence.js'
-import { checkMoney } from './money.js'
-import { checkReplies } from './replies.js'
-import { checkFamilies, checkReminders } from './timers.js'
-import { checkResults, checkWork } from './work.js'
+import { verifyJournal } from '#runtime/core/engine/verify/verify.ts'
+import { pendingWorkAddresses } from '#test/support/pending-work-pages.ts'
+import { checkCounters } from './counters.ts'
+import type { Evidence, ShardEvidence } from './evidence.ts'
+import { checkMoney } from './money.ts'
+import { checkReplies } from './replies.ts'
+import { checkFamilies, checkReminders } from './timers.ts'
+import { checkResults, checkWork } from './work.ts'
 
 /** Error codes that a dead letter may have: the actor is missing or refuses the event, and no sender waits for the error. */
 const EXPECTED: ReadonlySet<string> = new Set(['NotFound', 'NotHandled', 'InvalidEvent'])

@@ -1,8 +1,8 @@
 /** Checks each counter's ids, total, published events and custom actions against its history. */
-import type { JournalEntry } from '#actors/model/commit.js'
-import type { DurableModel } from '../durable-model.js'
-import type { CounterContext, CounterEvent } from '../machines/counter.js'
-import { actorsOf, type Evidence, entriesOf } from './evidence.js'
+import type { JournalEntry } from '#actors/model/commit.ts'
+import type { DurableModel } from '../durable-model.ts'
+import type { CounterContext, CounterEvent } from '../machines/counter.ts'
+import { actorsOf, type Evidence, entriesOf } from './evidence.ts'
 
 export function checkCounters(evidence: Evidence): void {
   const { effects, fail } = evidence

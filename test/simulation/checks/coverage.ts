@@ -1,8 +1,8 @@
 /** Names the events of a run, to measure coverage: a simulation does not test an event that never occurs in it. */
 
-import type { Kind } from '../kinds.js'
-import type { JobContext } from '../machines/job.js'
-import type { ShardEvidence } from './evidence.js'
+import type { Kind } from '../kinds.ts'
+import type { JobContext } from '../machines/job.ts'
+import type { ShardEvidence } from './evidence.ts'
 
 /** Events that both the embedded and the cluster simulation must reach with some seed. */
 const EVERYWHERE = [

@@ -1,14 +1,14 @@
 /** The data that the checks examine when a run has finished. */
 
-import type { Limits } from '#actors/limits/limits.js'
-import type { Address } from '#actors/model/address.js'
-import type { JournalEntry } from '#actors/model/commit.js'
-import type { Journal } from '#actors/ports/journal.js'
-import type { Bindings } from '#runtime/core/engine/step/bindings.js'
-import type { ShardService } from '#runtime/core/shard/shard-service.js'
-import type { Submission } from '../clients.js'
-import type { DurableModel } from '../durable-model.js'
-import type { EffectLedger } from '../outside.js'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { JournalEntry } from '#actors/model/commit.ts'
+import type { Journal } from '#actors/ports/journal.ts'
+import type { Bindings } from '#runtime/core/engine/step/bindings.ts'
+import type { ShardService } from '#runtime/core/shard/shard-service.ts'
+import type { Submission } from '../clients.ts'
+import type { DurableModel } from '../durable-model.ts'
+import type { EffectLedger } from '../outside.ts'
 
 /** A shard, with the model of its durable state. */
 export interface ShardEvidence {

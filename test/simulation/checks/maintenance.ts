@@ -1,13 +1,13 @@
 /** Checks subscriptions against a model that is folded from their commands, and the outcome of the schedule and the batches. */
 import { isDeepStrictEqual } from 'node:util'
-import type { Address } from '#actors/model/address.js'
-import type { JournalEntry } from '#actors/model/commit.js'
-import { BATCH_TYPE, type BatchContext } from '#runtime/features/batches/batch-workflow.js'
-import { SCHEDULE_TYPE } from '#runtime/features/schedules/schedule-actor.js'
-import type { RunsContext, ScheduleContext } from '#runtime/features/schedules/types.js'
-import { UNMIGRATABLE_NOTES } from '../machines/subscription.js'
-import { SCHEDULE } from '../maintenance.js'
-import { actorsOf, type Evidence, entriesOf } from './evidence.js'
+import type { Address } from '#actors/model/address.ts'
+import type { JournalEntry } from '#actors/model/commit.ts'
+import { BATCH_TYPE, type BatchContext } from '#runtime/features/batches/batch-workflow.ts'
+import { SCHEDULE_TYPE } from '#runtime/features/schedules/schedule-actor.ts'
+import type { RunsContext, ScheduleContext } from '#runtime/features/schedules/types.ts'
+import { UNMIGRATABLE_NOTES } from '../machines/subscription.ts'
+import { SCHEDULE } from '../maintenance.ts'
+import { actorsOf, type Evidence, entriesOf } from './evidence.ts'
 
 interface Model {
   readonly version: string

@@ -1,10 +1,10 @@
 /** The total of all accounts is preserved, and each transfer is applied completely or not at all. */
 
-import { ACCOUNTS, BALANCE } from '../client-commands.js'
-import type { AccountContext } from '../machines/account.js'
-import type { CounterContext } from '../machines/counter.js'
-import type { TransferInput } from '../machines/transfer.js'
-import { actorsOf, type Evidence, entriesOf } from './evidence.js'
+import { ACCOUNTS, BALANCE } from '../client-commands.ts'
+import type { AccountContext } from '../machines/account.ts'
+import type { CounterContext } from '../machines/counter.ts'
+import type { TransferInput } from '../machines/transfer.ts'
+import { actorsOf, type Evidence, entriesOf } from './evidence.ts'
 
 export function checkMoney(evidence: Evidence): void {
   const { given, fail } = evidence

@@ -1,14 +1,14 @@
 /** Checks the answers that clients received against the journal. */
 
-import { digest } from '#actors/codec/digest.js'
-import type { Address } from '#actors/model/address.js'
-import type { JournalEntry } from '#actors/model/commit.js'
-import type { ActorSnapshot } from '#actors/model/logic.js'
-import { runToCompletion } from '#journal/index.js'
-import { checkReplay, replayTo, snapshotOf } from '#runtime/core/engine/index.js'
-import type { ClientReply, Submission } from '../clients.js'
-import type { DurableModel } from '../durable-model.js'
-import type { Evidence, ShardEvidence } from './evidence.js'
+import { digest } from '#actors/codec/digest.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { JournalEntry } from '#actors/model/commit.ts'
+import type { ActorSnapshot } from '#actors/model/logic.ts'
+import { runToCompletion } from '#journal/index.ts'
+import { checkReplay, replayTo, snapshotOf } from '#runtime/core/engine/index.ts'
+import type { ClientReply, Submission } from '../clients.ts'
+import type { DurableModel } from '../durable-model.ts'
+import type { Evidence, ShardEvidence } from './evidence.ts'
 
 export function checkReplies(evidence: Evidence): void {
   const applied = new Map<string, JournalEntry[]>()

@@ -1,10 +1,10 @@
 /** Checks commands that arrived through streams: those between shards, those that want no reply, and invalid ones. */
-import type { Command } from '#actors/model/command.js'
-import type { JournalEntry } from '#actors/model/commit.js'
-import type { Submission } from '../clients.js'
-import type { Sent } from '../cluster/shared-streams.js'
-import type { Broken } from '../cluster/stream-clients.js'
-import { type Evidence, entriesOf } from './evidence.js'
+import type { Command } from '#actors/model/command.ts'
+import type { JournalEntry } from '#actors/model/commit.ts'
+import type { Submission } from '../clients.ts'
+import type { Sent } from '../cluster/shared-streams.ts'
+import type { Broken } from '../cluster/stream-clients.ts'
+import { type Evidence, entriesOf } from './evidence.ts'
 
 /** Messages to an actor in another shard are stepped exactly once, in the order they were sent. */
 export function checkSends(evidence: Evidence, sent: readonly Sent[]): void {

@@ -1,7 +1,7 @@
 /** Timers fire once and never early, cancelled timers do not fire, and child actors report each step in order. */
-import { type FamilyContext, GROWN } from '../machines/family.js'
-import { BLINK_MS, type ReminderContext } from '../machines/reminder.js'
-import { actorsOf, type Evidence, entriesOf } from './evidence.js'
+import { type FamilyContext, GROWN } from '../machines/family.ts'
+import { BLINK_MS, type ReminderContext } from '../machines/reminder.ts'
+import { actorsOf, type Evidence, entriesOf } from './evidence.ts'
 
 export function checkReminders(evidence: Evidence): void {
   const { fail } = evidence

@@ -1,12 +1,12 @@
 /** Checks activities against the outside world's records of their effects, and results against the history. */
 
-import type { InvocationToken } from '#actors/model/command.js'
-import { attemptName, type DurableModel } from '../durable-model.js'
-import type { ExcursionContext } from '../machines/excursion.js'
-import type { JobContext, Receipt } from '../machines/job.js'
-import type { MailingContext } from '../machines/mailing.js'
-import type { TourContext, TourEvent } from '../machines/tour.js'
-import { actorsOf, type CommittedState, type Evidence } from './evidence.js'
+import type { InvocationToken } from '#actors/model/command.ts'
+import { attemptName, type DurableModel } from '../durable-model.ts'
+import type { ExcursionContext } from '../machines/excursion.ts'
+import type { JobContext, Receipt } from '../machines/job.ts'
+import type { MailingContext } from '../machines/mailing.ts'
+import type { TourContext, TourEvent } from '../machines/tour.ts'
+import { actorsOf, type CommittedState, type Evidence } from './evidence.ts'
 
 /** An attempt, ask or child has at most one result, and no result is applied after a task has succeeded. */
 export function checkResults(durableModel: DurableModel, fail: Evidence['fail']): void {

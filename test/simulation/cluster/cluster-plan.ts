@@ -1,7 +1,7 @@
 /** The parameters that a seed fixes before a cluster run: limits, faults and shard moves. */
-import { limits as defaults, type Limits } from '#actors/limits/limits.js'
-import type { Random } from '../random.js'
-import type { AppendFault } from './member-streams.js'
+import { limits as defaults, type Limits } from '#actors/limits/limits.ts'
+import type { Random } from '../random.ts'
+import type { AppendFault } from './member-streams.ts'
 
 export interface ClusterPlan {
   readonly limits: Limits

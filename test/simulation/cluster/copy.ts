@@ -1,8 +1,8 @@
 /** A member's local journal of a shard. It is written after the log, so a crash may lose its last commits. */
-import type { Commit } from '#actors/model/commit.js'
-import type { LogPosition } from '#actors/ports/journal.js'
-import { MemoryJournal } from '#test/support/memory-journal.js'
-import type { Random } from '../random.js'
+import type { Commit } from '#actors/model/commit.ts'
+import type { LogPosition } from '#actors/ports/journal.ts'
+import { MemoryJournal } from '#test/support/memory-journal.ts'
+import type { Random } from '../random.ts'
 
 /** The most commits that a crash can lose. */
 const BEHIND_MAX = 8

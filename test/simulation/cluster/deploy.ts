@@ -3,14 +3,14 @@
  * The deploy may lose, refuse or reorder no command. The exception is an old member that has started while all new
  * members were down: that member refuses the new type, and starts actors on the old version.
  */
-import type { Command } from '#actors/model/command.js'
-import { actorsOf, type Evidence, entriesOf } from '../checks/evidence.js'
-import { type ParcelContext, type Release, SCANS } from '../machines/parcel.js'
-import type { Random } from '../random.js'
-import type { Scheduler } from '../scheduler.js'
-import type { ClusterPlan } from './cluster-plan.js'
-import type { Members } from './members.js'
-import type { SharedStreams } from './shared-streams.js'
+import type { Command } from '#actors/model/command.ts'
+import { actorsOf, type Evidence, entriesOf } from '../checks/evidence.ts'
+import { type ParcelContext, type Release, SCANS } from '../machines/parcel.ts'
+import type { Random } from '../random.ts'
+import type { Scheduler } from '../scheduler.ts'
+import type { ClusterPlan } from './cluster-plan.ts'
+import type { Members } from './members.ts'
+import type { SharedStreams } from './shared-streams.ts'
 
 interface DeployDeps {
   readonly scheduler: Scheduler

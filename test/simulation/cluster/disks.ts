@@ -3,11 +3,11 @@
  *
  * Invariant: a fault never takes the last copy of anything, so every check holds as it does without these faults.
  */
-import { isLongerJournal, type LostTail, type LostTails } from '#cluster/index.js'
-import type { ShardCopy } from '#runtime/hosts/member/shards/shard-directory.js'
-import type { Random } from '../random.js'
-import { Copy } from './copy.js'
-import type { SharedStreams } from './shared-streams.js'
+import { isLongerJournal, type LostTail, type LostTails } from '#cluster/index.ts'
+import type { ShardCopy } from '#runtime/hosts/member/shards/shard-directory.ts'
+import type { Random } from '../random.ts'
+import { Copy } from './copy.ts'
+import type { SharedStreams } from './shared-streams.ts'
 
 interface DisksDeps {
   readonly random: Random

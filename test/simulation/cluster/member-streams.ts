@@ -3,18 +3,18 @@
  * before it is in the log, before the append is acknowledged, or before the local journal has it.
  */
 
-import { FencedError, UnavailableError } from '#actors/errors/errors.js'
-import type { Commit, StatesBefore } from '#actors/model/commit.js'
-import type { LogPosition } from '#actors/ports/journal.js'
-import type { LastPosition } from '#cluster/index.js'
-import { commitForm } from '#journal/index.js'
-import type { Follower, ShardInboxes, ShardStreams } from '#runtime/hosts/member/shards/member-shard.js'
-import type { Random } from '../random.js'
-import type { Sabotage } from '../sabotage.js'
-import type { Owner, Scheduler } from '../scheduler.js'
-import { LOG, type Logged, positionOf, type SharedStreams, type Writing } from './shared-streams.js'
-import { SimulatedInbox } from './simulated-inbox.js'
-import { StreamReader } from './stream-reader.js'
+import { FencedError, UnavailableError } from '#actors/errors/errors.ts'
+import type { Commit, StatesBefore } from '#actors/model/commit.ts'
+import type { LogPosition } from '#actors/ports/journal.ts'
+import type { LastPosition } from '#cluster/index.ts'
+import { commitForm } from '#journal/index.ts'
+import type { Follower, ShardInboxes, ShardStreams } from '#runtime/hosts/member/shards/member-shard.ts'
+import type { Random } from '../random.ts'
+import type { Sabotage } from '../sabotage.ts'
+import type { Owner, Scheduler } from '../scheduler.ts'
+import { LOG, type Logged, positionOf, type SharedStreams, type Writing } from './shared-streams.ts'
+import { SimulatedInbox } from './simulated-inbox.ts'
+import { StreamReader } from './stream-reader.ts'
 
 export type AppendFault = 'none' | 'before' | 'after'
 

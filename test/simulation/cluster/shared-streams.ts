@@ -5,13 +5,13 @@
  * Invariants: a commit is appended atomically with all that it sends; it must follow the last log message of its shard,
  * or is refused; a second publish under the same message id is not stored.
  */
-import { normalize } from '#actors/codec/codec.js'
-import type { PerdureError } from '#actors/errors/errors.js'
-import type { Command } from '#actors/model/command.js'
-import type { Commit } from '#actors/model/commit.js'
-import type { CommandOutcome } from '#actors/ports/inbox.js'
-import type { Journal, LogPosition } from '#actors/ports/journal.js'
-import { shardOf } from '#cluster/connection/names.js'
+import { normalize } from '#actors/codec/codec.ts'
+import type { PerdureError } from '#actors/errors/errors.ts'
+import type { Command } from '#actors/model/command.ts'
+import type { Commit } from '#actors/model/commit.ts'
+import type { CommandOutcome } from '#actors/ports/inbox.ts'
+import type { Journal, LogPosition } from '#actors/ports/journal.ts'
+import { shardOf } from '#cluster/connection/names.ts'
 
 export interface Stored {
   readonly sequence: number

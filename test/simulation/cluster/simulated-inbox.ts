@@ -2,13 +2,13 @@
  * A shard's inbox on a stream: reads ahead and delivers each command once, with its stream position. Commands from
  * other shards are not deduplicated by id, so a position that is read twice means a command that is stepped twice.
  */
-import type { InboxPosition } from '#actors/model/commit.js'
-import type { Delivery, Inbox } from '#actors/ports/inbox.js'
-import type { Random } from '../random.js'
-import type { Sabotage } from '../sabotage.js'
-import type { Owner, Scheduler } from '../scheduler.js'
-import { type ClientMessage, hashOf, type Sent, type SharedStreams } from './shared-streams.js'
-import { StreamReader } from './stream-reader.js'
+import type { InboxPosition } from '#actors/model/commit.ts'
+import type { Delivery, Inbox } from '#actors/ports/inbox.ts'
+import type { Random } from '../random.ts'
+import type { Sabotage } from '../sabotage.ts'
+import type { Owner, Scheduler } from '../scheduler.ts'
+import { type ClientMessage, hashOf, type Sent, type SharedStreams } from './shared-streams.ts'
+import { StreamReader } from './stream-reader.ts'
 
 export interface InboxDeps {
   readonly kind: InboxPosition['inbox']

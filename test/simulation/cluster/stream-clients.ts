@@ -3,15 +3,15 @@
  * and gets none publishes again under a new message id. A client that wants no reply need not retry.
  */
 
-import { InvalidEventError } from '#actors/errors/errors.js'
-import type { Command } from '#actors/model/command.js'
-import type { CommandOutcome as Reply } from '#actors/ports/inbox.js'
-import { type ClientCommand, commandsFor } from '../client-commands.js'
-import { AGAIN, type ClientReply, REFUSALS, type Submission } from '../clients.js'
-import type { Random } from '../random.js'
-import type { Scheduler } from '../scheduler.js'
-import type { ClusterPlan } from './cluster-plan.js'
-import type { SharedStreams } from './shared-streams.js'
+import { InvalidEventError } from '#actors/errors/errors.ts'
+import type { Command } from '#actors/model/command.ts'
+import type { CommandOutcome as Reply } from '#actors/ports/inbox.ts'
+import { type ClientCommand, commandsFor } from '../client-commands.ts'
+import { AGAIN, type ClientReply, REFUSALS, type Submission } from '../clients.ts'
+import type { Random } from '../random.ts'
+import type { Scheduler } from '../scheduler.ts'
+import type { ClusterPlan } from './cluster-plan.ts'
+import type { SharedStreams } from './shared-streams.ts'
 
 export interface StreamClientsDeps {
   readonly scheduler: Scheduler

@@ -1,7 +1,7 @@
 /** Reads a stream message by message, with random delays, while its process is alive. */
-import type { Random } from '../random.js'
-import type { Owner, Scheduler } from '../scheduler.js'
-import type { SharedStreams, Stored } from './shared-streams.js'
+import type { Random } from '../random.ts'
+import type { Owner, Scheduler } from '../scheduler.ts'
+import type { SharedStreams, Stored } from './shared-streams.ts'
 
 export interface ReaderDeps<Message> {
   readonly scheduler: Scheduler

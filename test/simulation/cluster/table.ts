@@ -1,5 +1,5 @@
 /** The simulated shard table: the owner of each shard, and the member sessions that are alive. */
-import type { Owner } from '../scheduler.js'
+import type { Owner } from '../scheduler.ts'
 
 export interface Holding {
   owner: Owner | undefined

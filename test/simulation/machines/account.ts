@@ -4,7 +4,7 @@
  */
 
 import { assign, setup } from 'xstate'
-import { defineMachine } from '#runtime/index.js'
+import { defineMachine } from '#runtime/index.ts'
 
 export interface AccountContext {
   balance: number

@@ -1,8 +1,8 @@
 /** A counter that records and publishes each addition in order. Its first message creates it. */
 
 import { assign, emit, setup } from 'xstate'
-import { defineMachine } from '#runtime/index.js'
-import type { Outside } from '../outside.js'
+import { defineMachine } from '#runtime/index.ts'
+import type { Outside } from '../outside.ts'
 
 export interface CounterContext {
   key: string

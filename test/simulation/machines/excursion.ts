@@ -1,7 +1,7 @@
 /** A workflow that a tour starts as a linked actor: it charges, sleeps, and records that it is over. */
-import { activity, defineWorkflow } from '#runtime/index.js'
-import type { Outside } from '../outside.js'
-import type { ChargeInput, Receipt } from './job.js'
+import { activity, defineWorkflow } from '#runtime/index.ts'
+import type { Outside } from '../outside.ts'
+import type { ChargeInput, Receipt } from './job.ts'
 
 export interface ExcursionInput {
   id: string

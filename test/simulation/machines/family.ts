@@ -1,7 +1,7 @@
 /** A parent that spawns children on demand. Each child counts up on a timer, reports each step to the parent, and ends. */
 
 import { assign, enqueueActions, sendParent, setup, stopChild } from 'xstate'
-import { defineMachine } from '#runtime/index.js'
+import { defineMachine } from '#runtime/index.ts'
 
 export const GROWN = 3
 

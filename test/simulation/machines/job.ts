@@ -3,8 +3,8 @@
  * restarted under the same invocation id, and cancelled midway.
  */
 import { assign, setup } from 'xstate'
-import { activity, defineMachine, each } from '#runtime/index.js'
-import type { Outside } from '../outside.js'
+import { activity, defineMachine, each } from '#runtime/index.ts'
+import type { Outside } from '../outside.ts'
 
 export interface JobInput {
   id: string

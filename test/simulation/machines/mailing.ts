@@ -1,8 +1,8 @@
 /** A workflow with queued activities: for workers only, for workers or the runtime, and under limits without a queue. */
-import type { QueueSettings } from '#actors/contract/queues.js'
-import { activity, defineWorkflow, each } from '#runtime/index.js'
-import type { Outside } from '../outside.js'
-import type { Receipt } from './job.js'
+import type { QueueSettings } from '#actors/contract/queues.ts'
+import { activity, defineWorkflow, each } from '#runtime/index.ts'
+import type { Outside } from '../outside.ts'
+import type { Receipt } from './job.ts'
 
 export interface MailingContext {
   receipts: Receipt[]

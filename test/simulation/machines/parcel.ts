@@ -1,6 +1,6 @@
 /** The actors that a deploy changes: the new code adds version 2 of `parcel`, and the type `label`, which that version starts. */
-import { defineWorkflow, ref, starts } from '#runtime/index.js'
-import type { CounterEvent } from './counter.js'
+import { defineWorkflow, ref, starts } from '#runtime/index.ts'
+import type { CounterEvent } from './counter.ts'
 
 export interface ParcelContext {
   /** The numbers of the SCAN events, in order. */

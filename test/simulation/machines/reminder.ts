@@ -1,7 +1,7 @@
 /** A machine with every kind of timer: delayed events to itself, cancelled ones, `after`, and delayed messages to another actor. */
 import { assign, enqueueActions, sendTo, setup } from 'xstate'
-import { defineMachine, ref } from '#runtime/index.js'
-import type { CounterEvent } from './counter.js'
+import { defineMachine, ref } from '#runtime/index.ts'
+import type { CounterEvent } from './counter.ts'
 
 export const BLINK_MS = 700
 

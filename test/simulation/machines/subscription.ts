@@ -1,6 +1,6 @@
 /** The actors for maintenance operations: a subscription in two versions, and the actor that a schedule starts. */
 import { assign, createMachine, setup } from 'xstate'
-import { activity, defineMachine } from '#runtime/index.js'
+import { activity, defineMachine } from '#runtime/index.ts'
 
 /** `migrate` throws for a subscription with this many notes. */
 export const UNMIGRATABLE_NOTES = 3

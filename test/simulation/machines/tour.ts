@@ -2,10 +2,10 @@
  * A workflow that loops over stops. It has parallel charges, a race that cancels a charge, events that arrive early,
  * and linked actors that it waits for or cancels.
  */
-import { activity, defineWorkflow, starts } from '#runtime/index.js'
-import type { Outside } from '../outside.js'
-import type { excursionDefinition } from './excursion.js'
-import type { ChargeInput, Receipt } from './job.js'
+import { activity, defineWorkflow, starts } from '#runtime/index.ts'
+import type { Outside } from '../outside.ts'
+import type { excursionDefinition } from './excursion.ts'
+import type { ChargeInput, Receipt } from './job.ts'
 
 export interface TourInput {
   id: string

@@ -3,10 +3,10 @@
  * fails. It always ends, reports its end to a counter, and preserves the total of all accounts.
  */
 import { sendTo, setup } from 'xstate'
-import { activity, asks, defineMachine, ref } from '#runtime/index.js'
-import type { Outside } from '../outside.js'
-import type { AccountEvent, accountDefinition } from './account.js'
-import type { CounterEvent } from './counter.js'
+import { activity, asks, defineMachine, ref } from '#runtime/index.ts'
+import type { Outside } from '../outside.ts'
+import type { AccountEvent, accountDefinition } from './account.ts'
+import type { CounterEvent } from './counter.ts'
 
 export interface TransferInput {
   id: string

@@ -2,10 +2,10 @@
 import { tool } from 'ai'
 import { assign, setup } from 'xstate'
 import { z } from 'zod'
-import { callsTools, modelAt, type Script, says } from '#examples/agents/model-server.js'
-import { defineAgent } from '#machines/agent/index.js'
-import { activity, defineMachine, defineWorkflow } from '#runtime/index.js'
-import { NEVER_MS } from '../timeouts.js'
+import { callsTools, modelAt, type Script, says } from '#examples/agents/model-server.ts'
+import { defineAgent } from '#machines/agent/index.ts'
+import { activity, defineMachine, defineWorkflow } from '#runtime/index.ts'
+import { NEVER_MS } from '../timeouts.ts'
 
 const Purchase = z.object({ customer: z.string().min(1), total: z.number().positive() })
 type Purchase = z.output<typeof Purchase>

@@ -11,9 +11,9 @@ import type { TestContext } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import type { AxeResults } from 'axe-core'
 import { type Browser, type BrowserContext, chromium, type Locator, type Page } from 'playwright-core'
-import { findChromium } from '../programs.js'
-import { TIMEOUT_MS } from '../timeouts.js'
-import { ended, untilCostly } from '../until.js'
+import { findChromium } from '../programs.ts'
+import { TIMEOUT_MS } from '../timeouts.ts'
+import { ended, untilCostly } from '../until.ts'
 
 const CLICKS_MAX = 5
 const SIZES = { desktop: { width: 1360, height: 860 }, phone: { width: 390, height: 844 } }

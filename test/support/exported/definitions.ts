@@ -1,4 +1,7 @@
 /** What a user's project exports. With `declaration: true`, the package must have a name for each of the inferred types. */
+
+import { setup } from 'xstate'
+import { z } from 'zod'
 import {
   createRuntime,
   type DurableSnapshot,
@@ -8,10 +11,8 @@ import {
   each,
   ref,
   starts,
-} from 'perdure'
-import { setup } from 'xstate'
-import { z } from 'zod'
-import { approver, charge, double, pause, pay } from './helpers.js'
+} from '#runtime/index.ts'
+import { approver, charge, double, pause, pay } from './helpers.ts'
 
 export const plain = defineWorkflow({
   type: 'plain',

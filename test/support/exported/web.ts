@@ -1,7 +1,8 @@
 /** A client and a hook as a project exports them. Their inferred types must have names that it can import. */
-import { defineWorkflow } from 'perdure'
-import { createClient } from 'perdure/client'
-import { useActor } from 'perdure/react'
+
+import { createClient } from '#runtime/addons/web/client.ts'
+import { useActor } from '#runtime/addons/web/react.ts'
+import { defineWorkflow } from '#runtime/index.ts'
 
 export const ticket = defineWorkflow({
   type: 'ticket',

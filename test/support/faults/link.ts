@@ -6,9 +6,9 @@
  * middlebox that loses its connection state.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net'
-import { freePort } from '#runtime/tools/testing/nats-server/start-server.js'
-import { TIMEOUT_MS } from '../timeouts.js'
-import { Lane } from './lane.js'
+import { freePort } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { TIMEOUT_MS } from '../timeouts.ts'
+import { Lane } from './lane.ts'
 
 const silenceMs = 50
 

@@ -2,8 +2,8 @@
  * Three nats-servers whose routes go through links, so that a server can be partitioned from the others. Client
  * connections need a separate link (`between`).
  */
-import { type NatsCluster, type NatsClusterOptions, startNatsCluster } from '../nats/start-cluster.js'
-import { Link } from './link.js'
+import { type NatsCluster, type NatsClusterOptions, startNatsCluster } from '../nats/start-cluster.ts'
+import { Link } from './link.ts'
 
 class PartitionableCluster {
   readonly cluster: NatsCluster

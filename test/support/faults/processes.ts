@@ -5,7 +5,7 @@
 import { execFile } from 'node:child_process'
 import { readFile } from 'node:fs/promises'
 import { promisify } from 'node:util'
-import { until } from '../until.js'
+import { until } from '../until.ts'
 
 export interface Running {
   readonly pid?: number | undefined

@@ -1,6 +1,6 @@
 /** A program that reports its time on request, from a clock that may be skewed. */
-import { SystemClock } from '#runtime/core/util/system-clock.js'
-import { applySkew } from './skewed-clock.js'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import { applySkew } from './skewed-clock.ts'
 
 applySkew()
 const clock = new SystemClock()

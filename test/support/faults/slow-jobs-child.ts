@@ -5,10 +5,10 @@
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { getEnvironmentData } from 'node:worker_threads'
-import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
-import { createRuntime } from '#runtime/index.js'
-import { isSettled } from '../members.js'
-import { slowJobs } from './slow-jobs.js'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
+import { createRuntime } from '#runtime/index.ts'
+import { isSettled } from '../members.ts'
+import { slowJobs } from './slow-jobs.ts'
 
 export interface MemberLine {
   /** `among` is the number of members that have shards, and 0 while shards are moving. */

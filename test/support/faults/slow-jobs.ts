@@ -2,7 +2,7 @@
 import { appendFileSync, existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { activity, defineWorkflow } from '#runtime/index.js'
+import { activity, defineWorkflow } from '#runtime/index.ts'
 
 export const STEPS = ['mail', 'pay', 'mailOnWorker', 'payOnWorker'] as const
 

@@ -7,14 +7,14 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
-import { limitsWith } from '#actors/limits/limits.js'
-import { connectCluster } from '#cluster/connection/connection.js'
-import { assign } from '#cluster/members/assignment.js'
-import { commitForm } from '#journal/segment/commit-bytes.js'
-import { waitForStreams } from '#runtime/api/nats/connect-cluster.js'
-import { connect } from '#runtime/connect.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
-import { isSoak } from '../effort.js'
+import { limitsWith } from '#actors/limits/limits.ts'
+import { connectCluster } from '#cluster/connection/connection.ts'
+import { assign } from '#cluster/members/assignment.ts'
+import { commitForm } from '#journal/segment/commit-bytes.ts'
+import { waitForStreams } from '#runtime/api/nats/connect-cluster.ts'
+import { connect } from '#runtime/connect.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import { isSoak } from '../effort.ts'
 import {
   checkAcknowledged,
   checkReceived,
@@ -23,12 +23,12 @@ import {
   checkSnapshots,
   type History,
   readHistory,
-} from '../history-checker.js'
-import { faultTestLimits } from '../timeouts.js'
-import { until } from '../until.js'
-import { type Run, runsIn, tally, tillOf } from './till.js'
-import { TillLoad } from './till-load.js'
-import { TillMember } from './till-member.js'
+} from '../history-checker.ts'
+import { faultTestLimits } from '../timeouts.ts'
+import { until } from '../until.ts'
+import { type Run, runsIn, tally, tillOf } from './till.ts'
+import { TillLoad } from './till-load.ts'
+import { TillMember } from './till-member.ts'
 
 const NAME = 'tills'
 const SHARDS = isSoak ? 12 : 6

@@ -3,11 +3,11 @@
  * between, and records every answer.
  */
 import { setTimeout as delay } from 'node:timers/promises'
-import type { Client } from '#runtime/index.js'
-import { PerdureError } from '#runtime/index.js'
-import { isSoak } from '../effort.js'
-import { until, untilEqual } from '../until.js'
-import { tally, tillOf } from './till.js'
+import type { Client } from '#runtime/index.ts'
+import { PerdureError } from '#runtime/index.ts'
+import { isSoak } from '../effort.ts'
+import { until, untilEqual } from '../until.ts'
+import { tally, tillOf } from './till.ts'
 
 const till = tillOf()
 const PAY_EVERY = 3

@@ -1,10 +1,10 @@
 /** A handle on a child process that runs till-program.ts. The process is killed when the test ends. */
 import type { ChildProcess } from 'node:child_process'
 import type { TestContext } from 'node:test'
-import { ChildProgram } from '../child-program.js'
-import type { TillOutput, TillProgram } from './till-program.js'
+import { ChildProgram } from '../child-program.ts'
+import type { TillOutput, TillProgram } from './till-program.ts'
 
-const PROGRAM = new URL('./till-program.js', import.meta.url)
+const PROGRAM = new URL('./till-program.ts', import.meta.url)
 
 export class TillMember {
   readonly id: string

@@ -4,11 +4,11 @@
  */
 import { writeSync } from 'node:fs'
 import { join } from 'node:path'
-import { Membership } from '#cluster/index.js'
-import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
-import { createRuntime } from '#runtime/index.js'
-import { faultTestLimits } from '../timeouts.js'
-import { tally, tillOf } from './till.js'
+import { Membership } from '#cluster/index.ts'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
+import { createRuntime } from '#runtime/index.ts'
+import { faultTestLimits } from '../timeouts.ts'
+import { tally, tillOf } from './till.ts'
 
 export interface TillProgram {
   /** A directory that all members share, where their side effects are recorded. */

@@ -7,9 +7,9 @@ import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { assign, emit, sendTo, setup } from 'xstate'
-import { readAttemptToken } from '#actors/model/attempt-token.js'
-import { taskNameOf } from '#runtime/core/engine/step/attempt-commands.js'
-import { activity, defineMachine, ref } from '#runtime/index.js'
+import { readAttemptToken } from '#actors/model/attempt-token.ts'
+import { taskNameOf } from '#runtime/core/engine/step/attempt-commands.ts'
+import { activity, defineMachine, ref } from '#runtime/index.ts'
 
 /** The duration of each activity. */
 const WORK_MS = 250

@@ -2,17 +2,17 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
-import { type Client, type ConsumerGroup, connect, createWorker } from '#runtime/index.js'
-import { ChildProgram } from '../child-program.js'
-import { temporaryDirectory } from '../journal-files.js'
-import { type NatsCluster, startNatsCluster } from '../nats/start-cluster.js'
-import { stopwatch } from '../timeouts.js'
-import { ended, until } from '../until.js'
-import { between, type Link } from './link.js'
-import { type Beginning, beginningsIn, type Job, STEPS, slowJobs } from './slow-jobs.js'
-import type { MemberFault, MemberLine } from './slow-jobs-child.js'
+import { type Client, type ConsumerGroup, connect, createWorker } from '#runtime/index.ts'
+import { ChildProgram } from '../child-program.ts'
+import { temporaryDirectory } from '../journal-files.ts'
+import { type NatsCluster, startNatsCluster } from '../nats/start-cluster.ts'
+import { stopwatch } from '../timeouts.ts'
+import { ended, until } from '../until.ts'
+import { between, type Link } from './link.ts'
+import { type Beginning, beginningsIn, type Job, STEPS, slowJobs } from './slow-jobs.ts'
+import type { MemberFault, MemberLine } from './slow-jobs-child.ts'
 
-const PROGRAM = new URL('./slow-jobs-child.js', import.meta.url)
+const PROGRAM = new URL('./slow-jobs-child.ts', import.meta.url)
 /** Preloaded in every thread of a member, so that all read the same false clock. */
 const FALSE_CLOCK = `const threads = require('node:worker_threads'), now = Date.now
 const skewMs = threads.getEnvironmentData('skewMs') ?? new Int32Array(new SharedArrayBuffer(4))

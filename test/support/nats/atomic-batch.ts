@@ -3,7 +3,7 @@
  * are sent without waiting; one answer accepts or refuses the whole batch.
  */
 import { headers, type NatsConnection, nuid } from '@nats-io/transport-node'
-import { REQUEST_TIMEOUT_MS } from '../timeouts.js'
+import { REQUEST_TIMEOUT_MS } from '../timeouts.ts'
 
 export interface BatchMessage {
   readonly subject: string

@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto'
 import { nkeys } from '@nats-io/transport-node'
-import type { Permissions } from '#cluster/connection/permissions.js'
+import type { Permissions } from '#cluster/connection/permissions.ts'
 
 type KeyPair = ReturnType<typeof nkeys.createUser>
 

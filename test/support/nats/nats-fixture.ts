@@ -20,10 +20,10 @@ import {
   type NatsServer,
   type ServerOptions,
   startNatsServer,
-} from '#runtime/tools/testing/nats-server/start-server.js'
-import { REQUEST_TIMEOUT_MS } from '../timeouts.js'
-import { until, untilMatches } from '../until.js'
-import { startNatsCluster } from './start-cluster.js'
+} from '#runtime/tools/testing/nats-server/start-server.ts'
+import { REQUEST_TIMEOUT_MS } from '../timeouts.ts'
+import { until, untilMatches } from '../until.ts'
+import { startNatsCluster } from './start-cluster.ts'
 
 /** The codes with which NATS may refuse a valid stream. */
 const BRIEF_REFUSALS = [

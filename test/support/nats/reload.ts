@@ -1,8 +1,8 @@
 /** Changes the configuration of a running nats-server, as an operator does. */
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { NatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { untilMatches } from '../until.js'
+import type { NatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { untilMatches } from '../until.ts'
 
 /** Replaces a part of the configuration, and resolves once the server has reloaded it. */
 export async function reload(server: NatsServer, before: string, after: string): Promise<void> {

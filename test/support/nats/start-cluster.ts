@@ -2,14 +2,14 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { jetstreamManager } from '@nats-io/jetstream'
 import { connect } from '@nats-io/transport-node'
-import { UnavailableError } from '#actors/errors/errors.js'
+import { UnavailableError } from '#actors/errors/errors.ts'
 import {
   freePort,
   launchNatsServer,
   type NatsServer,
   type ServerOptions,
-} from '#runtime/tools/testing/nats-server/start-server.js'
-import { untilCostly } from '../until.js'
+} from '#runtime/tools/testing/nats-server/start-server.ts'
+import { untilCostly } from '../until.ts'
 
 const readyMsMax = 240_000
 /** Each look takes eight requests, and an election takes seconds. */

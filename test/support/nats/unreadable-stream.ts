@@ -2,8 +2,8 @@
 import { mkdirSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
 import type { NatsConnection } from '@nats-io/transport-node'
-import type { NatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
-import { jetstreamOf, reconnected } from './nats-fixture.js'
+import type { NatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { jetstreamOf, reconnected } from './nats-fixture.ts'
 
 /** Appends enough to a stream that its earlier messages no longer share a file with later ones. */
 export async function fillFirstFile(nc: NatsConnection, subject: string): Promise<void> {

@@ -1,9 +1,9 @@
 /** The sections of the API reference: each export with its signature, its comment, its example and its members. */
-import { child, children } from '../syntax.js'
-import { type Declaration, Declarations, type Member, typeOf } from './declarations.js'
-import { code, commentParagraphs, exampleIn, paragraphs, table } from './markdown.js'
-import { plainType } from './plain-types.js'
-import { Repetitions } from './repetitions.js'
+import { child, children } from '../syntax.ts'
+import { type Declaration, Declarations, type Member, typeOf } from './declarations.ts'
+import { code, commentParagraphs, exampleIn, paragraphs, table } from './markdown.ts'
+import { plainType } from './plain-types.ts'
+import { Repetitions } from './repetitions.ts'
 
 const HANDLE = /^(\w+Handle|Schedule|ConsumerGroup)$/
 /** A type that includes one of these links to it, instead of repeating its members. */

@@ -1,8 +1,8 @@
 /** Reads the type declarations that the build bundles: what is exported, what a name refers to, and which members a type has. */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { root } from '../manual.js'
-import { child, children, nameOf, parseSource, type Source, type SyntaxNode, walk } from '../syntax.js'
+import { root } from '../root.ts'
+import { child, children, nameOf, parseSource, type Source, type SyntaxNode, walk } from '../syntax.ts'
 
 const BUNDLE = join(root, 'dist/bundle')
 const MEMBER = /^(TSPropertySignature|TSMethodSignature|PropertyDefinition)$/

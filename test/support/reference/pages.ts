@@ -2,12 +2,12 @@
  * Fills the generated parts of the pages in docs/reference. A part lies between `<!-- generated: NAME ARGUMENTS -->` and
  * `<!-- end generated -->`; the text around it is written by hand.
  */
-import { type Page, readPages } from '../manual.js'
-import { ApiReference } from './api.js'
-import { commands, commonOptions, objects, routes } from './interfaces.js'
-import { paragraphs } from './markdown.js'
-import { llmsText, publicTypes } from './release-files.js'
-import { limits, memberMetrics, requestErrors, runtimeMetrics, setupErrors } from './values.js'
+import { type Page, readPages } from '../manual.ts'
+import { ApiReference } from './api.ts'
+import { commands, commonOptions, objects, routes } from './interfaces.ts'
+import { paragraphs } from './markdown.ts'
+import { llmsText, publicTypes } from './release-files.ts'
+import { limits, memberMetrics, requestErrors, runtimeMetrics, setupErrors } from './values.ts'
 
 const PART = /^(<!-- generated: (.+) -->)$[\s\S]*?^(<!-- end generated -->)$/gm
 

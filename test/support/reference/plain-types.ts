@@ -1,6 +1,6 @@
 /** Writes types for readers. One that is computed from a definition gets a plain name, and one that cannot be imported is written out. */
-import { child, children, nameOf, type Source, type SyntaxNode, walk } from '../syntax.js'
-import { argumentsOf, type Declarations, referenceOf, stringsIn, typeOf } from './declarations.js'
+import { child, children, nameOf, type Source, type SyntaxNode, walk } from '../syntax.ts'
+import { argumentsOf, type Declarations, referenceOf, stringsIn, typeOf } from './declarations.ts'
 
 /** How computed types are shown, each with the names that it replaces. `$1` is the first type argument. */
 const SHOWN_AS: Readonly<Record<string, string>> = {

@@ -1,8 +1,9 @@
 /** The files that are generated as a whole: the manual's index for language models, and the report of the public types. */
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { type Page, readPage, root } from '../manual.js'
-import { child, children, nameOf, parseSource } from '../syntax.js'
+import { type Page, readPage } from '../manual.ts'
+import { root } from '../root.ts'
+import { child, children, nameOf, parseSource } from '../syntax.ts'
 
 /** In the format of llmstxt.org. Its links lead to the pages in the package. */
 export function llmsText(): Page {

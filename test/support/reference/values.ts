@@ -5,16 +5,16 @@ import {
   type RequestErrorCode,
   SetupError,
   type SetupErrorCode,
-} from '#actors/errors/errors.js'
-import { requestStatuses, setupStatuses } from '#actors/errors/http-status.js'
-import { documentedLimits, NO_LIMIT } from '#actors/limits/limits.js'
-import { ClusterMetrics } from '#runtime/core/observe/cluster-metrics.js'
-import { EngineMetrics } from '#runtime/core/observe/engine-metrics.js'
-import { exitCodeOf } from '#runtime/tools/cli/output/exit-codes.js'
-import { root } from '../manual.js'
-import { child, children, nameOf, readSources, type Source, type SyntaxNode, walk } from '../syntax.js'
-import { commentBefore } from './declarations.js'
-import { code, commentParagraphs, item, table } from './markdown.js'
+} from '#actors/errors/errors.ts'
+import { requestStatuses, setupStatuses } from '#actors/errors/http-status.ts'
+import { documentedLimits, NO_LIMIT } from '#actors/limits/limits.ts'
+import { ClusterMetrics } from '#runtime/core/observe/cluster-metrics.ts'
+import { EngineMetrics } from '#runtime/core/observe/engine-metrics.ts'
+import { exitCodeOf } from '#runtime/tools/cli/output/exit-codes.ts'
+import { root } from '../root.ts'
+import { child, children, nameOf, readSources, type Source, type SyntaxNode, walk } from '../syntax.ts'
+import { commentBefore } from './declarations.ts'
+import { code, commentParagraphs, item, table } from './markdown.ts'
 
 type Units = readonly (readonly [size: number, name: string])[]
 const BYTES: Units = [

@@ -3,11 +3,11 @@
  * approximated.
  */
 import { type AnyStateMachine, and, createMachine, not, or, stateIn } from 'xstate'
-import { childrenNamed, type Element, parseXml, within } from './element.js'
-import { actionsOf, payloadOf } from './executable-content.js'
-import { DataModel, type Given } from './expressions.js'
-import { covers, descriptors, eventType, stateId } from './names.js'
-import { NotConvertible } from './not-convertible.js'
+import { childrenNamed, type Element, parseXml, within } from './element.ts'
+import { actionsOf, payloadOf } from './executable-content.ts'
+import { DataModel, type Given } from './expressions.ts'
+import { covers, descriptors, eventType, stateId } from './names.ts'
+import { NotConvertible } from './not-convertible.ts'
 
 /** @throws NotConvertible naming the construct. */
 export function machineFromScxml(source: string): AnyStateMachine {

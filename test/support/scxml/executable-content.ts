@@ -2,10 +2,10 @@
  * SCXML's executable content as XState actions.
  */
 import { assign, cancel, enqueueActions, log, raise, sendParent, sendTo, stateIn } from 'xstate'
-import { childrenNamed, type Element } from './element.js'
-import type { DataModel, Given } from './expressions.js'
-import { eventType, stateId } from './names.js'
-import { NotConvertible } from './not-convertible.js'
+import { childrenNamed, type Element } from './element.ts'
+import type { DataModel, Given } from './expressions.ts'
+import { eventType, stateId } from './names.ts'
+import { NotConvertible } from './not-convertible.ts'
 
 type Action = unknown
 type Evaluate = (given: Given) => unknown

@@ -1,8 +1,8 @@
 /** Actors with long states, errors and answers. `perdure verify` loads this module too. */
 import { MockLanguageModelV4, simulateReadableStream } from 'ai/test'
-import { defineAgent } from '#machines/agent/index.js'
-import { activity, defineStore, defineWorkflow, NonRetryableError, ref, step } from '#runtime/index.js'
-import { NEVER_MS } from '../timeouts.js'
+import { defineAgent } from '#machines/agent/index.ts'
+import { activity, defineStore, defineWorkflow, NonRetryableError, ref, step } from '#runtime/index.ts'
+import { NEVER_MS } from '../timeouts.ts'
 
 export interface CartInput {
   readonly scale: number

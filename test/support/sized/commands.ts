@@ -5,15 +5,15 @@
 import assert from 'node:assert/strict'
 import { dirname, join } from 'node:path'
 import type { Command } from 'commander'
-import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
-import { createRuntime } from '#runtime/index.js'
-import { perdureProgram } from '#runtime/tools/cli/program.js'
-import { call, loadsModule } from '#test/scenarios/cli/in-process.js'
-import { Running, type Seen } from '#test/scenarios/cli/terminal.js'
-import { bundled } from '../bundled.js'
-import { testLimits } from '../timeouts.js'
-import { until } from '../until.js'
-import { type CartInput, cart, chat, row } from './actors.js'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
+import { createRuntime } from '#runtime/index.ts'
+import { perdureProgram } from '#runtime/tools/cli/program.ts'
+import { call, loadsModule } from '#test/scenarios/cli/in-process.ts'
+import { Running, type Seen } from '#test/scenarios/cli/terminal.ts'
+import { bundled } from '../bundled.ts'
+import { testLimits } from '../timeouts.ts'
+import { until } from '../until.ts'
+import { type CartInput, cart, chat, row } from './actors.ts'
 
 export interface Measured extends Seen {
   readonly label: string
@@ -115,7 +115,7 @@ async function argumentsOf(scene: Scene, name: string, command: Command): Promis
     start: () => [[input]],
     'schedule set': () => [[input, '--missed=last']],
     list: () => [[], ['--why']],
-    verify: () => [['--actors', bundled(new URL('./actors.js', import.meta.url))]],
+    verify: () => [['--actors', bundled(new URL('./actors.ts', import.meta.url))]],
     restore: () => [[`${path}-restored`]],
     'dead retry': () => [['--all']],
     'dead drop': () => [['--all']],
@@ -185,7 +185,7 @@ async function measure(scene: Scene, label: string, words: string[], isTerminal:
 
 async function runProgram(path: string, words: string[], isTerminal: boolean) {
   const running = new Running(path, words, undefined, {
-    NODE_OPTIONS: `--import ${new URL('./measuring.js', import.meta.url)}`,
+    NODE_OPTIONS: `--import ${new URL('./measuring.ts', import.meta.url)}`,
     NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE ?? join(dirname(path), 'compile-cache'),
     AS_TERMINAL: isTerminal ? '1' : '',
   })

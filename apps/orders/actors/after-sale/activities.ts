@@ -1,7 +1,7 @@
 /** The calls that refunds, chargebacks and releases need. */
 import { type ActivityArguments, activity, each } from 'perdure'
-import { alwaysRetry, quickRetries } from '../common/retries.js'
-import type { ChargeRequest } from '../order/activities.js'
+import { alwaysRetry, quickRetries } from '../common/retries.ts'
+import type { ChargeRequest } from '../order/activities.ts'
 
 /**
  * Refunds a part of one charge. Unlike the order's `refund`, this call may be made several times for one charge, so

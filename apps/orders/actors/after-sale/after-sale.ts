@@ -10,14 +10,14 @@
  * second gets only what the first has left.
  */
 import { assign, type DoneActorEvent, enqueueActions } from 'xstate'
-import { afterSaleType } from '../common/messages.js'
-import type { OrderSearch } from './activities.js'
-import { addIncident } from './case-causes.js'
-import { firstRefund, openReleases, type Release } from './context.js'
-import { onMessages } from './messages.js'
-import { applyGatewayAnswers, buildReservationRequest, partKeyOf } from './money.js'
-import { rereadMs } from './polling.js'
-import { afterSaleSetup, createEntry } from './setup.js'
+import { afterSaleType } from '../common/messages.ts'
+import type { OrderSearch } from './activities.ts'
+import { addIncident } from './case-causes.ts'
+import { firstRefund, openReleases, type Release } from './context.ts'
+import { onMessages } from './messages.ts'
+import { applyGatewayAnswers, buildReservationRequest, partKeyOf } from './money.ts'
+import { rereadMs } from './polling.ts'
+import { afterSaleSetup, createEntry } from './setup.ts'
 
 const isFound = ({ event }: { event: DoneActorEvent<OrderSearch> }): boolean => Boolean(event.output)
 

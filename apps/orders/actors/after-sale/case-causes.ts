@@ -6,10 +6,10 @@
  * Most causes follow from the context: a chargeback is a cause only until the shop has won or lost it. A cause that the
  * context would not show later, such as a hold that could not be released, is stored in `incidents`.
  */
-import type { CaseKind } from '../common/cases.js'
-import type { Sale } from '../common/messages.js'
-import { roundToCents, sumAmounts } from '../common/money.js'
-import { dayMs } from '../common/time.js'
+import type { CaseKind } from '../common/cases.ts'
+import type { Sale } from '../common/messages.ts'
+import { roundToCents, sumAmounts } from '../common/money.ts'
+import { dayMs } from '../common/time.ts'
 import {
   type AfterSale,
   isChargedBack,
@@ -19,8 +19,8 @@ import {
   reviewReasonOf,
   unmatchedClaims,
   unreversedChargebacks,
-} from './context.js'
-import { amountHeld, countedParts, remainingCharges } from './money.js'
+} from './context.ts'
+import { amountHeld, countedParts, remainingCharges } from './money.ts'
 
 type CaseId = CaseKind | `${CaseKind}:${string}`
 

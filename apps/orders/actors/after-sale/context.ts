@@ -1,8 +1,8 @@
 /** The events and the context of the after-sale actor, and what follows from that context. */
-import type { Case } from '../common/cases.js'
-import type { Hold, OrderFollowUp, ReservationRequest, Sale } from '../common/messages.js'
-import { type Charge, roundToCents } from '../common/money.js'
-import type { CloseCase, OrderEntry } from '../order/events.js'
+import type { Case } from '../common/cases.ts'
+import type { Hold, OrderFollowUp, ReservationRequest, Sale } from '../common/messages.ts'
+import { type Charge, roundToCents } from '../common/money.ts'
+import type { CloseCase, OrderEntry } from '../order/events.ts'
 
 /** A refund or a chargeback. The shop chooses `id`, and a second message with the same one is a repeat. */
 type Claim = {

@@ -3,8 +3,8 @@
  * `GatewayNotice` in context.ts lists the causes, and ../case-details.ts says what they mean.
  */
 
-import { dayMs } from '../common/time.js'
-import { type AfterSale, alertCauses, type GatewayNotice, isReturned, type StoredNotice } from './context.js'
+import { dayMs } from '../common/time.ts'
+import { type AfterSale, alertCauses, type GatewayNotice, isReturned, type StoredNotice } from './context.ts'
 
 const casePrefix = 'gatewayNotice:'
 

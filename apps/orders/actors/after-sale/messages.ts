@@ -3,8 +3,8 @@
  * states and no running call is interrupted.
  */
 import { assign, enqueueActions, raise, stateIn } from 'xstate'
-import { roundToCents } from '../common/money.js'
-import { addIncident } from './case-causes.js'
+import { roundToCents } from '../common/money.ts'
+import { addIncident } from './case-causes.ts'
 import {
   type AfterSale,
   type FailureReport,
@@ -13,10 +13,10 @@ import {
   openCases,
   type Refund,
   returnedOf,
-} from './context.js'
-import { caseIdOf, isNewNotice } from './gateway-notices.js'
-import { fitsFailedCancellation, partKeyOf } from './money.js'
-import { afterSaleSetup, createEntry } from './setup.js'
+} from './context.ts'
+import { caseIdOf, isNewNotice } from './gateway-notices.ts'
+import { fitsFailedCancellation, partKeyOf } from './money.ts'
+import { afterSaleSetup, createEntry } from './setup.ts'
 
 type Step<Event = { readonly id: string }> = { readonly context: AfterSale; readonly event: Event }
 

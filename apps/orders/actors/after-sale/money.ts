@@ -15,17 +15,17 @@
  * stored.
  */
 import { isDeepStrictEqual } from 'node:util'
-import type { RefundSummary, ReservationRequest, Sale } from '../common/messages.js'
+import type { RefundSummary, ReservationRequest, Sale } from '../common/messages.ts'
 import {
   allocateNewestFirst,
   type Charge,
   roundToCents,
   subtractAmounts,
   sumAmounts,
-} from '../common/money.js'
-import { messageOf } from '../common/retries.js'
-import { paidAmountOf } from '../order/money.js'
-import type { PartRefunded } from './activities.js'
+} from '../common/money.ts'
+import { messageOf } from '../common/retries.ts'
+import { paidAmountOf } from '../order/money.ts'
+import type { PartRefunded } from './activities.ts'
 import {
   type AfterSale,
   type Chargeback,
@@ -39,7 +39,7 @@ import {
   type Refund,
   returnedOf,
   unreversedChargebacks,
-} from './context.js'
+} from './context.ts'
 
 /** The amounts that these refunds take from each charge. Refused refunds and failed parts take nothing. */
 export const countedParts = (refunds: readonly Refund[]): Charge[] => refunds.flatMap(({ parts }) => parts)

@@ -2,9 +2,9 @@
  * When the after-sale actor next asks its order, or reads the order's history. It must poll, since an order announces
  * neither its purchase nor its charge, and an order of version 3 does not announce its end.
  */
-import { dayMs } from '../common/time.js'
-import { type AfterSale, firstRefund, unmatchedClaims, unreversedChargebacks } from './context.js'
-import { earlyPayments } from './gateway-notices.js'
+import { dayMs } from '../common/time.ts'
+import { type AfterSale, firstRefund, unmatchedClaims, unreversedChargebacks } from './context.ts'
+import { earlyPayments } from './gateway-notices.ts'
 
 const delayMsMin = 1_000
 

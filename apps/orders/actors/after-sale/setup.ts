@@ -10,15 +10,15 @@
  */
 import { asks, ref } from 'perdure'
 import { and, assign, enqueueActions, or, setup, stateIn } from 'xstate'
-import type { CaseKind } from '../common/cases.js'
-import type { OrderFollowUp, ReservationRequest, Sale } from '../common/messages.js'
-import { roundToCents } from '../common/money.js'
-import type { Purchase } from '../common/purchase.js'
-import { type FraudReport, riskProfileType } from '../fraud/risk-profile.js'
-import { profileKeysOf, signalProfileType } from '../fraud/signal-features.js'
-import type { Counted } from '../order/events.js'
-import { findEnding, findOrder, refundParts, releaseAll } from './activities.js'
-import { addIncident, findCaseCauses } from './case-causes.js'
+import type { CaseKind } from '../common/cases.ts'
+import type { OrderFollowUp, ReservationRequest, Sale } from '../common/messages.ts'
+import { roundToCents } from '../common/money.ts'
+import type { Purchase } from '../common/purchase.ts'
+import { type FraudReport, riskProfileType } from '../fraud/risk-profile.ts'
+import { profileKeysOf, signalProfileType } from '../fraud/signal-features.ts'
+import type { Counted } from '../order/events.ts'
+import { findEnding, findOrder, refundParts, releaseAll } from './activities.ts'
+import { addIncident, findCaseCauses } from './case-causes.ts'
 import {
   type AfterSale,
   type AfterSaleCase,
@@ -34,8 +34,8 @@ import {
   type Refund,
   type Release,
   unreversedChargebacks,
-} from './context.js'
-import { earlyPayments, incidentsWithNotices } from './gateway-notices.js'
+} from './context.ts'
+import { earlyPayments, incidentsWithNotices } from './gateway-notices.ts'
 import {
   allocateExternalRefunds,
   buildReservationRequest,
@@ -44,8 +44,8 @@ import {
   isOrderOutdated,
   removeFailedParts,
   summarizeRefunds,
-} from './money.js'
-import { mustPollOrder, nextPollMs } from './polling.js'
+} from './money.ts'
+import { mustPollOrder, nextPollMs } from './polling.ts'
 
 /** Refers to another action by name. Inside `setup`, XState's types do not know those names yet. */
 const action = (type: string, params?: Counted | Refund) => ({ type, params }) as never

@@ -1,6 +1,6 @@
 /** Builds the schemas of events, as Standard Schemas. Additional fields are allowed. */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import { roundToCents } from './money.js'
+import { roundToCents } from './money.ts'
 
 type Kind = 'number' | 'amount' | 'string' | 'boolean' | 'array'
 

@@ -3,8 +3,8 @@
  * state. "How two actors share the refunds" in the service's README shows when each message is used.
  */
 
-import type { Amount, Charge, Payment } from './money.js'
-import type { Purchase } from './purchase.js'
+import type { Amount, Charge, Payment } from './money.ts'
+import type { Purchase } from './purchase.ts'
 
 export const afterSaleType = 'after-sale'
 

@@ -6,12 +6,12 @@
  * the order.
  */
 import { type ActivityArguments, activity } from 'perdure'
-import { alwaysRetry, readOnly } from '../common/retries.js'
-import { model2 } from '../fraud/models.js'
-import { type FraudVerdict, scoreFraud } from '../fraud/scoring.js'
-import type { FraudCase } from '../fraud/signals.js'
-import { isUnderpaid, underpaid } from '../fraud/verdict.js'
-import { createAgent, type Thought } from './agent.js'
+import { alwaysRetry, readOnly } from '../common/retries.ts'
+import { model2 } from '../fraud/models.ts'
+import { type FraudVerdict, scoreFraud } from '../fraud/scoring.ts'
+import type { FraudCase } from '../fraud/signals.ts'
+import { isUnderpaid, underpaid } from '../fraud/verdict.ts'
+import { createAgent, type Thought } from './agent.ts'
 
 /** If a deploy removes the shop's model, the bundled one scores the orders that were waiting for it. */
 const score = activity(

@@ -8,10 +8,10 @@
  *                          └─SETTLED_BY_HAND→ cancelled
  */
 import { assign } from 'xstate'
-import { roundToCents } from '../common/money.js'
-import type { OrderContext } from '../order/context.js'
-import { type Compensation, planCompensations } from '../order/money.js'
-import { orderSetup, publish, recordFailure, update } from './order-setup.js'
+import { roundToCents } from '../common/money.ts'
+import type { OrderContext } from '../order/context.ts'
+import { type Compensation, planCompensations } from '../order/money.ts'
+import { orderSetup, publish, recordFailure, update } from './order-setup.ts'
 
 const newest = ({ compensations }: OrderContext): Compensation => compensations.at(-1)!
 

@@ -9,7 +9,7 @@
  * A reviewer may answer while the request is still being sent. The first answer is then recorded and used afterwards.
  */
 import { assign } from 'xstate'
-import { failStep, orderSetup, publish, recordFailure, reviewTermMs } from './order-setup.js'
+import { failStep, orderSetup, publish, recordFailure, reviewTermMs } from './order-setup.ts'
 
 /** The decision on the order, with its agent and reasons, published for other systems. */
 const decide = (decision: 'accept' | 'reject') =>

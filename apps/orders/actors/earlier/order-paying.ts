@@ -6,8 +6,8 @@
  *                                          └─all→ notifying → notified → booking
  */
 import { assign } from 'xstate'
-import type { OrderContext } from '../order/context.js'
-import { addCompensations, failStep, orderSetup, publish, recordFailure } from './order-setup.js'
+import type { OrderContext } from '../order/context.ts'
+import { addCompensations, failStep, orderSetup, publish, recordFailure } from './order-setup.ts'
 
 /** The next payment instrument to charge, and the key of the charge. */
 function nextCharge({ orderId, purchase, charges }: OrderContext) {

@@ -4,16 +4,16 @@
  */
 import { asks } from 'perdure'
 import { assign, type ErrorActorEvent, type EventObject, emit, setup } from 'xstate'
-import { roundToCents, sumAmounts } from '../common/money.js'
-import type { RiskFeatures } from '../fraud/risk-features.js'
-import { type RiskProfileEvent, riskProfileType, riskQuestion } from '../fraud/risk-profile.js'
-import { orderActivities } from '../order/activities.js'
-import type { OrderContext, OrderOutcome, OrderOutput } from '../order/context.js'
-import type { OrderEntry, OrderEntryType, OrderEvent } from '../order/events.js'
-import { factOf, isEarly, isKnown, isNew, purchaseOf, shipmentOf, withHandover } from '../order/facts.js'
-import type { Compensation } from '../order/money.js'
-import { until } from '../order/until.js'
-import { fraudAgent } from './fraud-agent.js'
+import { roundToCents, sumAmounts } from '../common/money.ts'
+import type { RiskFeatures } from '../fraud/risk-features.ts'
+import { type RiskProfileEvent, riskProfileType, riskQuestion } from '../fraud/risk-profile.ts'
+import { orderActivities } from '../order/activities.ts'
+import type { OrderContext, OrderOutcome, OrderOutput } from '../order/context.ts'
+import type { OrderEntry, OrderEntryType, OrderEvent } from '../order/events.ts'
+import { factOf, isEarly, isKnown, isNew, purchaseOf, shipmentOf, withHandover } from '../order/facts.ts'
+import type { Compensation } from '../order/money.ts'
+import { until } from '../order/until.ts'
+import { fraudAgent } from './fraud-agent.ts'
 
 const dayMs = 24 * 3600_000
 

@@ -7,8 +7,8 @@
  *                               └──────────────all handed over───────────────↗
  */
 import { assign } from 'xstate'
-import type { OrderContext } from '../order/context.js'
-import { addCompensations, messageOf, orderSetup, publish, setReason } from './order-setup.js'
+import type { OrderContext } from '../order/context.ts'
+import { addCompensations, messageOf, orderSetup, publish, setReason } from './order-setup.ts'
 
 const bookingKey = (orderId: string, seller: string) => `${orderId}:book:${seller}`
 

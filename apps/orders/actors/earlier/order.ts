@@ -20,13 +20,13 @@
  * Every decision and every result is published as an entry (../order/events.ts).
  */
 import { and, assign } from 'xstate'
-import { outputOf } from '../order/context.js'
-import { factOf, shipmentOf } from '../order/facts.js'
-import { compensating } from './order-compensating.js'
-import { judging } from './order-judging.js'
-import { paying } from './order-paying.js'
-import { finish, orderSetup, publish, recordFact } from './order-setup.js'
-import { shipping } from './order-shipping.js'
+import { outputOf } from '../order/context.ts'
+import { factOf, shipmentOf } from '../order/facts.ts'
+import { compensating } from './order-compensating.ts'
+import { judging } from './order-judging.ts'
+import { paying } from './order-paying.ts'
+import { finish, orderSetup, publish, recordFact } from './order-setup.ts'
+import { shipping } from './order-shipping.ts'
 
 /** Records a fact that has overtaken one which it depends on. FACT_EARLY names it by the last key of `facts`. */
 const onEarlyFact = {

@@ -6,22 +6,22 @@
  */
 import { createStore } from '@xstate/store'
 import { type ActivityArguments, activity, defineMachine, defineStore, each } from 'perdure'
-import { model1, model2 } from '../fraud/models.js'
-import { featuresAt, filePurchase } from '../fraud/risk-features.js'
-import { emptyProfile, type RiskProfile, type RiskProfileEvent, riskQuestion } from '../fraud/risk-profile.js'
-import { riskProfileOptions } from '../fraud/risk-profile-options.js'
-import { type FraudModel, type FraudVerdict, scoreFraud } from '../fraud/scoring.js'
-import type { FraudCase } from '../fraud/signals.js'
+import { model1, model2 } from '../fraud/models.ts'
+import { featuresAt, filePurchase } from '../fraud/risk-features.ts'
+import { emptyProfile, type RiskProfile, type RiskProfileEvent, riskQuestion } from '../fraud/risk-profile.ts'
+import { riskProfileOptions } from '../fraud/risk-profile-options.ts'
+import { type FraudModel, type FraudVerdict, scoreFraud } from '../fraud/scoring.ts'
+import type { FraudCase } from '../fraud/signals.ts'
 import type {
   BookingRequest,
   ChargeRequest,
   Notice,
   RefundRequest,
   ReviewRequest,
-} from '../order/activities.js'
-import { orderOptions, type SharedOptions } from '../order/options.js'
-import { createAgent } from './agent.js'
-import { orderMachine } from './order.js'
+} from '../order/activities.ts'
+import { orderOptions, type SharedOptions } from '../order/options.ts'
+import { createAgent } from './agent.ts'
+import { orderMachine } from './order.ts'
 
 /**
  * Retried for half an hour; then the order is cancelled. The limit is a time and not a number of attempts, since

@@ -3,9 +3,9 @@
  * records the conditions under which it came, so a change of the setting changes no replay.
  */
 
-import type { Condition } from '../common/purchase.js'
-import type { Inputs } from './curves.js'
-import type { Reason } from './scoring.js'
+import type { Condition } from '../common/purchase.ts'
+import type { Inputs } from './curves.ts'
+import type { Reason } from './scoring.ts'
 
 /** Returns the condition as REVIEW_IF spells it, for example `shop:radar>=65`. */
 export function formatCondition({ input, operator, value }: Condition): string {

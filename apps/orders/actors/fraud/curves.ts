@@ -2,9 +2,9 @@
  * Scores a purchase with a trained model. The model has a piecewise linear curve for each numeric input, and a weight
  * for each category. Their values add up to the log-odds of fraud, so each value can be shown as a reason.
  */
-import { rounded } from './fading-count.js'
-import { type FraudVerdict, type Reason, type Thresholds, verdictOf } from './scoring.js'
-import { type FraudCase, signals } from './signals.js'
+import { rounded } from './fading-count.ts'
+import { type FraudVerdict, type Reason, type Thresholds, verdictOf } from './scoring.ts'
+import { type FraudCase, signals } from './signals.ts'
 
 /** By name, such as `amount`, `card.ordersDay` or `shop:country`. A text is a category. */
 export type Inputs = Readonly<Record<string, number | string>>

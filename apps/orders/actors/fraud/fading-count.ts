@@ -2,7 +2,7 @@
  * A count whose events fade exponentially instead of leaving a window. It is a few numbers however many events it has
  * seen, and their order of arrival does not matter. Over each span, an event fades to 37 %.
  */
-import { windows } from './risk-features.js'
+import { windows } from './risk-features.ts'
 
 const { hourMs, dayMs, monthMs } = windows
 

@@ -6,9 +6,9 @@
  * signal can reach a threshold alone, since honest customers too make expensive first orders, use many vouchers or buy
  * at night.
  */
-import type { SignalFeatures } from './risk-features.js'
-import { type FraudModel, type FraudVerdict, type Reason, scoreFraud } from './scoring.js'
-import type { FraudCase } from './signals.js'
+import type { SignalFeatures } from './risk-features.ts'
+import { type FraudModel, type FraudVerdict, type Reason, scoreFraud } from './scoring.ts'
+import type { FraudCase } from './signals.ts'
 
 /**
  * The third expensive order within an hour is reviewed, as is the fifth of any amount. The fourth expensive one is

@@ -1,7 +1,7 @@
 /** The reasons of a verdict, in words for the staff. */
-import { shopPrefix } from './curves.js'
-import type { FraudVerdict, Reason } from './scoring.js'
-import { underpaid } from './verdict.js'
+import { shopPrefix } from './curves.ts'
+import type { FraudVerdict, Reason } from './scoring.ts'
+import { underpaid } from './verdict.ts'
 
 /**
  * The texts for reasons about the purchase and its customer: the bundled model's signals, a trained model's inputs, and

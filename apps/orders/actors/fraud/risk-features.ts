@@ -6,7 +6,7 @@
  * Memory is bounded: at most `purchasesMax` purchases are kept, none older than the longest window plus the permitted
  * delay. Within these limits, the windows are exact for any order of arrival.
  */
-import type { Purchase } from '../common/purchase.js'
+import type { Purchase } from '../common/purchase.ts'
 
 const hourMs = 3600_000
 const dayMs = 24 * hourMs

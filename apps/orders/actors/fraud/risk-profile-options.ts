@@ -1,6 +1,6 @@
 /** What all versions of the risk profile share. A profile is created by the first event that is sent to it. */
-import { markAttributes } from './marks.js'
-import { type RiskProfile, riskProfileType } from './risk-profile.js'
+import { markAttributes } from './marks.ts'
+import { type RiskProfile, riskProfileType } from './risk-profile.ts'
 
 export const riskProfileOptions = {
   type: riskProfileType,

@@ -6,8 +6,8 @@
  * depend on the speed of their activities.
  */
 import { createStore } from '@xstate/store'
-import { addCounts, counted, type FadingCount, noCount, rounded } from './fading-count.js'
-import { addMark, createMark, type Marked, type MarkRequest, type ProfileAnswers } from './marks.js'
+import { addCounts, counted, type FadingCount, noCount, rounded } from './fading-count.ts'
+import { addMark, createMark, type Marked, type MarkRequest, type ProfileAnswers } from './marks.ts'
 import {
   convertPurchases,
   featuresAt,
@@ -16,7 +16,7 @@ import {
   purchasesMax,
   type RiskFeatures,
   type Unit,
-} from './risk-features.js'
+} from './risk-features.ts'
 
 /** The actor type and the selector that orders use. */
 export const riskProfileType = 'risk-profile'

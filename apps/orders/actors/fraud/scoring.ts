@@ -2,8 +2,8 @@
  * Evaluates a fraud model for a purchase. Pure arithmetic on the data known at the purchase, so the same input always
  * gives the same verdict.
  */
-import { rounded } from './fading-count.js'
-import { type FraudCase, type SignalName, signals } from './signals.js'
+import { rounded } from './fading-count.ts'
+import { type FraudCase, type SignalName, signals } from './signals.ts'
 
 export interface Thresholds {
   readonly name: string

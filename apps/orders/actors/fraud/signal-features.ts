@@ -3,9 +3,9 @@
  * The service and the training both compute it with these functions.
  */
 import { hash } from 'node:crypto'
-import type { Purchase } from '../common/purchase.js'
-import { addCounts, counted, type FadingCount, faded, noCount, rounded } from './fading-count.js'
-import { type RiskFeatures, type SignalFeatures, windows } from './risk-features.js'
+import type { Purchase } from '../common/purchase.ts'
+import { addCounts, counted, type FadingCount, faded, noCount, rounded } from './fading-count.ts'
+import { type RiskFeatures, type SignalFeatures, windows } from './risk-features.ts'
 
 /** The actor type of the profiles. */
 export const signalProfileType = 'signal-profile'

@@ -12,8 +12,8 @@ import {
   type MarkRequest,
   markAttributes,
   markSchemas,
-} from './marks.js'
-import { afterReport, type FraudReport } from './risk-profile.js'
+} from './marks.ts'
+import { afterReport, type FraudReport } from './risk-profile.ts'
 import {
   afterUse,
   emptySignal,
@@ -23,7 +23,7 @@ import {
   type SignalUse,
   signalFeatures,
   signalProfileType,
-} from './signal-features.js'
+} from './signal-features.ts'
 
 type Context = SignalProfile &
   Marked & {

@@ -2,8 +2,8 @@
  * Signals of fraud in a purchase and its customer's features. Each is a pure number, near 0 for ordinary orders. Models
  * weight them (models.ts).
  */
-import type { Purchase } from '../common/purchase.js'
-import { type RiskFeatures, windows } from './risk-features.js'
+import type { Purchase } from '../common/purchase.ts'
+import { type RiskFeatures, windows } from './risk-features.ts'
 
 export interface FraudCase {
   readonly purchase: Purchase

@@ -4,13 +4,13 @@
  * new model needs no new version of the order.
  */
 import { type ActivityArguments, activity } from 'perdure'
-import type { Purchase } from '../common/purchase.js'
-import { alwaysRetry, readOnly } from '../common/retries.js'
-import { type ProfileAnswers, stripMarks } from './marks.js'
-import { scoreBundled } from './models.js'
-import { applyRules } from './rules.js'
-import type { FraudVerdict } from './scoring.js'
-import type { FraudCase } from './signals.js'
+import type { Purchase } from '../common/purchase.ts'
+import { alwaysRetry, readOnly } from '../common/retries.ts'
+import { type ProfileAnswers, stripMarks } from './marks.ts'
+import { scoreBundled } from './models.ts'
+import { applyRules } from './rules.ts'
+import type { FraudVerdict } from './scoring.ts'
+import type { FraudCase } from './signals.ts'
 
 declare module 'perdure' {
   interface Services {

@@ -19,9 +19,9 @@ import {
   type RetryOptions,
   type Services,
 } from 'perdure'
-import type { TrialMode } from '../common/purchase.js'
-import { alwaysRetry, quickRetries } from '../common/retries.js'
-import { skippedId } from './trial.js'
+import type { TrialMode } from '../common/purchase.ts'
+import { alwaysRetry, quickRetries } from '../common/retries.ts'
+import { skippedId } from './trial.ts'
 
 /** The charge of one payment instrument of an order. Without `currency`, `amount` is in the shop's. */
 export interface ChargeRequest {

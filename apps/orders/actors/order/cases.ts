@@ -1,10 +1,10 @@
 /** The cases that an open order has for the staff. ../common/cases.ts describes each kind. */
 
-import type { Case } from '../common/cases.js'
-import { sumAmounts } from '../common/money.js'
-import type { OrderContext } from './context.js'
-import { ofShipments } from './facts.js'
-import { caseIdOfReport, unknownShipments } from './unknown-shipments.js'
+import type { Case } from '../common/cases.ts'
+import { sumAmounts } from '../common/money.ts'
+import type { OrderContext } from './context.ts'
+import { ofShipments } from './facts.ts'
+import { caseIdOfReport, unknownShipments } from './unknown-shipments.ts'
 
 export interface TaggedOrder {
   readonly context: OrderContext

@@ -16,20 +16,20 @@
  *   records 30 as a shortfall.
  */
 import { and, assign, type DoneActorEvent, enqueueActions } from 'xstate'
-import type { RefundLookup, RefundStatus } from '../common/messages.js'
-import { roundToCents, subtractAmounts } from '../common/money.js'
-import type { OrderContext } from './context.js'
-import { factOf } from './facts.js'
-import { onFact, recordFact } from './messages.js'
+import type { RefundLookup, RefundStatus } from '../common/messages.ts'
+import { roundToCents, subtractAmounts } from '../common/money.ts'
+import type { OrderContext } from './context.ts'
+import { factOf } from './facts.ts'
+import { onFact, recordFact } from './messages.ts'
 import {
   afterSaleRefundParts,
   type Compensation,
   deliveredShipments,
   paidAmountOf,
   planCompensations,
-} from './money.js'
-import { noticeOf } from './paying.js'
-import { chargebackReason } from './sale.js'
+} from './money.ts'
+import { noticeOf } from './paying.ts'
+import { chargebackReason } from './sale.ts'
 import {
   advanceTime,
   currencyOf,
@@ -39,7 +39,7 @@ import {
   state,
   update,
   type WithContext,
-} from './setup.js'
+} from './setup.ts'
 
 /**
  * The compensation that is running, or runs next. The caller knows its kind from the state, and passes that as `By`.

@@ -1,7 +1,7 @@
 /** What follows from the facts of an order. The order raises each as an event, and its waiting states act on those. */
-import type { OrderContext } from './context.js'
-import type { OrderEvent } from './events.js'
-import { ofShipments } from './facts.js'
+import type { OrderContext } from './context.ts'
+import type { OrderEvent } from './events.ts'
+import { ofShipments } from './facts.ts'
 
 /** In the order in which they are raised, so a cancellation comes before any progress. */
 export const conclusions = {

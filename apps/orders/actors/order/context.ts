@@ -1,12 +1,12 @@
 /** The context of the order machine, and its output. */
 
-import type { RefundSummary } from '../common/messages.js'
-import { type Amount, type Charge, sumAmounts } from '../common/money.js'
-import type { Purchase } from '../common/purchase.js'
-import type { ProfileAnswers } from '../fraud/marks.js'
-import type { FraudVerdict } from '../fraud/scoring.js'
-import type { Facts } from './facts.js'
-import type { Booking, Compensation } from './money.js'
+import type { RefundSummary } from '../common/messages.ts'
+import { type Amount, type Charge, sumAmounts } from '../common/money.ts'
+import type { Purchase } from '../common/purchase.ts'
+import type { ProfileAnswers } from '../fraud/marks.ts'
+import type { FraudVerdict } from '../fraud/scoring.ts'
+import type { Facts } from './facts.ts'
+import type { Booking, Compensation } from './money.ts'
 
 export interface OrderContext {
   readonly orderId: string

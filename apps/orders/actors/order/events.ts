@@ -3,8 +3,8 @@
  * records. `at` is the time of the event in milliseconds since 1970; events from people may omit it.
  */
 
-import type { ReservationRequest } from '../common/messages.js'
-import type { Intake, TrialMode } from '../common/purchase.js'
+import type { ReservationRequest } from '../common/messages.ts'
+import type { Intake, TrialMode } from '../common/purchase.ts'
 
 export interface OrderItem {
   readonly sku: string

@@ -3,9 +3,9 @@
  * one shipment.
  */
 
-import { roundToCents } from '../common/money.js'
-import type { Purchase } from '../common/purchase.js'
-import { type OrderEvent, type OrderFact, usualOrder } from './events.js'
+import { roundToCents } from '../common/money.ts'
+import type { Purchase } from '../common/purchase.ts'
+import { type OrderEvent, type OrderFact, usualOrder } from './events.ts'
 
 /** Times by fact: `DELIVERED`, or `DELIVERED/<seller>` for one shipment. */
 export type Facts = Readonly<Record<string, number>>

@@ -3,15 +3,15 @@
  * messages without acting on them, so they are read from its history.
  */
 import type { HistoryEntry } from 'perdure'
-import type { OrderFollowUp } from '../common/messages.js'
-import { roundToCents } from '../common/money.js'
-import type { Purchase } from '../common/purchase.js'
-import type { OrderContext } from './context.js'
-import type { OrderEvent } from './events.js'
-import { factOf, purchaseOf } from './facts.js'
-import { deliveredShipments, paymentAt } from './money.js'
-import { handedOverShipments, type OrderSnapshot, saleOf } from './sale.js'
-import { addUnmatchedReport, unknownShipments } from './unknown-shipments.js'
+import type { OrderFollowUp } from '../common/messages.ts'
+import { roundToCents } from '../common/money.ts'
+import type { Purchase } from '../common/purchase.ts'
+import type { OrderContext } from './context.ts'
+import type { OrderEvent } from './events.ts'
+import { factOf, purchaseOf } from './facts.ts'
+import { deliveredShipments, paymentAt } from './money.ts'
+import { handedOverShipments, type OrderSnapshot, saleOf } from './sale.ts'
+import { addUnmatchedReport, unknownShipments } from './unknown-shipments.ts'
 
 /** A message that the order has not acted on. */
 interface LateMessage {

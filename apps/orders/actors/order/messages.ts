@@ -3,15 +3,15 @@
  * no running activity is interrupted.
  */
 
-import { allocateNewestFirst, roundToCents, subtractAmounts, sumAmounts } from '../common/money.js'
-import { closableCases } from './cases.js'
-import type { OrderContext } from './context.js'
-import type { OrderEntryType, OrderEvent } from './events.js'
-import { factOf, isEarly, isNew, purchaseOf, shipmentOf, withHandover } from './facts.js'
-import { afterSaleRefundParts } from './money.js'
-import { handedOverShipments, isFullyCharged } from './sale.js'
-import { advanceTime, operator, orderSetup, publish, update } from './setup.js'
-import { addUnmatchedReport, isListed } from './unknown-shipments.js'
+import { allocateNewestFirst, roundToCents, subtractAmounts, sumAmounts } from '../common/money.ts'
+import { closableCases } from './cases.ts'
+import type { OrderContext } from './context.ts'
+import type { OrderEntryType, OrderEvent } from './events.ts'
+import { factOf, isEarly, isNew, purchaseOf, shipmentOf, withHandover } from './facts.ts'
+import { afterSaleRefundParts } from './money.ts'
+import { handedOverShipments, isFullyCharged } from './sale.ts'
+import { advanceTime, operator, orderSetup, publish, update } from './setup.ts'
+import { addUnmatchedReport, isListed } from './unknown-shipments.ts'
 
 type Step<Event = OrderEvent> = { readonly context: OrderContext; readonly event: Event }
 type StepOf<Type extends OrderEvent['type']> = Step<Extract<OrderEvent, { type: Type }>>

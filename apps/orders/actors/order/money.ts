@@ -3,10 +3,10 @@
  * and shipments that the carrier has are not cancelled.
  */
 
-import type { RefundSummary } from '../common/messages.js'
-import { type Amount, allocateNewestFirst, type Charge, type Payment, roundToCents } from '../common/money.js'
-import type { Purchase, Shipment } from '../common/purchase.js'
-import { type Facts, isKnown } from './facts.js'
+import type { RefundSummary } from '../common/messages.ts'
+import { type Amount, allocateNewestFirst, type Charge, type Payment, roundToCents } from '../common/money.ts'
+import type { Purchase, Shipment } from '../common/purchase.ts'
+import { type Facts, isKnown } from './facts.ts'
 
 /** Undoes the request with this key. */
 export type Compensation =

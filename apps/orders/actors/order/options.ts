@@ -1,10 +1,10 @@
 /** What all versions of the order share. An order is created by the first event that is sent to it. */
 import type { Duration } from 'perdure'
-import { caseAttributes, kindAttributes } from '../common/cases.js'
-import { inEuros } from '../fraud/signals.js'
-import { casesOfOrder, type TaggedOrder } from './cases.js'
-import { saleOf } from './sale.js'
-import { orderSchemas } from './schemas.js'
+import { caseAttributes, kindAttributes } from '../common/cases.ts'
+import { inEuros } from '../fraud/signals.ts'
+import { casesOfOrder, type TaggedOrder } from './cases.ts'
+import { saleOf } from './sale.ts'
+import { orderSchemas } from './schemas.ts'
 
 export const orderOptions = {
   create: (key: string) => ({ orderId: key }),

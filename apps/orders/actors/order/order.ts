@@ -20,14 +20,14 @@
  * their own (../after-sale/after-sale.ts).
  */
 
-import { roundToCents, sumAmounts } from '../common/money.js'
-import { compensating } from './compensating.js'
-import { type OrderOutcome, outputOf } from './context.js'
-import { decider, judging } from './judging.js'
-import { onMessages, recordFact } from './messages.js'
-import { paying } from './paying.js'
-import { orderSetup, publish, state, update, type WithContext } from './setup.js'
-import { shipping } from './shipping.js'
+import { roundToCents, sumAmounts } from '../common/money.ts'
+import { compensating } from './compensating.ts'
+import { type OrderOutcome, outputOf } from './context.ts'
+import { decider, judging } from './judging.ts'
+import { onMessages, recordFact } from './messages.ts'
+import { paying } from './paying.ts'
+import { orderSetup, publish, state, update, type WithContext } from './setup.ts'
+import { shipping } from './shipping.ts'
 
 const hasPromisedDate = ({ context }: WithContext): boolean => context.purchase!.promisedAt !== undefined
 

@@ -7,9 +7,9 @@
  *                          └─all→ notifying → notified → booking
  */
 import { assign } from 'xstate'
-import type { OrderContext } from './context.js'
-import { paymentAt } from './money.js'
-import { isFullyCharged } from './sale.js'
+import type { OrderContext } from './context.ts'
+import { paymentAt } from './money.ts'
+import { isFullyCharged } from './sale.ts'
 import {
   addCompensations,
   cancelBy,
@@ -20,8 +20,8 @@ import {
   stepFailed,
   type WithContext,
   waiting,
-} from './setup.js'
-import { shadowFlagOf, trialModeOf } from './trial.js'
+} from './setup.ts'
+import { shadowFlagOf, trialModeOf } from './trial.ts'
 
 /** The next payment instrument to charge, and the key of the charge. */
 function nextCharge({ orderId, purchase, charges }: OrderContext) {

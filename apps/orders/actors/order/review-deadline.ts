@@ -6,9 +6,9 @@
  * a term of its own cancels the timer of that delay, and starts another under the same id.
  */
 import { enqueueActions } from 'xstate'
-import type { MachineEvent } from './conclusions.js'
-import type { OrderContext } from './context.js'
-import { until } from './until.js'
+import type { MachineEvent } from './conclusions.ts'
+import type { OrderContext } from './context.ts'
+import { until } from './until.ts'
 
 /** XState's id for that timer, and the type of its event. Leaving the state cancels the timer by this id. */
 export const reviewTimerId = 'xstate.after.reviewTerm.order.open.stage.reviewing'

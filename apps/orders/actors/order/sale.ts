@@ -7,7 +7,7 @@
  * cannot refund the 70 as well. That actor subtracts its own 30 from `kept`, and finds that nothing is left.
  */
 import type { StateValue } from 'xstate'
-import type { Sale } from '../common/messages.js'
+import type { Sale } from '../common/messages.ts'
 import {
   type Amount,
   allocateNewestFirst,
@@ -15,13 +15,13 @@ import {
   roundToCents,
   subtractAmounts,
   sumAmounts,
-} from '../common/money.js'
-import type { Shipment } from '../common/purchase.js'
-import type { OrderContext } from './context.js'
-import { isKnown } from './facts.js'
-import { afterSaleRefundParts, paymentAt } from './money.js'
-import { shadowFlagOf, skippedId } from './trial.js'
-import { unknownShipments } from './unknown-shipments.js'
+} from '../common/money.ts'
+import type { Shipment } from '../common/purchase.ts'
+import type { OrderContext } from './context.ts'
+import { isKnown } from './facts.ts'
+import { afterSaleRefundParts, paymentAt } from './money.ts'
+import { shadowFlagOf, skippedId } from './trial.ts'
+import { unknownShipments } from './unknown-shipments.ts'
 
 /** The `reason` of an order that a chargeback has stopped. */
 export const chargebackReason = 'charged back'

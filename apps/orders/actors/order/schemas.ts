@@ -3,8 +3,8 @@
  * before anything is stored. Additional fields are allowed.
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import { fields } from '../common/fields.js'
-import type { OrderEvent } from './events.js'
+import { fields } from '../common/fields.ts'
+import type { OrderEvent } from './events.ts'
 
 const fact = fields({ at: 'number' })
 const shipmentFact = fields({ at: 'number', shipment: 'string?' })

@@ -7,10 +7,10 @@
  *                               └──────────────all handed over───────────────↗
  */
 import { assign, type DoneActorEvent } from 'xstate'
-import { messageOf } from '../common/retries.js'
-import type { OrderContext } from './context.js'
-import { addCompensations, publish, setReason, state, stepFailed, waiting } from './setup.js'
-import { shadowFlagOf } from './trial.js'
+import { messageOf } from '../common/retries.ts'
+import type { OrderContext } from './context.ts'
+import { addCompensations, publish, setReason, state, stepFailed, waiting } from './setup.ts'
+import { shadowFlagOf } from './trial.ts'
 
 const requestsOf = ({ orderId, purchase }: OrderContext) =>
   purchase!.shipments.map(({ seller }) => ({ key: `${orderId}:book:${seller}`, orderId, seller }))

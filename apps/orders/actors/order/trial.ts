@@ -3,9 +3,9 @@
  * order keeps the mode that its purchase recorded, even if the settings change.
  */
 
-import type { TrialMode } from '../common/purchase.js'
-import type { OrderContext } from './context.js'
-import type { Compensation } from './money.js'
+import type { TrialMode } from '../common/purchase.ts'
+import type { OrderContext } from './context.ts'
+import type { Compensation } from './money.ts'
 
 /**
  * Returns the order's trial mode. It is undefined for an ordinary order, so that spreading it adds no field to the

@@ -2,8 +2,8 @@
  * Keeps a carrier's report that names a shipment which the purchase does not list, such as a tracking number. The order
  * cannot tell which goods have left, so it does not act on the report, and the staff gets a case.
  */
-import type { OrderContext } from './context.js'
-import type { OrderEvent } from './events.js'
+import type { OrderContext } from './context.ts'
+import type { OrderEvent } from './events.ts'
 
 type Reports = NonNullable<OrderContext['unmatchedReports']>
 

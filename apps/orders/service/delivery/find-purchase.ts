@@ -1,8 +1,8 @@
 /** Looks up the purchase that an order was recorded with. */
 import type { Client } from 'perdure'
-import type { Purchase } from '../../actors/common/purchase.js'
-import { latePurchases, readEnd } from '../../actors/order/follow-up.js'
-import { afterSale, order } from '../definitions.js'
+import type { Purchase } from '../../actors/common/purchase.ts'
+import { latePurchases, readEnd } from '../../actors/order/follow-up.ts'
+import { afterSale, order } from '../definitions.ts'
 
 /**
  * Returns an order's purchase, even if it came after the order's end. If the order was deleted, its after-sale actor

@@ -1,8 +1,8 @@
 /** Passes the work that an ended order leaves to its after-sale actor. */
 import type { Client } from 'perdure'
-import type { OrderFollowUp } from '../../actors/common/messages.js'
-import { readFollowUp } from '../../actors/look-ups.js'
-import { afterSale } from '../definitions.js'
+import type { OrderFollowUp } from '../../actors/common/messages.ts'
+import { readFollowUp } from '../../actors/look-ups.ts'
+import { afterSale } from '../definitions.ts'
 
 /**
  * Reads what a cancelled or rejected order leaves to do, and sends that to its after-sale actor, unless there is

@@ -4,9 +4,9 @@
  * too.
  */
 import type { Client, DurableSnapshot, PerdureError, Receipt } from 'perdure'
-import type { PurchaseCheck } from '../../actors/order/events.js'
-import { order } from '../definitions.js'
-import { checkOptions } from '../intake/purchase.js'
+import type { PurchaseCheck } from '../../actors/order/events.ts'
+import { order } from '../definitions.ts'
+import { checkOptions } from '../intake/purchase.ts'
 
 /**
  * How long the reply to the check may take after the purchase's receipt. Both usually come from the same commit. A

@@ -1,11 +1,11 @@
 /** Applies the settings GATEWAY=off and SHADOW=on, with which the service runs beside the shop's platform. */
 import type { Client, EventDelivery } from 'perdure'
-import type { TrialMode } from '../../actors/common/purchase.js'
-import type { OrderEntry } from '../../actors/order/events.js'
-import { trialModeOf } from '../../actors/order/trial.js'
-import { order } from '../definitions.js'
-import type { Settings } from '../settings.js'
-import { findPurchase } from './find-purchase.js'
+import type { TrialMode } from '../../actors/common/purchase.ts'
+import type { OrderEntry } from '../../actors/order/events.ts'
+import { trialModeOf } from '../../actors/order/trial.ts'
+import { order } from '../definitions.ts'
+import type { Settings } from '../settings.ts'
+import { findPurchase } from './find-purchase.ts'
 
 /** Returns the trial mode of new orders, or undefined if the service charges them itself. */
 export function trialModeIn({ GATEWAY, SHADOW }: Settings): TrialMode | undefined {

@@ -1,9 +1,9 @@
 /** Posts entries to the shop, signed as https://www.standardwebhooks.com describes. */
 import { createHmac, hash } from 'node:crypto'
 import { request } from 'undici'
-import { retryAfter } from '../providers/http-provider.js'
-import type { Settings } from '../settings.js'
-import type { EntryHandler, FeedSetting } from './feeds.js'
+import { retryAfter } from '../providers/http-provider.ts'
+import type { Settings } from '../settings.ts'
+import type { EntryHandler, FeedSetting } from './feeds.ts'
 
 const timeoutMs = 20_000
 

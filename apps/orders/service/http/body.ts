@@ -1,9 +1,9 @@
 /** Reads the body of a request, by default up to the size of a message. */
 import type { Context } from 'hono'
 import { z } from 'zod'
-import { issuesOf } from '../common/issues.js'
-import { BadMessage } from '../intake/bad-message.js'
-import { messageBytesMax } from '../intake/decode.js'
+import { issuesOf } from '../common/issues.ts'
+import { BadMessage } from '../intake/bad-message.ts'
+import { messageBytesMax } from '../intake/decode.ts'
 
 /**
  * A larger body in chunks is still read up to here, so that its sender gets the refusal and can reuse the connection.

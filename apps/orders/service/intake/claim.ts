@@ -1,10 +1,10 @@
 /** Turns a message about a refund or chargeback into an event for the after-sale actor. */
 import { hash } from 'node:crypto'
-import type { AfterSaleMessage } from '../../actors/after-sale/context.js'
-import { BadMessage } from './bad-message.js'
-import { readCurrency } from './currency.js'
-import type { IntakeOptions } from './options.js'
-import type { Claim } from './schemas.js'
+import type { AfterSaleMessage } from '../../actors/after-sale/context.ts'
+import { BadMessage } from './bad-message.ts'
+import { readCurrency } from './currency.ts'
+import type { IntakeOptions } from './options.ts'
+import type { Claim } from './schemas.ts'
 
 /** A message for the order's after-sale actor. */
 export interface ClaimMessage {

@@ -2,8 +2,8 @@
  * A coupon is an item with a negative price. The intake gives each coupon to a seller, so the order only adds up lines,
  * as every release does.
  */
-import type { OrderItem } from '../../actors/order/events.js'
-import { hasFractions } from '../../input/currencies.js'
+import type { OrderItem } from '../../actors/order/events.ts'
+import { hasFractions } from '../../input/currencies.ts'
 
 /** Only a coupon for the whole order has no seller. */
 export type ListedItem = Omit<OrderItem, 'seller'> & { readonly seller: string | undefined }

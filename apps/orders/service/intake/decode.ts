@@ -1,7 +1,7 @@
 /** Decodes a message's bytes, and finds its fields under the names that shops use. */
-import { BadMessage } from './bad-message.js'
-import { folded, givenFields } from './fields.js'
-import { Message } from './schemas.js'
+import { BadMessage } from './bad-message.ts'
+import { folded, givenFields } from './fields.ts'
+import { Message } from './schemas.ts'
 
 export const messageBytesMax = 256 * 1024
 

@@ -1,7 +1,7 @@
 /** The kinds of field in the shop's messages, in the forms in which shops write them. */
 import { ref } from 'perdure'
 import { z } from 'zod'
-import { roundToCents } from '../../actors/common/money.js'
+import { roundToCents } from '../../actors/common/money.ts'
 
 /** Normalizes the name of a field, so that `order_id`, `Order ID` and `orderId` are the same. */
 export const folded = (text: string): string => text.toLowerCase().replace(/[\s._-]/g, '')

@@ -2,8 +2,8 @@
  * Until 2.1: keeps a rollback to release 1.7 possible. That release would replay an actor differently if its events had
  * one of the fields that are removed here, so they are stored only from format 13 on.
  */
-import type { ClaimMessage } from './claim.js'
-import type { OrderMessage } from './purchase.js'
+import type { ClaimMessage } from './claim.ts'
+import type { OrderMessage } from './purchase.ts'
 
 type Message = OrderMessage | ClaimMessage
 

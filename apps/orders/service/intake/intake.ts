@@ -1,13 +1,13 @@
 /** Parses and checks a message of the shop, and returns the event for its order or its after-sale actor. */
 
-import { issuesOf } from '../common/issues.js'
-import { BadMessage } from './bad-message.js'
-import { type ClaimMessage, readClaim } from './claim.js'
-import { readThreeDecimals } from './currency.js'
-import { fieldsOf } from './decode.js'
-import type { IntakeOptions } from './options.js'
-import { type OrderMessage, readPurchase } from './purchase.js'
-import { Message } from './schemas.js'
+import { issuesOf } from '../common/issues.ts'
+import { BadMessage } from './bad-message.ts'
+import { type ClaimMessage, readClaim } from './claim.ts'
+import { readThreeDecimals } from './currency.ts'
+import { fieldsOf } from './decode.ts'
+import type { IntakeOptions } from './options.ts'
+import { type OrderMessage, readPurchase } from './purchase.ts'
+import { Message } from './schemas.ts'
 
 /**
  * An order ignores an event that it has already, so a message may come twice.

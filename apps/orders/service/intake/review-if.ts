@@ -1,13 +1,13 @@
 /** Reads the setting REVIEW_IF, for the service and for the training. */
 import { z } from 'zod'
-import type { Condition } from '../../actors/common/purchase.js'
-import { formatCondition } from '../../actors/fraud/conditions.js'
-import { shopPrefix } from '../../actors/fraud/curves.js'
-import { purchasesMax, type SignalFeatures } from '../../actors/fraud/risk-features.js'
-import { customersMax } from '../../actors/fraud/signal-features.js'
-import { folded } from './fields.js'
-import { normalizeRiskValue } from './risk-inputs.js'
-import { signalName } from './signals.js'
+import type { Condition } from '../../actors/common/purchase.ts'
+import { formatCondition } from '../../actors/fraud/conditions.ts'
+import { shopPrefix } from '../../actors/fraud/curves.ts'
+import { purchasesMax, type SignalFeatures } from '../../actors/fraud/risk-features.ts'
+import { customersMax } from '../../actors/fraud/signal-features.ts'
+import { folded } from './fields.ts'
+import { normalizeRiskValue } from './risk-inputs.ts'
+import { signalName } from './signals.ts'
 
 /** The numbers that an input can have. */
 interface Range {

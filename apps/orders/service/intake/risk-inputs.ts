@@ -1,7 +1,7 @@
 /** What a shop knows about a purchase, such as the account's age or its gateway's risk score. It is stored unhashed. */
-import type { Intake } from '../../actors/common/purchase.js'
-import { givenFields } from './fields.js'
-import { signalName } from './signals.js'
+import type { Intake } from '../../actors/common/purchase.ts'
+import { givenFields } from './fields.ts'
+import { signalName } from './signals.ts'
 
 export const riskInputsMax = 32
 

@@ -1,7 +1,7 @@
 /** The schemas of the shop's messages. */
 import { z } from 'zod'
-import { roundToCents } from '../../actors/common/money.js'
-import { key, line, money, numeric, shortText, signedMoney, time } from './fields.js'
+import { roundToCents } from '../../actors/common/money.ts'
+import { key, line, money, numeric, shortText, signedMoney, time } from './fields.ts'
 
 /**
  * An item of a purchase. The order gets the price of the whole line, and the quantity is only shown to the staff. The

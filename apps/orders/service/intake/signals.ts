@@ -5,7 +5,7 @@
 import { createHmac } from 'node:crypto'
 import { isIPv4, isIPv6 } from 'node:net'
 import { z } from 'zod'
-import { folded, givenFields } from './fields.js'
+import { folded, givenFields } from './fields.ts'
 
 export const signalsMax = 8
 

@@ -5,9 +5,9 @@
  * entries from before the move. Those orders get their follow-ups here, while new entries are published.
  */
 import type { Client } from 'perdure'
-import { keepTrying } from '../common/keep-trying.js'
-import { feed, order } from '../definitions.js'
-import { sendFollowUp } from '../delivery/follow-up.js'
+import { keepTrying } from '../common/keep-trying.ts'
+import { feed, order } from '../definitions.ts'
+import { sendFollowUp } from '../delivery/follow-up.ts'
 
 /** This `feed` actor is on while follow-ups are owed, so that the next start finishes them, whatever its settings. */
 const movedOrdersFeed = 'moved-orders'

@@ -1,9 +1,9 @@
 /** Adds streams for the service's subjects that have none. A stream that exists stays as it is. */
 import { JetStreamApiError } from '@nats-io/jetstream'
 import { type NatsConnection, nanos } from '@nats-io/transport-node'
-import { dayMs, hourMs } from '../../actors/common/time.js'
-import type { Settings } from '../settings.js'
-import { request, streamsOf } from './stream-requests.js'
+import { dayMs, hourMs } from '../../actors/common/time.ts'
+import type { Settings } from '../settings.ts'
+import { request, streamsOf } from './stream-requests.ts'
 
 export interface FoundStreams {
   /** The name of the stream that has the shop's messages. */

@@ -1,6 +1,6 @@
 /** Schemas for the answers of providers. */
 import { z } from 'zod'
-import { money } from '../intake/fields.js'
+import { money } from '../intake/fields.ts'
 
 export const id = z.union(
   [z.string().min(1).max(1_000), z.int().transform(String)],

@@ -1,11 +1,11 @@
 /** Chooses the fraud model: a trained one, the shop's own, or the bundled one. */
 import type { Services } from 'perdure'
 import type { z } from 'zod'
-import { inputsOf } from '../../actors/fraud/curves.js'
-import type { Settings } from '../settings.js'
-import type { Verdict } from './answers.js'
-import type { Call, Log } from './protect.js'
-import { scorerOf } from './trained-model.js'
+import { inputsOf } from '../../actors/fraud/curves.ts'
+import type { Settings } from '../settings.ts'
+import type { Verdict } from './answers.ts'
+import type { Call, Log } from './protect.ts'
+import { scorerOf } from './trained-model.ts'
 
 /** Returns undefined if only the bundled model is to score. */
 export function chooseFraudModel(

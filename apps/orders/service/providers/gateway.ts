@@ -1,8 +1,8 @@
 /** The calls of any payment gateway, and the answers that they must give. */
 import type { Services } from 'perdure'
 import { z } from 'zod'
-import { id, paidAmount } from './answers.js'
-import type { protect } from './protect.js'
+import { id, paidAmount } from './answers.ts'
+import type { protect } from './protect.ts'
 
 export type Gateway = Pick<Services, 'charge' | 'refund' | 'refundPart' | 'release'>
 

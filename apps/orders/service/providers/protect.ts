@@ -1,8 +1,8 @@
 /** Protects the service from a provider that hangs, keeps failing or gives invalid answers. */
 import { TimeoutStrategy, timeout } from 'cockatiel'
 import type { z } from 'zod'
-import { issuesOf } from '../common/issues.js'
-import { CircuitBreaker } from './circuit-breaker.js'
+import { issuesOf } from '../common/issues.ts'
+import { CircuitBreaker } from './circuit-breaker.ts'
 
 export type Call<Answer = unknown> = (request: object, signal?: AbortSignal) => Promise<Answer>
 

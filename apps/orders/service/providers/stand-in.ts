@@ -1,5 +1,5 @@
 /** Pretends to be a gateway, mail service or carrier that is not configured. */
-import type { Gateway } from './gateway.js'
+import type { Gateway } from './gateway.ts'
 
 /** Stored orders have this id as the receipt of their pretended charges. */
 const standInId = 'stand-in'

@@ -2,10 +2,10 @@
 import { readFileSync } from 'node:fs'
 import type { Services } from 'perdure'
 import { z } from 'zod'
-import { inputsOf, scoreCurves, type TrainedModel } from '../../actors/fraud/curves.js'
-import { scoreBundled } from '../../actors/fraud/models.js'
-import { stricter } from '../../actors/fraud/scoring.js'
-import { issuesOf } from '../common/issues.js'
+import { inputsOf, scoreCurves, type TrainedModel } from '../../actors/fraud/curves.ts'
+import { scoreBundled } from '../../actors/fraud/models.ts'
+import { stricter } from '../../actors/fraud/scoring.ts'
+import { issuesOf } from '../common/issues.ts'
 
 const Curve = z
   .object({ input: z.string(), x: z.array(z.number()).min(2), y: z.array(z.number()) })

@@ -1,8 +1,8 @@
 /** `/metrics`: those of the runtime, the service's counters, and the open cases. */
 import type { Runtime } from 'perdure'
 import { Gauge, Registry } from 'prom-client'
-import { counters } from '../common/counters.js'
-import { readCaseQueue } from '../staff/case-queue.js'
+import { counters } from '../common/counters.ts'
+import { readCaseQueue } from '../staff/case-queue.ts'
 
 /** How long the metrics of the cases are cached. With many cases, each kind takes a query. */
 const freshMs = 5_000

@@ -4,7 +4,7 @@
  *
  * Cockatiel's bulkhead does not fit: it keeps a canceled call in its queue, and then admits nobody in its place.
  */
-import { unstoredPurchases } from '../common/counters.js'
+import { unstoredPurchases } from '../common/counters.ts'
 
 /**
  * How many purchases are usually stored at a time. Each of them has a "place". With this many, the webhooks keep up

@@ -4,17 +4,17 @@
  */
 import { html } from 'hono/html'
 import type { Client } from 'perdure'
-import { dayMs } from '../../actors/common/time.js'
-import { signalPrefix } from '../../actors/order/options.js'
-import { order } from '../definitions.js'
-import { requestApi } from '../http/api.js'
-import { findWithKnownCardOrEmail, type ListedOrder, mayBeAccepted, wasAccepted } from './cautions.js'
-import { addHistory, describeItems, type FullFile } from './history.js'
-import { amountText, type Html, orderLink, orderPath, page, table, timeText, type Visit } from './layout.js'
-import { type SignalSubject, subjectInWords } from './marks.js'
-import { readOrderFile } from './open-cases.js'
-import { type SignalView, signalViewQuery } from './paging.js'
-import { stateInWords } from './states.js'
+import { dayMs } from '../../actors/common/time.ts'
+import { signalPrefix } from '../../actors/order/options.ts'
+import { order } from '../definitions.ts'
+import { requestApi } from '../http/api.ts'
+import { findWithKnownCardOrEmail, type ListedOrder, mayBeAccepted, wasAccepted } from './cautions.ts'
+import { addHistory, describeItems, type FullFile } from './history.ts'
+import { amountText, type Html, orderLink, orderPath, page, table, timeText, type Visit } from './layout.ts'
+import { type SignalSubject, subjectInWords } from './marks.ts'
+import { readOrderFile } from './open-cases.ts'
+import { type SignalView, signalViewQuery } from './paging.ts'
+import { stateInWords } from './states.ts'
 
 const recentDays = 30
 const pageSize = 100

@@ -1,10 +1,10 @@
 /** Explains why the allowance of a customer has not got their order accepted. The verdict itself does not say that. */
-import type { Mark } from '../../actors/fraud/marks.js'
-import { isPersonal } from '../../actors/fraud/models.js'
-import { explainUnderpayment, signalInWords } from '../../actors/fraud/reasons.js'
-import type { FraudVerdict } from '../../actors/fraud/scoring.js'
-import type { FullFile, RecordedAnswers } from './history.js'
-import { timeText } from './layout.js'
+import type { Mark } from '../../actors/fraud/marks.ts'
+import { isPersonal } from '../../actors/fraud/models.ts'
+import { explainUnderpayment, signalInWords } from '../../actors/fraud/reasons.ts'
+import type { FraudVerdict } from '../../actors/fraud/scoring.ts'
+import type { FullFile, RecordedAnswers } from './history.ts'
+import { timeText } from './layout.ts'
 
 const allOf = new Intl.ListFormat('en')
 

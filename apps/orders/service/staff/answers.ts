@@ -1,6 +1,6 @@
 /** The answers that the staff can give to each kind of case. */
-import type { CaseKind } from '../../actors/common/cases.js'
-import type { OrderEvent } from '../../actors/order/events.js'
+import type { CaseKind } from '../../actors/common/cases.ts'
+import type { OrderEvent } from '../../actors/order/events.ts'
 
 export const noteLengthMax = 2_000
 

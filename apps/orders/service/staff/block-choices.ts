@@ -3,12 +3,12 @@
  * and so cannot tell that the thief has typed a junk phone number.
  */
 import type { Client } from 'perdure'
-import type { Purchase } from '../../actors/common/purchase.js'
-import { useBy } from '../../actors/fraud/signal-features.js'
-import type { OrderContext } from '../../actors/order/context.js'
-import { type orderAttributes, signalPrefix } from '../../actors/order/options.js'
-import { order, signalProfile } from '../definitions.js'
-import { findReturning, mayBeAccepted, wasAccepted } from './cautions.js'
+import type { Purchase } from '../../actors/common/purchase.ts'
+import { useBy } from '../../actors/fraud/signal-features.ts'
+import type { OrderContext } from '../../actors/order/context.ts'
+import { type orderAttributes, signalPrefix } from '../../actors/order/options.ts'
+import { order, signalProfile } from '../definitions.ts'
+import { findReturning, mayBeAccepted, wasAccepted } from './cautions.ts'
 import {
   isGuestPurchase,
   isOfOnePerson,
@@ -17,8 +17,8 @@ import {
   type SignalSubject,
   type Subject,
   subjectsOf,
-} from './marks.js'
-import type { OrderFile } from './open-cases.js'
+} from './marks.ts'
+import type { OrderFile } from './open-cases.ts'
 
 /**
  * How many of a signal's oldest orders are listed, and how many of its newest. Both ends are searched, since a bot's

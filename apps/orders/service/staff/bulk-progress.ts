@@ -5,9 +5,9 @@
 import type { Context } from 'hono'
 import { html } from 'hono/html'
 import { stream } from 'hono/streaming'
-import { messageOf } from '../../actors/common/retries.js'
-import { countText, type Html, pageEnd, pageStart, type Visit } from './layout.js'
-import { rejectionsPerSecond } from './pace.js'
+import { messageOf } from '../../actors/common/retries.ts'
+import { countText, type Html, pageEnd, pageStart, type Visit } from './layout.ts'
+import { rejectionsPerSecond } from './pace.ts'
 
 /** @param work rejects the orders, and returns the path of the next page. It goes on if the reviewer leaves. */
 export function streamProgress(

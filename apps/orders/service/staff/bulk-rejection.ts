@@ -4,17 +4,17 @@
  */
 import { HTTPException } from 'hono/http-exception'
 import type { Client } from 'perdure'
-import type { LeaveOut } from '../../actors/order/events.js'
-import { order } from '../definitions.js'
-import { callApi } from '../http/api.js'
-import { isKey } from '../intake/fields.js'
-import { bulkNotePrefix } from './answers.js'
-import { ordersPerFormMax, waitsForReview } from './bulk-orders.js'
-import { type Form, readDays, readNote } from './forms.js'
-import { readOrderHistory } from './history.js'
-import { changeMark, mapInChunks, readMarks, type SignalSubject } from './marks.js'
-import type { Order } from './open-cases.js'
-import type { Pace } from './pace.js'
+import type { LeaveOut } from '../../actors/order/events.ts'
+import { order } from '../definitions.ts'
+import { callApi } from '../http/api.ts'
+import { isKey } from '../intake/fields.ts'
+import { bulkNotePrefix } from './answers.ts'
+import { ordersPerFormMax, waitsForReview } from './bulk-orders.ts'
+import { type Form, readDays, readNote } from './forms.ts'
+import { readOrderHistory } from './history.ts'
+import { changeMark, mapInChunks, readMarks, type SignalSubject } from './marks.ts'
+import type { Order } from './open-cases.ts'
+import type { Pace } from './pace.ts'
 
 /**
  * The name of an order's checkbox is this prefix and the order's id. With one name for all, a browser that returns to

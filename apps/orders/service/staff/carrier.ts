@@ -1,9 +1,9 @@
 /** Shows what the carriers have reported of an order's shipments. */
-import type { Delivery } from '../../actors/case-details.js'
-import type { Purchase } from '../../actors/common/purchase.js'
-import { type Facts, isKnown, ofShipments } from '../../actors/order/facts.js'
-import type { FullFile } from './history.js'
-import { amountText, type Html, table, timeText } from './layout.js'
+import type { Delivery } from '../../actors/case-details.ts'
+import type { Purchase } from '../../actors/common/purchase.ts'
+import { type Facts, isKnown, ofShipments } from '../../actors/order/facts.ts'
+import type { FullFile } from './history.ts'
+import { amountText, type Html, table, timeText } from './layout.ts'
 
 /** Returns how much of the purchase was delivered, or undefined if nothing was. */
 export function findDelivery(purchase: Purchase | undefined, facts: Facts): Delivery | undefined {

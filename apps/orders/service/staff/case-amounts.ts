@@ -1,9 +1,9 @@
 /** Finds the amount that a case is about, which is often less than its order's total. */
-import { owedByCancellation } from '../../actors/after-sale/case-causes.js'
-import { type AfterSale, type Refund, unreversedChargebacks } from '../../actors/after-sale/context.js'
-import type { Case } from '../../actors/common/cases.js'
-import { roundToCents, sumAmounts } from '../../actors/common/money.js'
-import type { OrderContext } from '../../actors/order/context.js'
+import { owedByCancellation } from '../../actors/after-sale/case-causes.ts'
+import { type AfterSale, type Refund, unreversedChargebacks } from '../../actors/after-sale/context.ts'
+import type { Case } from '../../actors/common/cases.ts'
+import { roundToCents, sumAmounts } from '../../actors/common/money.ts'
+import type { OrderContext } from '../../actors/order/context.ts'
 
 /** Without a currency, the amount is in that of the purchase. */
 interface Stake {

@@ -1,11 +1,11 @@
 /** What the form of a case says about it, besides the text of its kind. */
 import { hash } from 'node:crypto'
-import { reviewReasonOf, unreversedChargebacks } from '../../actors/after-sale/context.js'
-import { summarizeReports } from './carrier.js'
-import { findRefund, subjectOf } from './case-amounts.js'
-import type { FullFile } from './history.js'
-import { amountText } from './layout.js'
-import type { OpenCase, OrderFile } from './open-cases.js'
+import { reviewReasonOf, unreversedChargebacks } from '../../actors/after-sale/context.ts'
+import { summarizeReports } from './carrier.ts'
+import { findRefund, subjectOf } from './case-amounts.ts'
+import type { FullFile } from './history.ts'
+import { amountText } from './layout.ts'
+import type { OpenCase, OrderFile } from './open-cases.ts'
 
 /** A case's form sends this digest back, so that an answer counts only for the facts that the reviewer has seen. */
 export function digestOfCase(open: OpenCase, file: FullFile): string {

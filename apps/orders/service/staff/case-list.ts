@@ -1,9 +1,9 @@
 /** Reads one page of the list of open cases, in the view that the reviewer has chosen. */
 import type { Client } from 'perdure'
-import { type CaseKind, caseKinds } from '../../actors/common/cases.js'
-import { readCaseQueue, sinceOf } from './case-queue.js'
-import { type OpenCase, type OrderFile, readOrderFile } from './open-cases.js'
-import { cursorAfter, type OrderBy, readCursor } from './paging.js'
+import { type CaseKind, caseKinds } from '../../actors/common/cases.ts'
+import { readCaseQueue, sinceOf } from './case-queue.ts'
+import { type OpenCase, type OrderFile, readOrderFile } from './open-cases.ts'
+import { cursorAfter, type OrderBy, readCursor } from './paging.ts'
 
 const pageSize = 100
 

@@ -7,10 +7,10 @@ import {
   type KindAttributes,
   morePrefix,
   sincePrefix,
-} from '../../actors/common/cases.js'
-import { afterSale, order } from '../definitions.js'
-import { requestApi } from '../http/api.js'
-import { listRows, mergeRows, type OrderBy, type Row } from './paging.js'
+} from '../../actors/common/cases.ts'
+import { afterSale, order } from '../definitions.ts'
+import { requestApi } from '../http/api.ts'
+import { listRows, mergeRows, type OrderBy, type Row } from './paging.ts'
 
 type Holder = typeof order | typeof afterSale
 type CaseAttributes = ReturnType<typeof caseAttributes> & KindAttributes

@@ -1,10 +1,10 @@
 /** Shows the calls of an order that keep failing, such as a refund that the gateway refuses. */
 import { html } from 'hono/html'
 import type { Client, PendingWork } from 'perdure'
-import { messageOf } from '../../actors/common/retries.js'
-import { afterSale, order } from '../definitions.js'
-import { type Html, section, timeText } from './layout.js'
-import type { OrderFile } from './open-cases.js'
+import { messageOf } from '../../actors/common/retries.ts'
+import { afterSale, order } from '../definitions.ts'
+import { type Html, section, timeText } from './layout.ts'
+import type { OrderFile } from './open-cases.ts'
 
 export type FailingCall = Pick<PendingWork, 'src' | 'state' | 'lastError' | 'nextAt'>
 

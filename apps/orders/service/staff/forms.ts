@@ -2,10 +2,10 @@
 import type { Context } from 'hono'
 import { html } from 'hono/html'
 import { HTTPException } from 'hono/http-exception'
-import { type MarkKind, markDays } from '../../actors/fraud/marks.js'
-import { bodyOf } from '../http/body.js'
-import { noteLengthMax } from './answers.js'
-import type { Html } from './layout.js'
+import { type MarkKind, markDays } from '../../actors/fraud/marks.ts'
+import { bodyOf } from '../http/body.ts'
+import { noteLengthMax } from './answers.ts'
+import type { Html } from './layout.ts'
 
 export interface Form {
   /** Reads a field. A missing one is empty. */

@@ -4,14 +4,14 @@
 import { isDeepStrictEqual } from 'node:util'
 import { html } from 'hono/html'
 import type { Client, HistoryEntry } from 'perdure'
-import { describeCase } from '../../actors/case-details.js'
-import type { CaseKind } from '../../actors/common/cases.js'
-import type { ProfileAnswers, SignalAnswer } from '../../actors/fraud/marks.js'
-import type { OrderEvent, OrderItem } from '../../actors/order/events.js'
-import { type Facts, factOf } from '../../actors/order/facts.js'
-import { order, riskProfile, signalProfile } from '../definitions.js'
-import { type Html, kindTitles } from './layout.js'
-import type { OrderFile } from './open-cases.js'
+import { describeCase } from '../../actors/case-details.ts'
+import type { CaseKind } from '../../actors/common/cases.ts'
+import type { ProfileAnswers, SignalAnswer } from '../../actors/fraud/marks.ts'
+import type { OrderEvent, OrderItem } from '../../actors/order/events.ts'
+import { type Facts, factOf } from '../../actors/order/facts.ts'
+import { order, riskProfile, signalProfile } from '../definitions.ts'
+import { type Html, kindTitles } from './layout.ts'
+import type { OrderFile } from './open-cases.ts'
 
 interface Decision {
   readonly at: number

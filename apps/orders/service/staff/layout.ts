@@ -1,9 +1,9 @@
 /** What the staff's pages share. They have no scripts, and `html` escapes every value. */
 import { hash } from 'node:crypto'
 import { html, raw } from 'hono/html'
-import type { CaseKind } from '../../actors/common/cases.js'
-import { decimalsOf } from '../../input/currencies.js'
-import { style } from './style.js'
+import type { CaseKind } from '../../actors/common/cases.ts'
+import { decimalsOf } from '../../input/currencies.ts'
+import { style } from './style.ts'
 
 export type Html = ReturnType<typeof html>
 

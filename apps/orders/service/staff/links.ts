@@ -1,7 +1,7 @@
 /** Links from the staff's pages to the shop and to Stripe's Dashboard. */
 import { html } from 'hono/html'
-import type { Settings } from '../settings.js'
-import type { Html } from './layout.js'
+import type { Settings } from '../settings.ts'
+import type { Html } from './layout.ts'
 
 export interface Links {
   /** Undefined without ORDER_LINK. */

@@ -1,10 +1,10 @@
 /** Finds the blocks that will probably match no order. A list from a gateway or a firewall often has such entries. */
 import { isIP } from 'node:net'
 import type { Client } from 'perdure'
-import { personalSignals } from '../../actors/fraud/models.js'
-import { type IgnoredValues, withoutPlaceholders } from '../intake/ignored-values.js'
-import { lacksCountryCode, signalsOf } from '../intake/signals.js'
-import { describeSignalIndex } from './search.js'
+import { personalSignals } from '../../actors/fraud/models.ts'
+import { type IgnoredValues, withoutPlaceholders } from '../intake/ignored-values.ts'
+import { lacksCountryCode, signalsOf } from '../intake/signals.ts'
+import { describeSignalIndex } from './search.ts'
 
 interface MarkEntry {
   readonly kind: string

@@ -1,15 +1,15 @@
 /** Reads the open cases of an order and its after-sale actor, and what the staff needs to decide one. */
 import type { Client, DurableSnapshot } from 'perdure'
-import { type AfterSale, openCases } from '../../actors/after-sale/context.js'
-import { type CaseDetails, describeCase } from '../../actors/case-details.js'
-import type { Case } from '../../actors/common/cases.js'
-import type { Purchase } from '../../actors/common/purchase.js'
-import { casesOfOrder } from '../../actors/order/cases.js'
-import { reviewTimerId } from '../../actors/order/review-deadline.js'
-import { afterSale, order } from '../definitions.js'
-import { callApi } from '../http/api.js'
-import { stakeAfterSale, stakeOfOrder } from './case-amounts.js'
-import { isGuestPurchase } from './marks.js'
+import { type AfterSale, openCases } from '../../actors/after-sale/context.ts'
+import { type CaseDetails, describeCase } from '../../actors/case-details.ts'
+import type { Case } from '../../actors/common/cases.ts'
+import type { Purchase } from '../../actors/common/purchase.ts'
+import { casesOfOrder } from '../../actors/order/cases.ts'
+import { reviewTimerId } from '../../actors/order/review-deadline.ts'
+import { afterSale, order } from '../definitions.ts'
+import { callApi } from '../http/api.ts'
+import { stakeAfterSale, stakeOfOrder } from './case-amounts.ts'
+import { isGuestPurchase } from './marks.ts'
 
 export type Order = DurableSnapshot<typeof order.machine>
 

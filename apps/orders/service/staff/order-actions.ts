@@ -1,19 +1,19 @@
 /** What the forms of an order's page do. An HTTPException is shown on that page. */
 import { HTTPException } from 'hono/http-exception'
 import type { Client } from 'perdure'
-import { totalRefunded } from '../../actors/after-sale/context.js'
-import type { CaseKind } from '../../actors/common/cases.js'
-import { roundToCents } from '../../actors/common/money.js'
-import type { OrderEvent } from '../../actors/order/events.js'
-import { handedOverShipments } from '../../actors/order/sale.js'
-import { order } from '../definitions.js'
-import { callApi } from '../http/api.js'
-import { answersTo } from './answers.js'
-import { readBlockChoices } from './block-choices.js'
-import { digestOfCase } from './case-facts.js'
-import { type Form, readDays, readNote } from './forms.js'
-import { addHistory, type FullFile, hasDecision } from './history.js'
-import { orderPath } from './layout.js'
+import { totalRefunded } from '../../actors/after-sale/context.ts'
+import type { CaseKind } from '../../actors/common/cases.ts'
+import { roundToCents } from '../../actors/common/money.ts'
+import type { OrderEvent } from '../../actors/order/events.ts'
+import { handedOverShipments } from '../../actors/order/sale.ts'
+import { order } from '../definitions.ts'
+import { callApi } from '../http/api.ts'
+import { answersTo } from './answers.ts'
+import { readBlockChoices } from './block-choices.ts'
+import { digestOfCase } from './case-facts.ts'
+import { type Form, readDays, readNote } from './forms.ts'
+import { addHistory, type FullFile, hasDecision } from './history.ts'
+import { orderPath } from './layout.ts'
 import {
   changeMark,
   fieldOf,
@@ -22,9 +22,9 @@ import {
   readMarks,
   type Subject,
   subjectsOf,
-} from './marks.js'
-import { type OpenCase, type OrderFile, readOrderFile } from './open-cases.js'
-import { readUnseenMarks } from './shown-marks.js'
+} from './marks.ts'
+import { type OpenCase, type OrderFile, readOrderFile } from './open-cases.ts'
+import { readUnseenMarks } from './shown-marks.ts'
 
 interface Submission {
   readonly client: Client

@@ -1,12 +1,12 @@
 /** The forms with which a reviewer blocks, allows, removes marks and cancels. order-actions.ts takes them. */
 import { html } from 'hono/html'
-import { type MarkKind, markDays } from '../../actors/fraud/marks.js'
-import { isFullyCharged } from '../../actors/order/sale.js'
-import type { BlockChoice } from './block-choices.js'
-import { markTitle } from './findings.js'
-import { actionForm, daysField, type Form, noteField } from './forms.js'
-import type { FullFile } from './history.js'
-import { amountText, type Html, orderPath, section, timeText } from './layout.js'
+import { type MarkKind, markDays } from '../../actors/fraud/marks.ts'
+import { isFullyCharged } from '../../actors/order/sale.ts'
+import type { BlockChoice } from './block-choices.ts'
+import { markTitle } from './findings.ts'
+import { actionForm, daysField, type Form, noteField } from './forms.ts'
+import type { FullFile } from './history.ts'
+import { amountText, type Html, orderPath, section, timeText } from './layout.ts'
 import {
   fieldOf,
   isGuestPurchase,
@@ -14,10 +14,10 @@ import {
   type ListedMark,
   type Subject,
   subjectInWords,
-} from './marks.js'
-import type { OrderFile } from './open-cases.js'
-import { refundOnCancel } from './order-actions.js'
-import { shownMarksField } from './shown-marks.js'
+} from './marks.ts'
+import type { OrderFile } from './open-cases.ts'
+import { refundOnCancel } from './order-actions.ts'
+import { shownMarksField } from './shown-marks.ts'
 
 /** What the forms of an order's page show. */
 export interface FormState {

@@ -4,8 +4,8 @@
  */
 import { HTTPException } from 'hono/http-exception'
 import type { Client } from 'perdure'
-import type { CaseKind, sincePrefix } from '../../actors/common/cases.js'
-import { requestApi } from '../http/api.js'
+import type { CaseKind, sincePrefix } from '../../actors/common/cases.ts'
+import { requestApi } from '../http/api.ts'
 
 /** With `-` in front, the largest value comes first. */
 export type OrderBy = `${'' | '-'}${SortKey}`

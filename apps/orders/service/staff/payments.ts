@@ -5,12 +5,12 @@ import {
   failedCancellationAmount,
   isLost,
   type Refund,
-} from '../../actors/after-sale/context.js'
-import { type Payment, roundToCents, sumAmounts } from '../../actors/common/money.js'
-import { paymentAt } from '../../actors/order/money.js'
-import { amountText, type Html, table } from './layout.js'
-import type { Links } from './links.js'
-import type { OrderFile } from './open-cases.js'
+} from '../../actors/after-sale/context.ts'
+import { type Payment, roundToCents, sumAmounts } from '../../actors/common/money.ts'
+import { paymentAt } from '../../actors/order/money.ts'
+import { amountText, type Html, table } from './layout.ts'
+import type { Links } from './links.ts'
+import type { OrderFile } from './open-cases.ts'
 
 interface Row {
   readonly what: string

@@ -1,13 +1,13 @@
 /** Finds orders by their id, customer or signals. The index has only the hashes of signals. */
 import type { Client } from 'perdure'
-import { personalSignals } from '../../actors/fraud/models.js'
-import { signalPrefix } from '../../actors/order/options.js'
-import { order } from '../definitions.js'
-import { requestApi } from '../http/api.js'
-import { isKey } from '../intake/fields.js'
-import { signalsOf } from '../intake/signals.js'
-import { type ListedMark, mapInChunks, readMarks, type Subject, subjectsOf } from './marks.js'
-import { type OrderFile, readOrderFile } from './open-cases.js'
+import { personalSignals } from '../../actors/fraud/models.ts'
+import { signalPrefix } from '../../actors/order/options.ts'
+import { order } from '../definitions.ts'
+import { requestApi } from '../http/api.ts'
+import { isKey } from '../intake/fields.ts'
+import { signalsOf } from '../intake/signals.ts'
+import { type ListedMark, mapInChunks, readMarks, type Subject, subjectsOf } from './marks.ts'
+import { type OrderFile, readOrderFile } from './open-cases.ts'
 
 export const matchesMax = 20
 const signalNamesMax = 100

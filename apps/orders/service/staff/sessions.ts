@@ -7,9 +7,9 @@ import { hash } from 'node:crypto'
 import type { Context } from 'hono'
 import { deleteCookie, getSignedCookie, setSignedCookie } from 'hono/cookie'
 import type { Client } from 'perdure'
-import { feed } from '../definitions.js'
-import { isSame } from '../http/tokens.js'
-import type { Settings } from '../settings.js'
+import { feed } from '../definitions.ts'
+import { isSame } from '../http/tokens.ts'
+import type { Settings } from '../settings.ts'
 
 /** The variables of a request whose reviewer is signed in. `note` is that of its form, once that has been read. */
 export type WithReviewer = { Variables: { reviewer: string; note?: string } }

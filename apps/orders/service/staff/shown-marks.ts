@@ -1,9 +1,9 @@
 /** A form says which marks its page has shown, so that it replaces no mark whose note the reviewer has not read. */
 import { html } from 'hono/html'
 import type { Client } from 'perdure'
-import type { Form } from './forms.js'
-import type { Html } from './layout.js'
-import { fieldOf, type ListedMark, readMarks, type Subject } from './marks.js'
+import type { Form } from './forms.ts'
+import type { Html } from './layout.ts'
+import { fieldOf, type ListedMark, readMarks, type Subject } from './marks.ts'
 
 const field = 'shownMarks'
 

@@ -1,7 +1,7 @@
 /** The state of an order, in words for the staff. */
 import type { StateValue } from 'xstate'
-import { unreversedChargebacks } from '../../actors/after-sale/context.js'
-import type { OrderFile } from './open-cases.js'
+import { unreversedChargebacks } from '../../actors/after-sale/context.ts'
+import type { OrderFile } from './open-cases.ts'
 
 /** Such as `awaiting carrier, charged back`. */
 export function stateInWords({ order, afterSale }: OrderFile): string {

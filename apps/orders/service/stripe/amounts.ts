@@ -1,6 +1,6 @@
 /** Converts between the service's amounts and Stripe's. */
-import { roundToCents } from '../../actors/common/money.js'
-import { hasFractions, minorUnitsOf } from '../../input/currencies.js'
+import { roundToCents } from '../../actors/common/money.ts'
+import { hasFractions, minorUnitsOf } from '../../input/currencies.ts'
 
 /** Drops a fraction that the currency does not have. */
 export function toMinorUnits(amount: number, currency: string): number {

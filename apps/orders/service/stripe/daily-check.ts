@@ -4,11 +4,11 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type Stripe from 'stripe'
-import { dayMs } from '../../actors/common/time.js'
-import { handedOverShipments } from '../../actors/order/sale.js'
-import { rethrowWithoutSecrets } from './client.js'
-import { type EventTargets, handleIntent } from './events.js'
-import { isPaymentIntent } from './payments.js'
+import { dayMs } from '../../actors/common/time.ts'
+import { handedOverShipments } from '../../actors/order/sale.ts'
+import { rethrowWithoutSecrets } from './client.ts'
+import { type EventTargets, handleIntent } from './events.ts'
+import { isPaymentIntent } from './payments.ts'
 
 /** Abandoned checkouts may wait forever, so older orders are read only at the start, and then once in so many days. */
 const recentDays = 30

@@ -5,14 +5,14 @@
  */
 import { NonRetryableError } from 'perdure'
 import Stripe from 'stripe'
-import type { PartRefundRequest, ReleaseRequest } from '../../actors/after-sale/activities.js'
-import type { ChargeRequest, RefundRequest } from '../../actors/order/activities.js'
-import { fromMinorUnits, toMinorUnits } from './amounts.js'
-import { PaymentNotReady } from './client.js'
-import type { IntentMarks } from './intent-marks.js'
-import type { Notices } from './notices.js'
-import type { Orders } from './orders.js'
-import { type PaidRefund, payRefund } from './refunds.js'
+import type { PartRefundRequest, ReleaseRequest } from '../../actors/after-sale/activities.ts'
+import type { ChargeRequest, RefundRequest } from '../../actors/order/activities.ts'
+import { fromMinorUnits, toMinorUnits } from './amounts.ts'
+import { PaymentNotReady } from './client.ts'
+import type { IntentMarks } from './intent-marks.ts'
+import type { Notices } from './notices.ts'
+import type { Orders } from './orders.ts'
+import { type PaidRefund, payRefund } from './refunds.ts'
 
 type Intent = Stripe.PaymentIntent
 type Payment = Pick<ChargeRequest, 'orderId' | 'reference'>

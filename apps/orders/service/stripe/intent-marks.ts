@@ -1,9 +1,9 @@
 /** An intent's mark is the entry of its metadata that names its order. Each service on an account has its own key. */
 import type Stripe from 'stripe'
-import type { Purchase } from '../../actors/common/purchase.js'
-import { key as orderKey } from '../intake/fields.js'
-import type { Orders } from './orders.js'
-import { defaultMark, isPaidWith } from './payments.js'
+import type { Purchase } from '../../actors/common/purchase.ts'
+import { key as orderKey } from '../intake/fields.ts'
+import type { Orders } from './orders.ts'
+import { defaultMark, isPaidWith } from './payments.ts'
 
 type Intent = Stripe.PaymentIntent
 

@@ -1,10 +1,10 @@
 /** Tells an order's after-sale actor what Stripe knows of its payments. That actor decides which of it is a case. */
 import type Stripe from 'stripe'
-import type { GatewayNotice } from '../../actors/after-sale/context.js'
-import { fromMinorUnits } from './amounts.js'
-import type { Orders } from './orders.js'
-import { isPaidWith } from './payments.js'
-import { hasFailed, isRefundedInFull, listRefunds } from './refunds.js'
+import type { GatewayNotice } from '../../actors/after-sale/context.ts'
+import { fromMinorUnits } from './amounts.ts'
+import type { Orders } from './orders.ts'
+import { isPaidWith } from './payments.ts'
+import { hasFailed, isRefundedInFull, listRefunds } from './refunds.ts'
 
 type Intent = Stripe.PaymentIntent
 

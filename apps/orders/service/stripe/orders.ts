@@ -5,15 +5,15 @@ import {
   type GatewayNotice,
   isReturned,
   type Release,
-} from '../../actors/after-sale/context.js'
-import { isAlert, isNewNotice } from '../../actors/after-sale/gateway-notices.js'
-import type { Purchase } from '../../actors/common/purchase.js'
-import type { OrderContext } from '../../actors/order/context.js'
-import { afterSale, order } from '../definitions.js'
-import { deliver } from '../delivery/delivery.js'
-import { findPurchase } from '../delivery/find-purchase.js'
-import { readMessage } from '../intake/intake.js'
-import { PaymentNotReady } from './client.js'
+} from '../../actors/after-sale/context.ts'
+import { isAlert, isNewNotice } from '../../actors/after-sale/gateway-notices.ts'
+import type { Purchase } from '../../actors/common/purchase.ts'
+import type { OrderContext } from '../../actors/order/context.ts'
+import { afterSale, order } from '../definitions.ts'
+import { deliver } from '../delivery/delivery.ts'
+import { findPurchase } from '../delivery/find-purchase.ts'
+import { readMessage } from '../intake/intake.ts'
+import { PaymentNotReady } from './client.ts'
 
 export type Message =
   AfterSaleMessage | { readonly type: 'PAYMENT_APPROVED' | 'CANCEL'; readonly reason?: string }

@@ -1,8 +1,8 @@
 /** Which payments are Stripe's, and what a purchase needs so that they can be charged. It does not load the SDK. */
-import type { Purchase } from '../../actors/common/purchase.js'
-import { hasFractions } from '../../input/currencies.js'
-import { BadMessage } from '../intake/bad-message.js'
-import type { Gateway } from '../providers/gateway.js'
+import type { Purchase } from '../../actors/common/purchase.ts'
+import { hasFractions } from '../../input/currencies.ts'
+import { BadMessage } from '../intake/bad-message.ts'
+import type { Gateway } from '../providers/gateway.ts'
 
 /** The default of STRIPE_MARK, and the key of purchases that have recorded none. */
 export const defaultMark = 'perdure_order'

@@ -1,7 +1,7 @@
 /** Pays a refund at Stripe once, however often and however late its call is repeated. */
 import { hash } from 'node:crypto'
 import Stripe from 'stripe'
-import { fromMinorUnits, toMinorUnits } from './amounts.js'
+import { fromMinorUnits, toMinorUnits } from './amounts.ts'
 
 /** The `metadata` by which the service knows its own refunds. */
 export type RefundMark = {

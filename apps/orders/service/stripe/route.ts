@@ -1,10 +1,10 @@
 /** `POST /stripe/events`. Stripe repeats an event for three days, until it gets a 2xx. */
 import { Hono } from 'hono'
 import type Stripe from 'stripe'
-import { bodyOf } from '../http/body.js'
-import { messageBytesMax } from '../intake/decode.js'
-import { PaymentNotReady, rethrowWithoutSecrets } from './client.js'
-import { type EventTargets, handleEvent } from './events.js'
+import { bodyOf } from '../http/body.ts'
+import { messageBytesMax } from '../intake/decode.ts'
+import { PaymentNotReady, rethrowWithoutSecrets } from './client.ts'
+import { type EventTargets, handleEvent } from './events.ts'
 
 const unsigned =
   'expected a snapshot event that was signed with STRIPE_WEBHOOK_SECRET within the last 5 minutes'

@@ -1,14 +1,14 @@
 /** Compares a file with what the service has, before an import sends anything. */
 
-import { dayMs } from '../../actors/common/time.js'
-import type { ImportedFile, Period } from '../../actors/fraud/history-import.js'
-import { purchaseOf } from '../../actors/order/facts.js'
-import { fingerprintKey } from '../../service/intake/signals.js'
-import type { HistoryStatus } from '../../service/routes/history.js'
-import type { FiledOrder } from '../filed-orders.js'
-import { printable } from '../progress.js'
-import { count } from '../report.js'
-import type { ServiceOrder } from './client.js'
+import { dayMs } from '../../actors/common/time.ts'
+import type { ImportedFile, Period } from '../../actors/fraud/history-import.ts'
+import { purchaseOf } from '../../actors/order/facts.ts'
+import { fingerprintKey } from '../../service/intake/signals.ts'
+import type { HistoryStatus } from '../../service/routes/history.ts'
+import type { FiledOrder } from '../filed-orders.ts'
+import { printable } from '../progress.ts'
+import { count } from '../report.ts'
+import type { ServiceOrder } from './client.ts'
 
 export const formatTime = (at: number): string => new Date(at).toISOString().replace('.000', '')
 

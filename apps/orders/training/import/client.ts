@@ -1,7 +1,7 @@
 /** The import's requests to the service: its route `/history`, and Perdure's HTTP API. */
 import { ConstantBackoff, handleWhen, retry } from 'cockatiel'
-import type { OrderContext } from '../../actors/order/context.js'
-import type { HistoryStatus } from '../../service/routes/history.js'
+import type { OrderContext } from '../../actors/order/context.ts'
+import type { HistoryStatus } from '../../service/routes/history.ts'
 
 interface ListedActor {
   readonly id: string

@@ -1,13 +1,13 @@
 /** The course of an import: read the file, check it against the service, and send the profiles. */
-import { noHistory, riskProfileType } from '../../actors/fraud/risk-profile.js'
-import { emptySignal, signalProfileType } from '../../actors/fraud/signal-features.js'
-import { EMAILS } from '../../input/plain-orders.js'
-import { key } from '../../service/intake/fields.js'
-import type { ImportOutcome } from '../../service/routes/history.js'
-import { isPersonal } from '../columns.js'
-import { readOrders } from '../filed-orders.js'
-import { printable, progress } from '../progress.js'
-import { count } from '../report.js'
+import { noHistory, riskProfileType } from '../../actors/fraud/risk-profile.ts'
+import { emptySignal, signalProfileType } from '../../actors/fraud/signal-features.ts'
+import { EMAILS } from '../../input/plain-orders.ts'
+import { key } from '../../service/intake/fields.ts'
+import type { ImportOutcome } from '../../service/routes/history.ts'
+import { isPersonal } from '../columns.ts'
+import { readOrders } from '../filed-orders.ts'
+import { printable, progress } from '../progress.ts'
+import { count } from '../report.ts'
 import {
   checkIdsSuffice,
   checkNothingIsLost,
@@ -17,10 +17,10 @@ import {
   matchOrders,
   summarizeFile,
   warnOfLookalikes,
-} from './checks.js'
-import { ImportClient } from './client.js'
-import type { ImportOptions } from './options.js'
-import { computeProfiles, type Profiles } from './profiles.js'
+} from './checks.ts'
+import { ImportClient } from './client.ts'
+import type { ImportOptions } from './options.ts'
+import { computeProfiles, type Profiles } from './profiles.ts'
 
 /**
  * The profiles in one request. This many fit even if all are of the largest size. Only one request runs at a time, so

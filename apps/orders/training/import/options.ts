@@ -1,7 +1,7 @@
 /** The options of `npm run import`. Those that describe the file are the training's. */
 import { z } from 'zod'
-import { time } from '../../service/intake/fields.js'
-import { type FileSettings, Flags, parseFlags, readFileSettings } from '../options.js'
+import { time } from '../../service/intake/fields.ts'
+import { type FileSettings, Flags, parseFlags, readFileSettings } from '../options.ts'
 
 export const usage = `Usage: npm run import -- FILE --url URL [options]
 

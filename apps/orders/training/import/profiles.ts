@@ -1,6 +1,6 @@
 /** Computes the imported part of each profile, with the functions that the service uses for its own orders. */
-import { filePurchase, unitOf } from '../../actors/fraud/risk-features.js'
-import { afterReport, type CustomerImport, noHistory } from '../../actors/fraud/risk-profile.js'
+import { filePurchase, unitOf } from '../../actors/fraud/risk-features.ts'
+import { afterReport, type CustomerImport, noHistory } from '../../actors/fraud/risk-profile.ts'
 import {
   afterUse,
   emptySignal,
@@ -8,9 +8,9 @@ import {
   profileKeysOf,
   type SignalProfile,
   useBy,
-} from '../../actors/fraud/signal-features.js'
-import { purchaseOf } from '../../actors/order/facts.js'
-import type { FiledOrder } from '../filed-orders.js'
+} from '../../actors/fraud/signal-features.ts'
+import { purchaseOf } from '../../actors/order/facts.ts'
+import type { FiledOrder } from '../filed-orders.ts'
 
 export interface Profiles {
   readonly customers: Map<string, CustomerImport>

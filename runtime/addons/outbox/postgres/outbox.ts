@@ -1,15 +1,15 @@
 /** The application's side of an outbox: handles that validate commands, and write them in the application's transaction. */
 
 import type { AnyActorLogic, EventFromLogic, InputFrom } from 'xstate'
-import { refuseOption } from '#actors/contract/queues.js'
-import { SetupError } from '#actors/errors/errors.js'
-import { type LimitOptions, limitsWith, TIMEOUT_MS_MAX } from '#actors/limits/limits.js'
-import { addressOf } from '#actors/model/address.js'
-import type { Command } from '#actors/model/command.js'
-import { behavior } from '#actors/model/definition.js'
-import { A_DURATION, type Duration, toMs } from '#actors/options/duration.js'
-import { OptionNames } from '#actors/options/option-names.js'
-import type { ActorDefinition } from '#machines/index.js'
+import { refuseOption } from '#actors/contract/queues.ts'
+import { SetupError } from '#actors/errors/errors.ts'
+import { type LimitOptions, limitsWith, TIMEOUT_MS_MAX } from '#actors/limits/limits.ts'
+import { addressOf } from '#actors/model/address.ts'
+import type { Command } from '#actors/model/command.ts'
+import { behavior } from '#actors/model/definition.ts'
+import { A_DURATION, type Duration, toMs } from '#actors/options/duration.ts'
+import { OptionNames } from '#actors/options/option-names.ts'
+import type { ActorDefinition } from '#machines/index.ts'
 import {
   endCommand,
   messageCommand,
@@ -17,22 +17,22 @@ import {
   startCommand,
   type Target,
   withStart,
-} from '#runtime/core/handle/admission.js'
-import { callOptions } from '#runtime/core/handle/call-options.js'
-import type { Sendable } from '#runtime/core/handle/types.js'
-import { activeTrace } from '#runtime/core/observe/tracing.js'
-import { mintLastingId } from '#runtime/core/util/command-id.js'
-import { quietLogger } from '#runtime/core/util/default-logger.js'
-import { type Outbox, type OutboxStatus, outboxDatabase } from '../database.js'
-import { encodeCommand } from '../encoding.js'
+} from '#runtime/core/handle/admission.ts'
+import { callOptions } from '#runtime/core/handle/call-options.ts'
+import type { Sendable } from '#runtime/core/handle/types.ts'
+import { activeTrace } from '#runtime/core/observe/tracing.ts'
+import { mintLastingId } from '#runtime/core/util/command-id.ts'
+import { quietLogger } from '#runtime/core/util/default-logger.ts'
+import { type Outbox, type OutboxStatus, outboxDatabase } from '../database.ts'
+import { encodeCommand } from '../encoding.ts'
 import {
   asPool,
   asTransaction,
   isTypeOrmWithoutTransaction,
   type OutboxTransaction,
   type Queryable,
-} from './drivers.js'
-import { DEFAULT_TABLE, OutboxTable } from './table.js'
+} from './drivers.ts'
+import { DEFAULT_TABLE, OutboxTable } from './table.ts'
 
 export interface PostgresOutboxOptions {
   /** `name` or `schema.name`. Each data directory or cluster needs a table of its own. Default: `perdure_outbox`. */

@@ -3,12 +3,12 @@
  * have its own parsers for other types.
  */
 
-import { refuseOption } from '#actors/contract/queues.js'
-import { UnavailableError } from '#actors/errors/errors.js'
-import type { Address } from '#actors/model/address.js'
-import { within } from '#actors/ports/timers.js'
-import { shardOf } from '#cluster/connection/names.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
+import { refuseOption } from '#actors/contract/queues.ts'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import type { Address } from '#actors/model/address.ts'
+import { within } from '#actors/ports/timers.ts'
+import { shardOf } from '#cluster/connection/names.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
 import {
   type DeliveredRow,
   type EncodedCommand,
@@ -18,8 +18,8 @@ import {
   type OutboxStatus,
   RELEASED,
   type RowQuery,
-} from '../database.js'
-import type { Queryable } from './drivers.js'
+} from '../database.ts'
+import type { Queryable } from './drivers.ts'
 
 export const DEFAULT_TABLE = 'perdure_outbox'
 /** A valid table name. Its length leaves room for the suffixes of the indexes within PostgreSQL's limit of 63 bytes. */

@@ -3,13 +3,13 @@
  * changes its result.
  */
 
-import type { Input } from '#actors/contract/contract.js'
-import type { MentionHit, MentionPage } from '#actors/contract/mentions.js'
-import type { Clock } from '#actors/ports/clock.js'
-import type { Journal, TimeSliced } from '#actors/ports/journal.js'
-import type { Scanned, StoredValue } from '#actors/ports/stored-data.js'
-import { defined } from '#actors/util/defined.js'
-import { TextFinder } from './text-finder.js'
+import type { Input } from '#actors/contract/contract.ts'
+import type { MentionHit, MentionPage } from '#actors/contract/mentions.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import type { Journal, TimeSliced } from '#actors/ports/journal.ts'
+import type { Scanned, StoredValue } from '#actors/ports/stored-data.ts'
+import { defined } from '#actors/util/defined.ts'
+import { TextFinder } from './text-finder.ts'
 
 /** A time slice ends after this many values. A row counts as some values, since it had to be read. */
 const SLICE_VALUES = 2_000

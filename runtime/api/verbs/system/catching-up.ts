@@ -1,9 +1,9 @@
 /** What `system` and `doctor` say about shards whose timers wait for stored input. */
 
-import type { CatchUpView, Finding, SystemView } from '#actors/contract/system.js'
-import { STORED_NAME } from '#actors/model/stored-names.js'
-import { plural } from '#runtime/core/util/plural.js'
-import { inputsText } from '#runtime/core/views/wait-sentence.js'
+import type { CatchUpView, Finding, SystemView } from '#actors/contract/system.ts'
+import { STORED_NAME } from '#actors/model/stored-names.ts'
+import { plural } from '#runtime/core/util/plural.ts'
+import { inputsText } from '#runtime/core/views/wait-sentence.ts'
 
 export const TIMERS = 'timers'
 /** Every start has a short wait, which is no reason for a warning. */

@@ -1,13 +1,13 @@
 /** The check of `doctor` for recent batches that have failed on some of their actors. */
 
-import { joined } from '#actors/codec/split-bytes.js'
-import type { Api } from '#actors/contract/contract.js'
-import type { Finding } from '#actors/contract/system.js'
-import { NoActorsOfTypeError } from '#actors/errors/errors.js'
-import { STORED_NAME } from '#actors/model/stored-names.js'
-import type { Journal } from '#actors/ports/journal.js'
-import { readableState } from '#machines/index.js'
-import { BATCH_TYPE } from '#runtime/features/batches/batch-workflow.js'
+import { joined } from '#actors/codec/split-bytes.ts'
+import type { Api } from '#actors/contract/contract.ts'
+import type { Finding } from '#actors/contract/system.ts'
+import { NoActorsOfTypeError } from '#actors/errors/errors.ts'
+import { STORED_NAME } from '#actors/model/stored-names.ts'
+import type { Journal } from '#actors/ports/journal.ts'
+import { readableState } from '#machines/index.ts'
+import { BATCH_TYPE } from '#runtime/features/batches/batch-workflow.ts'
 
 /** Nothing marks a failure as handled, so a batch is reported for this long after its start. */
 const RECENT_MS = 7 * 24 * 3_600_000

@@ -1,27 +1,27 @@
 /** The checks of `doctor` that concern actors and versions. They read counts and indexes, so they are cheap on a running system. */
 
-import { toErrorValue } from '#actors/codec/codec.js'
-import type { Api, Input } from '#actors/contract/contract.js'
-import type { Finding } from '#actors/contract/system.js'
-import type { Pause, TypeView } from '#actors/contract/views.js'
-import type { UnservedQueue } from '#actors/contract/waits.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import type { Api, Input } from '#actors/contract/contract.ts'
+import type { Finding } from '#actors/contract/system.ts'
+import type { Pause, TypeView } from '#actors/contract/views.ts'
+import type { UnservedQueue } from '#actors/contract/waits.ts'
 import {
   isOfTasks,
   type ProblemGroup,
   SAGA_COMPENSATION,
   SCHEDULE_TICKS,
   UNBEGUN_WORK,
-} from '#actors/model/problem.js'
-import { STORED_NAME } from '#actors/model/stored-names.js'
-import type { ActorCount } from '#actors/ports/journal.js'
-import type { Bindings } from '#runtime/core/engine/index.js'
-import { unservedText } from '#runtime/core/views/wait-sentence.js'
-import { PENDING_MAX } from '#runtime/features/consumer-groups/group-offsets.js'
-import { catchUpFindings } from './catching-up.js'
-import { type BatchState, batchFindings, recentBatches } from './failed-batches.js'
-import { queuedEventFindings } from './queued-events.js'
-import { sourceFindings } from './sources.js'
-import { gapFindings } from './version-gaps.js'
+} from '#actors/model/problem.ts'
+import { STORED_NAME } from '#actors/model/stored-names.ts'
+import type { ActorCount } from '#actors/ports/journal.ts'
+import type { Bindings } from '#runtime/core/engine/index.ts'
+import { unservedText } from '#runtime/core/views/wait-sentence.ts'
+import { PENDING_MAX } from '#runtime/features/consumer-groups/group-offsets.ts'
+import { catchUpFindings } from './catching-up.ts'
+import { type BatchState, batchFindings, recentBatches } from './failed-batches.ts'
+import { queuedEventFindings } from './queued-events.ts'
+import { sourceFindings } from './sources.ts'
+import { gapFindings } from './version-gaps.ts'
 
 /** How many actors a finding names. */
 export const NAMED_MAX = 3

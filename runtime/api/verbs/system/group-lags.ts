@@ -3,11 +3,11 @@
  * consumer.
  */
 
-import { UnavailableError } from '#actors/errors/errors.js'
-import type { GroupLag } from '#runtime/core/observe/engine-metrics.js'
-import type { ShardService } from '#runtime/core/shard/shard-service.js'
-import type { LagCounter } from './lag.js'
-import { acknowledgedGroups } from './shard-system.js'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import type { GroupLag } from '#runtime/core/observe/engine-metrics.ts'
+import type { ShardService } from '#runtime/core/shard/shard-service.ts'
+import type { LagCounter } from './lag.ts'
+import { acknowledgedGroups } from './shard-system.ts'
 
 /**
  * Returns the lags of the groups in this shard. Returns none if the shard ends meanwhile: its next owner measures them.

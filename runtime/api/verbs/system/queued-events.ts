@@ -1,8 +1,8 @@
 /** The events that wait for room in their actors, for `system` and `doctor`. */
 
-import type { Finding, SystemView } from '#actors/contract/system.js'
-import { STORED_NAME } from '#actors/model/stored-names.js'
-import type { WaitingCommands } from '#runtime/core/engine/index.js'
+import type { Finding, SystemView } from '#actors/contract/system.ts'
+import { STORED_NAME } from '#actors/model/stored-names.ts'
+import type { WaitingCommands } from '#runtime/core/engine/index.ts'
 
 type Part = Pick<SystemView, 'queuedEvents'>
 

@@ -1,13 +1,13 @@
 /** The sources whose home is one shard, and what `doctor` says about sources. */
 
-import type { Finding, SourceView, SystemView } from '#actors/contract/system.js'
-import { sourcesIn } from '#actors/model/source.js'
-import { STORED_NAME } from '#actors/model/stored-names.js'
-import type { Journal } from '#actors/ports/journal.js'
-import { defined } from '#actors/util/defined.js'
-import type { AttachedReader } from '#runtime/core/engine/index.js'
-import { plural } from '#runtime/core/util/plural.js'
-import { sourceAdvice, sourceText } from '#runtime/core/views/source-text.js'
+import type { Finding, SourceView, SystemView } from '#actors/contract/system.ts'
+import { sourcesIn } from '#actors/model/source.ts'
+import { STORED_NAME } from '#actors/model/stored-names.ts'
+import type { Journal } from '#actors/ports/journal.ts'
+import { defined } from '#actors/util/defined.ts'
+import type { AttachedReader } from '#runtime/core/engine/index.ts'
+import { plural } from '#runtime/core/util/plural.ts'
+import { sourceAdvice, sourceText } from '#runtime/core/views/source-text.ts'
 
 export const SOURCES = 'sources'
 const LAG_MS_MAX = 5 * 60_000

@@ -1,8 +1,8 @@
 /** The gaps between versions, as findings of `doctor`. */
 
-import type { Finding } from '#actors/contract/system.js'
-import type { ActorCount } from '#actors/ports/journal.js'
-import { type Bindings, formatGap, versionGaps } from '#runtime/core/engine/index.js'
+import type { Finding } from '#actors/contract/system.ts'
+import type { ActorCount } from '#actors/ports/journal.ts'
+import { type Bindings, formatGap, versionGaps } from '#runtime/core/engine/index.ts'
 
 export const VERSION_GAPS = 'version gaps'
 

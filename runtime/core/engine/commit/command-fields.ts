@@ -1,6 +1,6 @@
 /** Removes the fields of a command that only matter on its way to the step. */
 
-import type { Command } from '#actors/model/command.js'
+import type { Command } from '#actors/model/command.ts'
 
 /** Removes the fields that only steer a command during a deploy or while its shard catches up, and are not recorded. */
 export function withoutDeployFields(command: Command): Command {

@@ -3,9 +3,9 @@
  * was never sent to the journal, or if it completed after this host had stopped or lost the shard. The error tells a
  * sender whether its command was certainly not applied, or may have been.
  */
-import { JournalFullError, OutcomeUnknownError, UnavailableError } from '#actors/errors/errors.js'
-import type { Delivery } from '#actors/ports/inbox.js'
-import type { OpenCommit } from './open-commit.js'
+import { JournalFullError, OutcomeUnknownError, UnavailableError } from '#actors/errors/errors.ts'
+import type { Delivery } from '#actors/ports/inbox.ts'
+import type { OpenCommit } from './open-commit.ts'
 
 /** The reason given for a command that may be durable but got no reply. */
 export const ENDED = 'the runtime ended before it replied'

@@ -6,12 +6,12 @@
  * applied a second time.
  */
 
-import { NoReplyError } from '#actors/errors/errors.js'
-import type { Outcome } from '#actors/model/command.js'
-import type { CallOutcome } from '../step/call-outcome.js'
-import { type ActorCall, outcomeIn, resultOfCall } from '../step/callers.js'
-import { entriesOf, replayerTowards } from '../step/history.js'
-import type { OpenCommit } from './open-commit.js'
+import { NoReplyError } from '#actors/errors/errors.ts'
+import type { Outcome } from '#actors/model/command.ts'
+import type { CallOutcome } from '../step/call-outcome.ts'
+import { type ActorCall, outcomeIn, resultOfCall } from '../step/callers.ts'
+import { entriesOf, replayerTowards } from '../step/history.ts'
+import type { OpenCommit } from './open-commit.ts'
 
 /** How many entries after a call are searched for its reply. The search blocks the loop. */
 const ENTRIES_MAX = 10_000

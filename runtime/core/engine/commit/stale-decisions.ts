@@ -12,16 +12,16 @@
  * trace, and `seen` is not stored, so it needs no format.
  */
 
-import type { Address } from '#actors/model/address.js'
-import type { Command, OperationOf } from '#actors/model/command.js'
-import type { JournalEntry } from '#actors/model/commit.js'
-import { type ActorRecord, seenOfTask, taskAt } from '#actors/model/record.js'
-import { ChangedError, seenOf } from '#actors/model/seen.js'
-import type { Journal } from '#actors/ports/journal.js'
-import { itemIn } from '#actors/util/shared-list.js'
-import { rulesOf } from '../step/apply-operation.js'
-import { repetition, repetitionOfHeld } from '../step/recent-commands.js'
-import type { OpenCommit } from './open-commit.js'
+import type { Address } from '#actors/model/address.ts'
+import type { Command, OperationOf } from '#actors/model/command.ts'
+import type { JournalEntry } from '#actors/model/commit.ts'
+import { type ActorRecord, seenOfTask, taskAt } from '#actors/model/record.ts'
+import { ChangedError, seenOf } from '#actors/model/seen.ts'
+import type { Journal } from '#actors/ports/journal.ts'
+import { itemIn } from '#actors/util/shared-list.ts'
+import { rulesOf } from '../step/apply-operation.ts'
+import { repetition, repetitionOfHeld } from '../step/recent-commands.ts'
+import type { OpenCommit } from './open-commit.ts'
 
 /** An actor with more new entries than this counts as changed, since the shard waits while they are read. */
 const READ_ENTRIES_MAX = 1_000

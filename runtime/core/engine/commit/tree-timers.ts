@@ -9,13 +9,13 @@
  * pending.
  */
 
-import { type Address, childAddress, rootOf } from '#actors/model/address.js'
-import type { Command } from '#actors/model/command.js'
-import { dueTimers } from '../inbox/due-actors.js'
-import type { ActorInstance } from '../step/actor-instance.js'
-import type { Steps } from './extension.js'
-import type { OpenCommit } from './open-commit.js'
-import { ROUNDS_MAX, racesTimers } from './stored-time.js'
+import { type Address, childAddress, rootOf } from '#actors/model/address.ts'
+import type { Command } from '#actors/model/command.ts'
+import { dueTimers } from '../inbox/due-actors.ts'
+import type { ActorInstance } from '../step/actor-instance.ts'
+import type { Steps } from './extension.ts'
+import type { OpenCommit } from './open-commit.ts'
+import { ROUNDS_MAX, racesTimers } from './stored-time.ts'
 
 /** The most descendants that are loaded for one command. The nearest come first. */
 const DESCENDANTS_MAX = 1_000

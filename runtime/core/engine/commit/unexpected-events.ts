@@ -14,20 +14,20 @@
  * but only another state takes it, and to any deferred event that has no effect in the end.
  */
 
-import { toErrorValue } from '#actors/codec/codec.js'
-import { PerdureError } from '#actors/errors/errors.js'
-import { childAddress, childIdOf, parentOf } from '#actors/model/address.js'
-import { type Command, isOfOtherTree } from '#actors/model/command.js'
-import { FORMAT_OF } from '#actors/model/formats.js'
-import type { ActorRecord, Task } from '#actors/model/record.js'
-import type { Delivery } from '#actors/ports/inbox.js'
-import { itemIn, itemsOf } from '#actors/util/shared-list.js'
-import { type BusyMachine, guardsFor, isStatechart, knowsEvent, namesEvent } from '#machines/index.js'
-import { type ActorInstance, isDelayedEvent, snapshotOf } from '../step/actor-instance.js'
-import { deferrableEventOf, earlyFor } from '../step/busy-machine.js'
-import { clientLearnsOfRefusal } from '../step/command-origin.js'
-import { deferIfRoom, heldForm } from '../step/deferred-events.js'
-import type { Applied, StepResult } from '../step/step-result.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import { PerdureError } from '#actors/errors/errors.ts'
+import { childAddress, childIdOf, parentOf } from '#actors/model/address.ts'
+import { type Command, isOfOtherTree } from '#actors/model/command.ts'
+import { FORMAT_OF } from '#actors/model/formats.ts'
+import type { ActorRecord, Task } from '#actors/model/record.ts'
+import type { Delivery } from '#actors/ports/inbox.ts'
+import { itemIn, itemsOf } from '#actors/util/shared-list.ts'
+import { type BusyMachine, guardsFor, isStatechart, knowsEvent, namesEvent } from '#machines/index.ts'
+import { type ActorInstance, isDelayedEvent, snapshotOf } from '../step/actor-instance.ts'
+import { deferrableEventOf, earlyFor } from '../step/busy-machine.ts'
+import { clientLearnsOfRefusal } from '../step/command-origin.ts'
+import { deferIfRoom, heldForm } from '../step/deferred-events.ts'
+import type { Applied, StepResult } from '../step/step-result.ts'
 import {
   addUnexpectedLetter,
   expectsIgnored,
@@ -36,9 +36,9 @@ import {
   isWatched,
   LOGGED_TYPE_CHARS_MAX,
   UNEXPECTED_EVENT,
-} from './lost-messages.js'
-import type { OpenCommit } from './open-commit.js'
-import { addDeadLetter } from './unapplied.js'
+} from './lost-messages.ts'
+import type { OpenCommit } from './open-commit.ts'
+import { addDeadLetter } from './unapplied.ts'
 
 /** What tells whether an event has waited, and whether its sender does. */
 export interface EventArrival {

@@ -3,10 +3,10 @@
  * are alike, only the first in 10 s is named. `DeadLetterLimiter` logs how many there were.
  */
 
-import { nameOrCode } from '#actors/errors/wire-error.js'
-import { typeOf } from '#actors/model/address.js'
-import type { FailureReport } from '../commit/failure-report.js'
-import type { ShardOptions } from '../ports/shard-options.js'
+import { nameOrCode } from '#actors/errors/wire-error.ts'
+import { typeOf } from '#actors/model/address.ts'
+import type { FailureReport } from '../commit/failure-report.ts'
+import type { ShardOptions } from '../ports/shard-options.ts'
 
 const PERIOD_MS = 10_000
 const LINES_PER_PERIOD_MAX = 10

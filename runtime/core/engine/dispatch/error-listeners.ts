@@ -1,13 +1,13 @@
 /** Passes a failure to the log and to `onActorError`. */
 
 import { types } from 'node:util'
-import { toTracedError } from '#actors/codec/codec.js'
-import { errorOf } from '#actors/errors/wire-error.js'
-import { identityOf } from '#actors/model/address.js'
-import { inEmptyContext } from '../../util/async-context.js'
-import type { FailureReport } from '../commit/failure-report.js'
-import type { HourlyReports } from '../extensions/stuck-calls.js'
-import type { ShardOptions } from '../ports/shard-options.js'
+import { toTracedError } from '#actors/codec/codec.ts'
+import { errorOf } from '#actors/errors/wire-error.ts'
+import { identityOf } from '#actors/model/address.ts'
+import { inEmptyContext } from '../../util/async-context.ts'
+import type { FailureReport } from '../commit/failure-report.ts'
+import type { HourlyReports } from '../extensions/stuck-calls.ts'
+import type { ShardOptions } from '../ports/shard-options.ts'
 
 export function reportFailure(
   { message, fields, address, error, ...about }: FailureReport,

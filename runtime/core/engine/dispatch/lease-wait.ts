@@ -5,7 +5,7 @@
  * Invariant: once something waits, nothing begins before it.
  */
 
-import type { ShardOptions } from '../ports/shard-options.js'
+import type { ShardOptions } from '../ports/shard-options.ts'
 
 type LeaseWaitOptions = Pick<ShardOptions, 'clock' | 'limits' | 'isStillOwned'>
 

@@ -6,17 +6,17 @@
  */
 
 import { inspect } from 'node:util'
-import { toErrorValue } from '#actors/codec/codec.js'
-import type { ErrorValue } from '#actors/errors/errors.js'
-import { errorOf } from '#actors/errors/wire-error.js'
-import type { InvocationToken } from '#actors/model/command.js'
-import { DEFAULT_POLICY } from '#actors/model/default-policy.js'
-import { CURRENT_FORMAT, FORMAT_OF } from '#actors/model/formats.js'
-import type { ActivityCall, ActivitySource, LookupAnswer } from '#actors/model/logic.js'
-import { limitConcurrency } from '#actors/util/concurrency-limit.js'
-import type { Host } from '../commit/extension.js'
-import type { ShardOptions } from '../ports/shard-options.js'
-import { Attempt, type AttemptDeps } from './attempt.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import type { ErrorValue } from '#actors/errors/errors.ts'
+import { errorOf } from '#actors/errors/wire-error.ts'
+import type { InvocationToken } from '#actors/model/command.ts'
+import { DEFAULT_POLICY } from '#actors/model/default-policy.ts'
+import { CURRENT_FORMAT, FORMAT_OF } from '#actors/model/formats.ts'
+import type { ActivityCall, ActivitySource, LookupAnswer } from '#actors/model/logic.ts'
+import { limitConcurrency } from '#actors/util/concurrency-limit.ts'
+import type { Host } from '../commit/extension.ts'
+import type { ShardOptions } from '../ports/shard-options.ts'
+import { Attempt, type AttemptDeps } from './attempt.ts'
 
 /** A request can reach its service late, so a lookup waits for this long after the last attempt. */
 export const LOOKUP_DELAY_MS = 15 * 60_000

@@ -7,20 +7,20 @@
  * A call with `once` and a `lookup` enters at 1 in place of its error, if its outcome is unknown.
  */
 
-import type { ErrorValue } from '#actors/errors/errors.js'
-import type { Command, InvocationToken, OperationOf } from '#actors/model/command.js'
-import type { LookupAnswer } from '#actors/model/logic.js'
-import { type Invocation, invocationIn, mayHaveReadKey, type Task } from '#actors/model/record.js'
-import { type Delivery, isProvisional } from '#actors/ports/inbox.js'
-import { defined } from '#actors/util/defined.js'
-import type { Extension, Host, Steps } from '../commit/extension.js'
-import type { ShardOptions } from '../ports/shard-options.js'
-import { idempotencyKeyOf, nameOf, reportCommand } from '../step/attempt-commands.js'
-import { taskFor } from '../step/attempt-operations.js'
-import { activityOf } from '../step/policies.js'
-import { presentActivityOf } from '../step/present-activity.js'
-import { canPause } from '../step/settled-calls.js'
-import { type Doubt, LOOKUP_DELAY_MS, type Lookups, mayDoubt } from './lookups.js'
+import type { ErrorValue } from '#actors/errors/errors.ts'
+import type { Command, InvocationToken, OperationOf } from '#actors/model/command.ts'
+import type { LookupAnswer } from '#actors/model/logic.ts'
+import { type Invocation, invocationIn, mayHaveReadKey, type Task } from '#actors/model/record.ts'
+import { type Delivery, isProvisional } from '#actors/ports/inbox.ts'
+import { defined } from '#actors/util/defined.ts'
+import type { Extension, Host, Steps } from '../commit/extension.ts'
+import type { ShardOptions } from '../ports/shard-options.ts'
+import { idempotencyKeyOf, nameOf, reportCommand } from '../step/attempt-commands.ts'
+import { taskFor } from '../step/attempt-operations.ts'
+import { activityOf } from '../step/policies.ts'
+import { presentActivityOf } from '../step/present-activity.ts'
+import { canPause } from '../step/settled-calls.ts'
+import { type Doubt, LOOKUP_DELAY_MS, type Lookups, mayDoubt } from './lookups.ts'
 
 const CANNOT_TELL: ErrorValue = {
   name: 'OutcomeUnknown',

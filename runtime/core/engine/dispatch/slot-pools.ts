@@ -6,13 +6,13 @@
  * `activitiesRunningMax` and make activities wait, so a program with many of them needs a higher limit.
  */
 
-import type { Limits } from '#actors/limits/limits.js'
-import { type Address, isBuiltIn, typeOf } from '#actors/model/address.js'
-import type { InvocationToken } from '#actors/model/command.js'
-import type { Clock } from '#actors/ports/clock.js'
-import { Queue } from '../../util/queue.js'
-import { nameOf, type PoolKind } from '../step/attempt-commands.js'
-import type { Attempt } from './attempt.js'
+import type { Limits } from '#actors/limits/limits.ts'
+import { type Address, isBuiltIn, typeOf } from '#actors/model/address.ts'
+import type { InvocationToken } from '#actors/model/command.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import { Queue } from '../../util/queue.ts'
+import { nameOf, type PoolKind } from '../step/attempt-commands.ts'
+import type { Attempt } from './attempt.ts'
 
 /** The longest time that a plain promise, or a function that has timed out, keeps its slot. It may never return. */
 export const KEPT_SLOT_MS = 60_000

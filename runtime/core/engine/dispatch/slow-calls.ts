@@ -2,7 +2,7 @@
  * Gives more time to a call whose function has returned after its default timeout: later attempts get twice the time
  * that it took, up to an hour. This is kept only in memory.
  */
-import { BoundedMap } from '#actors/util/bounded-map.js'
+import { BoundedMap } from '#actors/util/bounded-map.ts'
 
 const CALLS_MAX = 10_000
 const ALLOWED_MS_MAX = 3_600_000

@@ -2,13 +2,13 @@
  * Converts an error that an activity threw to the outcome of its attempt. The error's class is known only here, so this
  * decides whether the policy allows a retry and reads the delay that the error asks for.
  */
-import { read } from '#actors/codec/error-fields.js'
-import { classesOf, ERROR_DEPTH_MAX } from '#actors/codec/error-value.js'
-import { NON_RETRYABLE } from '#actors/errors/non-retryable.js'
-import { storedError } from '#actors/errors/wire-error.js'
-import type { Failure } from '#actors/model/command.js'
-import type { ActivityPolicy, ErrorClass } from '#actors/model/logic.js'
-import { toMs } from '#actors/options/duration.js'
+import { read } from '#actors/codec/error-fields.ts'
+import { classesOf, ERROR_DEPTH_MAX } from '#actors/codec/error-value.ts'
+import { NON_RETRYABLE } from '#actors/errors/non-retryable.ts'
+import { storedError } from '#actors/errors/wire-error.ts'
+import type { Failure } from '#actors/model/command.ts'
+import type { ActivityPolicy, ErrorClass } from '#actors/model/logic.ts'
+import { toMs } from '#actors/options/duration.ts'
 
 export function failureOf(
   thrown: unknown,

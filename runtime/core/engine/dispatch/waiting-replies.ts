@@ -7,13 +7,13 @@
  * applied meanwhile. So the actor still remembers the command's id if the reply is lost and the command is repeated.
  */
 
-import type { Limits } from '#actors/limits/limits.js'
-import { recordIdsMax } from '#actors/model/command-id.js'
-import type { Clock } from '#actors/ports/clock.js'
-import type { AppliedCommand, Delivery } from '#actors/ports/inbox.js'
-import { snapshotOf, withState } from '../step/actor-instance.js'
-import { matchesUntil } from '../step/until.js'
-import type { FollowedStep, Followers } from './followers.js'
+import type { Limits } from '#actors/limits/limits.ts'
+import { recordIdsMax } from '#actors/model/command-id.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import type { AppliedCommand, Delivery } from '#actors/ports/inbox.ts'
+import { snapshotOf, withState } from '../step/actor-instance.ts'
+import { matchesUntil } from '../step/until.ts'
+import type { FollowedStep, Followers } from './followers.ts'
 
 interface WaitingRepliesDeps {
   readonly followers: Pick<Followers, 'onStep' | 'onEnd'>

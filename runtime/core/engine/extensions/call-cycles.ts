@@ -4,13 +4,13 @@
  * start, the scan of pending work notes the callers again.
  */
 
-import type { Address } from '#actors/model/address.js'
-import type { Commit } from '#actors/model/commit.js'
-import { type ActorRecord, earliestTasks, type Invocation } from '#actors/model/record.js'
-import { STUCK_MS } from '#actors/model/settlement.js'
-import { BoundedMap } from '#actors/util/bounded-map.js'
-import type { Extension } from '../commit/extension.js'
-import type { ShardOptions } from '../ports/shard-options.js'
+import type { Address } from '#actors/model/address.ts'
+import type { Commit } from '#actors/model/commit.ts'
+import { type ActorRecord, earliestTasks, type Invocation } from '#actors/model/record.ts'
+import { STUCK_MS } from '#actors/model/settlement.ts'
+import { BoundedMap } from '#actors/util/bounded-map.ts'
+import type { Extension } from '../commit/extension.ts'
+import type { ShardOptions } from '../ports/shard-options.ts'
 
 const CALLERS_MAX = 100_000
 const CHECK_EVERY_MS = 60_000

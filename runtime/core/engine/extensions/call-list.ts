@@ -5,12 +5,12 @@
  * Invariant: changes are applied while no commit is being written, so the journal and the index are up to date.
  */
 
-import { UnavailableError } from '#actors/errors/errors.js'
-import { type Address, rootOf } from '#actors/model/address.js'
-import type { CallInDoubt, Commit } from '#actors/model/commit.js'
-import type { Journal, StoredCallInDoubt } from '#actors/ports/journal.js'
-import type { Extension, Host } from '../commit/extension.js'
-import type { OpenCommit } from '../commit/open-commit.js'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import { type Address, rootOf } from '#actors/model/address.ts'
+import type { CallInDoubt, Commit } from '#actors/model/commit.ts'
+import type { Journal, StoredCallInDoubt } from '#actors/ports/journal.ts'
+import type { Extension, Host } from '../commit/extension.ts'
+import type { OpenCommit } from '../commit/open-commit.ts'
 
 const PAGE_CALLS = 256
 

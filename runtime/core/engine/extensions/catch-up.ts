@@ -23,19 +23,19 @@
  * that was too late.
  */
 
-import type { CatchUpView } from '#actors/contract/system.js'
-import { type Address, isBuiltIn } from '#actors/model/address.js'
-import type { Command } from '#actors/model/command.js'
-import type { Commit } from '#actors/model/commit.js'
-import type { Timer } from '#actors/model/record.js'
-import { type Delivery, type InputState, NORMAL_LAG_MS } from '#actors/ports/inbox.js'
-import type { Extension, Host } from '../commit/extension.js'
-import type { OpenCommit } from '../commit/open-commit.js'
-import { storedTimeOf } from '../commit/stored-time.js'
-import { mayHaveTimerBelow } from '../commit/tree-timers.js'
-import { PunctualTimers } from '../inbox/punctual-timers.js'
-import type { ShardOptions } from '../ports/shard-options.js'
-import type { Applied } from '../step/step-result.js'
+import type { CatchUpView } from '#actors/contract/system.ts'
+import { type Address, isBuiltIn } from '#actors/model/address.ts'
+import type { Command } from '#actors/model/command.ts'
+import type { Commit } from '#actors/model/commit.ts'
+import type { Timer } from '#actors/model/record.ts'
+import { type Delivery, type InputState, NORMAL_LAG_MS } from '#actors/ports/inbox.ts'
+import type { Extension, Host } from '../commit/extension.ts'
+import type { OpenCommit } from '../commit/open-commit.ts'
+import { storedTimeOf } from '../commit/stored-time.ts'
+import { mayHaveTimerBelow } from '../commit/tree-timers.ts'
+import { PunctualTimers } from '../inbox/punctual-timers.ts'
+import type { ShardOptions } from '../ports/shard-options.ts'
+import type { Applied } from '../step/step-result.ts'
 
 const CHECK_MS = 1_000
 const WARN_MS = 10_000

@@ -3,7 +3,7 @@
  * its own order.
  */
 
-import type { Delivery, Inbox } from '#actors/ports/inbox.js'
+import type { Delivery, Inbox } from '#actors/ports/inbox.ts'
 
 /**
  * An input's turn is one command from outside, or this many messages from other shards. Such messages continue work

@@ -8,22 +8,22 @@
  * an edit of a helper or a constant can add a timeout without changing the source text of the definition.
  */
 
-import { toErrorValue } from '#actors/codec/codec.js'
-import type { Command } from '#actors/model/command.js'
-import type { Behavior } from '#actors/model/definition.js'
-import { CURRENT_FORMAT, FORMAT_OF } from '#actors/model/formats.js'
-import type { ActorRecord } from '#actors/model/record.js'
-import type { Delivery } from '#actors/ports/inbox.js'
-import type { ListedActor } from '#actors/ports/journal.js'
-import { adoptEdit } from '../commit/code-changes.js'
-import type { Chooser, Extension, Host, Steps } from '../commit/extension.js'
-import type { ShardOptions } from '../ports/shard-options.js'
-import { unadoptedWorkOf } from '../step/added-work.js'
-import { loadActor } from '../step/outdated-actors.js'
-import { operationAfter } from '../step/own-operation.js'
-import { lastSourceChange } from '../verify/allowed-changes.js'
-import { listAll } from '../verify/list-all.js'
-import { mayReplay } from '../verify/waiting-run.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import type { Command } from '#actors/model/command.ts'
+import type { Behavior } from '#actors/model/definition.ts'
+import { CURRENT_FORMAT, FORMAT_OF } from '#actors/model/formats.ts'
+import type { ActorRecord } from '#actors/model/record.ts'
+import type { Delivery } from '#actors/ports/inbox.ts'
+import type { ListedActor } from '#actors/ports/journal.ts'
+import { adoptEdit } from '../commit/code-changes.ts'
+import type { Chooser, Extension, Host, Steps } from '../commit/extension.ts'
+import type { ShardOptions } from '../ports/shard-options.ts'
+import { unadoptedWorkOf } from '../step/added-work.ts'
+import { loadActor } from '../step/outdated-actors.ts'
+import { operationAfter } from '../step/own-operation.ts'
+import { lastSourceChange } from '../verify/allowed-changes.ts'
+import { listAll } from '../verify/list-all.ts'
+import { mayReplay } from '../verify/waiting-run.ts'
 
 type ScanDeps = Pick<ShardOptions, 'journal' | 'bindings' | 'clock' | 'logger' | 'format'>
 

@@ -4,11 +4,11 @@
  * runtime, for a `doctor` that has only the files.
  */
 
-import { limits } from '#actors/limits/limits.js'
-import type { Command } from '#actors/model/command.js'
-import type { Journal, StoredDeadLetter } from '#actors/ports/journal.js'
-import { readSetting, type Setting, storeSetting } from '../../util/stored-setting.js'
-import { awaits } from '../step/apply-result.js'
+import { limits } from '#actors/limits/limits.ts'
+import type { Command } from '#actors/model/command.ts'
+import type { Journal, StoredDeadLetter } from '#actors/ports/journal.ts'
+import { readSetting, type Setting, storeSetting } from '../../util/stored-setting.ts'
+import { awaits } from '../step/apply-result.ts'
 
 /** The scope of this module's values in the journal's metadata. */
 const METADATA_SCOPE = '$deadLetters'

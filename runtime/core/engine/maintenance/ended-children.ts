@@ -3,14 +3,14 @@
  * neither `retainMs` nor `keep` bounds such a tree, although the definition asks for a bound.
  */
 
-import { type Address, rootOf, typeOf } from '#actors/model/address.js'
-import type { Commit } from '#actors/model/commit.js'
-import type { Behavior } from '#actors/model/definition.js'
-import { warnOnce } from '#actors/options/option-names.js'
-import { lacksFinalState } from '#machines/index.js'
-import type { Extension } from '../commit/extension.js'
-import type { OpenCommit } from '../commit/open-commit.js'
-import type { ShardOptions } from '../ports/shard-options.js'
+import { type Address, rootOf, typeOf } from '#actors/model/address.ts'
+import type { Commit } from '#actors/model/commit.ts'
+import type { Behavior } from '#actors/model/definition.ts'
+import { warnOnce } from '#actors/options/option-names.ts'
+import { lacksFinalState } from '#machines/index.ts'
+import type { Extension } from '../commit/extension.ts'
+import type { OpenCommit } from '../commit/open-commit.ts'
+import type { ShardOptions } from '../ports/shard-options.ts'
 
 type Deps = Pick<ShardOptions, 'journal' | 'clock' | 'logger'>
 

@@ -6,17 +6,17 @@
  * Invariant: a base is a record that the journal has stored, or the result of a replay that the journal proves.
  */
 
-import { SetupError } from '#actors/errors/errors.js'
-import type { Address } from '#actors/model/address.js'
-import type { JournalEntry } from '#actors/model/commit.js'
-import type { ActorRecord } from '#actors/model/record.js'
-import type { TimeSliced } from '#actors/ports/journal.js'
-import { revive } from '../step/actor-instance.js'
-import { coversState } from '../step/entry.js'
-import { snapshotIn } from '../step/entry-snapshots.js'
-import { entriesOf, isStartEntry, type ReplayDeps, versionBegunBy } from '../step/history.js'
-import { recalled } from '../verify/recalled-states.js'
-import { VerifyingReplay } from '../verify/verify.js'
+import { SetupError } from '#actors/errors/errors.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { JournalEntry } from '#actors/model/commit.ts'
+import type { ActorRecord } from '#actors/model/record.ts'
+import type { TimeSliced } from '#actors/ports/journal.ts'
+import { revive } from '../step/actor-instance.ts'
+import { coversState } from '../step/entry.ts'
+import { snapshotIn } from '../step/entry-snapshots.ts'
+import { entriesOf, isStartEntry, type ReplayDeps, versionBegunBy } from '../step/history.ts'
+import { recalled } from '../verify/recalled-states.ts'
+import { VerifyingReplay } from '../verify/verify.ts'
 
 /** Returns the newest base at or before the entry `upTo`. That may be the base of the last pruning, or none. */
 export function* newestBase(

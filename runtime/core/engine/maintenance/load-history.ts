@@ -3,8 +3,8 @@
  * adds to the sample of its period, and periods without commits have none.
  */
 
-import type { LoadSample, LoadView } from '#actors/contract/system.js'
-import type { JournalEntry } from '#actors/model/commit.js'
+import type { LoadSample, LoadView } from '#actors/contract/system.ts'
+import type { JournalEntry } from '#actors/model/commit.ts'
 
 const PERIOD_MS = 5_000
 const PERIODS_MAX = 180

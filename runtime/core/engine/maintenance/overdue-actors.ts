@@ -3,10 +3,10 @@
  * that should be gone by now, so an operator must know.
  */
 
-import type { KeptActors } from '#actors/contract/problems.js'
-import { type Address, typeOf } from '#actors/model/address.js'
-import type { ShardOptions } from '../ports/shard-options.js'
-import type { KeptVersion } from './retention-rules.js'
+import type { KeptActors } from '#actors/contract/problems.ts'
+import { type Address, typeOf } from '#actors/model/address.ts'
+import type { ShardOptions } from '../ports/shard-options.ts'
+import type { KeptVersion } from './retention-rules.ts'
 
 /** How many such actors a shard counts for each type and reason. */
 const COUNTED_MAX = 1_000

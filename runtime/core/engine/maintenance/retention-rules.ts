@@ -3,10 +3,10 @@
  * applies to all of them. A version that is no longer listed also keeps its own time, which the journal has noted.
  */
 
-import { retentionMsOf } from '#actors/model/definition.js'
-import type { Journal } from '#actors/ports/journal.js'
-import { readSetting, type Setting, storeSetting } from '../../util/stored-setting.js'
-import type { Bindings } from '../step/bindings.js'
+import { retentionMsOf } from '#actors/model/definition.ts'
+import type { Journal } from '#actors/ports/journal.ts'
+import { readSetting, type Setting, storeSetting } from '../../util/stored-setting.ts'
+import type { Bindings } from '../step/bindings.ts'
 
 export interface RetentionRule {
   readonly type: string

@@ -6,14 +6,14 @@
  * Invariant: what is reported of an open commit counts only once it is `committed`; before that, nothing has happened.
  */
 
-import type { Address } from '#actors/model/address.js'
-import type { Command, Outcome } from '#actors/model/command.js'
-import type { Commit, DeadLetter } from '#actors/model/commit.js'
-import type { Journal } from '#actors/ports/journal.js'
-import type { ActorInstance } from '../step/actor-instance.js'
-import type { AttemptRequest } from '../step/attempt-commands.js'
-import type { RunTracer, StepResult } from '../step/step-result.js'
-import type { QueuedActivity } from './queues.js'
+import type { Address } from '#actors/model/address.ts'
+import type { Command, Outcome } from '#actors/model/command.ts'
+import type { Commit, DeadLetter } from '#actors/model/commit.ts'
+import type { Journal } from '#actors/ports/journal.ts'
+import type { ActorInstance } from '../step/actor-instance.ts'
+import type { AttemptRequest } from '../step/attempt-commands.ts'
+import type { RunTracer, StepResult } from '../step/step-result.ts'
+import type { QueuedActivity } from './queues.ts'
 
 export interface Observer {
   /** A commit is opened. If neither `committed` nor `lost` follows, the process has ended. */

@@ -3,8 +3,8 @@
  * cluster.
  */
 
-import type { Pause } from '#actors/contract/views.js'
-import type { HostLogger } from '../../util/default-logger.js'
+import type { Pause } from '#actors/contract/views.ts'
+import type { HostLogger } from '../../util/default-logger.ts'
 
 /**
  * Stores a pause, keeping an existing one, or ends the pause if given undefined. Resolves with what is

@@ -2,16 +2,16 @@
  * What the engine needs of queues (runtime/features/queues), and what shards and the queue coordinator send each other.
  */
 
-import type { LeasedTask, QueueOptions, Throttle } from '#actors/contract/queues.js'
-import type { QueueView } from '#actors/contract/system.js'
-import type { QueuePlace, QueueState, Wait } from '#actors/contract/waits.js'
-import type { PerdureError } from '#actors/errors/errors.js'
-import type { Address } from '#actors/model/address.js'
-import type { Command, InvocationToken } from '#actors/model/command.js'
-import type { ActivityPolicy } from '#actors/model/logic.js'
-import type { Invocation, InvocationChange } from '#actors/model/record.js'
-import type { Delivery } from '#actors/ports/inbox.js'
-import type { ActorWork } from '../step/crash-counts.js'
+import type { LeasedTask, QueueOptions, Throttle } from '#actors/contract/queues.ts'
+import type { QueueView } from '#actors/contract/system.ts'
+import type { QueuePlace, QueueState, Wait } from '#actors/contract/waits.ts'
+import type { PerdureError } from '#actors/errors/errors.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { Command, InvocationToken } from '#actors/model/command.ts'
+import type { ActivityPolicy } from '#actors/model/logic.ts'
+import type { Invocation, InvocationChange } from '#actors/model/record.ts'
+import type { Delivery } from '#actors/ports/inbox.ts'
+import type { ActorWork } from '../step/crash-counts.ts'
 
 /** The owner of this shard runs the coordinator. */
 export const COORDINATOR_SHARD = 0

@@ -17,20 +17,20 @@
  *   process must remove that mark before it begins an attempt. A paused shard writes it too (shard-pause.ts).
  */
 
-import { limits } from '#actors/limits/limits.js'
-import type { Address } from '#actors/model/address.js'
-import type { Command, InvocationToken, OperatorCommand } from '#actors/model/command.js'
-import type { Commit, Loss } from '#actors/model/commit.js'
-import { CURRENT_FORMAT, type FormatGate } from '#actors/model/formats.js'
-import { type ActorRecord, firstPosition, type Invocation, type Task } from '#actors/model/record.js'
-import { itemsOf } from '#actors/util/shared-list.js'
-import type { Extension } from '../commit/extension.js'
-import type { OpenCommit } from '../commit/open-commit.js'
-import type { ShardOptions } from '../ports/shard-options.js'
-import { currentTask } from '../step/apply-result.js'
-import { isHere } from '../step/attempt-operations.js'
-import { type ActorWork, policyOf, withLosses } from '../step/crash-counts.js'
-import { ownOperation } from '../step/own-operation.js'
+import { limits } from '#actors/limits/limits.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { Command, InvocationToken, OperatorCommand } from '#actors/model/command.ts'
+import type { Commit, Loss } from '#actors/model/commit.ts'
+import { CURRENT_FORMAT, type FormatGate } from '#actors/model/formats.ts'
+import { type ActorRecord, firstPosition, type Invocation, type Task } from '#actors/model/record.ts'
+import { itemsOf } from '#actors/util/shared-list.ts'
+import type { Extension } from '../commit/extension.ts'
+import type { OpenCommit } from '../commit/open-commit.ts'
+import type { ShardOptions } from '../ports/shard-options.ts'
+import { currentTask } from '../step/apply-result.ts'
+import { isHere } from '../step/attempt-operations.ts'
+import { type ActorWork, policyOf, withLosses } from '../step/crash-counts.ts'
+import { ownOperation } from '../step/own-operation.ts'
 
 type LossesDeps = Pick<ShardOptions, 'journal' | 'limits' | 'wasStoppedCleanly' | 'format'>
 

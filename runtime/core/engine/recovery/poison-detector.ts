@@ -25,17 +25,17 @@
  * - The commit that admits a command consumes its inbox offset. No later commit names that offset.
  */
 
-import type { Limits } from '#actors/limits/limits.js'
-import type { Command } from '#actors/model/command.js'
-import type { Delivery } from '#actors/ports/inbox.js'
-import { required } from '#actors/util/invariant.js'
-import { withoutDeployFields } from '../commit/command-fields.js'
-import type { Chooser, Extension, Steps } from '../commit/extension.js'
-import { ENDED, failWithUnknownOutcome } from '../commit/lost-commits.js'
-import type { CommandSources } from '../inbox/command-sources.js'
-import type { ShardOptions } from '../ports/shard-options.js'
-import { type PoisonLetters, poisonError } from './poison-letters.js'
-import { PoisonLock } from './poison-lock.js'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { Command } from '#actors/model/command.ts'
+import type { Delivery } from '#actors/ports/inbox.ts'
+import { required } from '#actors/util/invariant.ts'
+import { withoutDeployFields } from '../commit/command-fields.ts'
+import type { Chooser, Extension, Steps } from '../commit/extension.ts'
+import { ENDED, failWithUnknownOutcome } from '../commit/lost-commits.ts'
+import type { CommandSources } from '../inbox/command-sources.ts'
+import type { ShardOptions } from '../ports/shard-options.ts'
+import { type PoisonLetters, poisonError } from './poison-letters.ts'
+import { PoisonLock } from './poison-lock.ts'
 
 export interface DetectorOptions extends Pick<ShardOptions, 'journal' | 'limits' | 'wasKilled'> {
   /** Serializes poison detection among the shards of a process. Absent for a single shard. */

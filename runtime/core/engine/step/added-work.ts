@@ -7,17 +7,17 @@
  * added under such a release is only listed.
  */
 
-import { typeOf } from '#actors/model/address.js'
-import type { Behavior } from '#actors/model/definition.js'
-import { FORMAT_OF } from '#actors/model/formats.js'
-import type { ActorLogic, MissingTimeout } from '#actors/model/logic.js'
-import type { ActorRecord } from '#actors/model/record.js'
-import { type AddedTimer, isListed, isMissed, type WorkMark } from '#actors/model/work-mark.js'
-import { addedTimers, type EditedParts, machineOf, outlinedCode } from '#machines/index.js'
-import type { ActorInstance } from './actor-instance.js'
-import { setTimer } from './apply-effects.js'
-import type { Bindings, VersionState } from './bindings.js'
-import type { Draft } from './draft.js'
+import { typeOf } from '#actors/model/address.ts'
+import type { Behavior } from '#actors/model/definition.ts'
+import { FORMAT_OF } from '#actors/model/formats.ts'
+import type { ActorLogic, MissingTimeout } from '#actors/model/logic.ts'
+import type { ActorRecord } from '#actors/model/record.ts'
+import { type AddedTimer, isListed, isMissed, type WorkMark } from '#actors/model/work-mark.ts'
+import { addedTimers, type EditedParts, machineOf, outlinedCode } from '#machines/index.ts'
+import type { ActorInstance } from './actor-instance.ts'
+import { setTimer } from './apply-effects.ts'
+import type { Bindings, VersionState } from './bindings.ts'
+import type { Draft } from './draft.ts'
 
 /** What the present code has added for a waiting actor. */
 export interface AddedWork {

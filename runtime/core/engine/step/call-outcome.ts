@@ -1,6 +1,6 @@
 /** Derives the outcome of a call from the state of the called workflow, for clients and calling actors. */
 
-import { normalize, toErrorValue } from '#actors/codec/codec.js'
+import { normalize, toErrorValue } from '#actors/codec/codec.ts'
 import {
   CallRejectedError,
   type ErrorValue,
@@ -8,10 +8,10 @@ import {
   NoReplyError,
   type PerdureError,
   type StopReasons,
-} from '#actors/errors/errors.js'
-import { errorAsData, errorOf } from '#actors/errors/wire-error.js'
-import type { Address } from '#actors/model/address.js'
-import type { ActorStatus, CallState } from '#actors/model/logic.js'
+} from '#actors/errors/errors.ts'
+import { errorAsData, errorOf } from '#actors/errors/wire-error.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { ActorStatus, CallState } from '#actors/model/logic.ts'
 
 export type CallOutcome = { readonly reply: unknown } | { readonly error: PerdureError }
 

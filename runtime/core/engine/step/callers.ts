@@ -7,13 +7,13 @@
  * state.
  */
 
-import { toErrorValue } from '#actors/codec/codec.js'
-import { stopReasonsOf } from '#actors/errors/errors.js'
-import type { Command, InvocationToken, MessageCommand, Outcome } from '#actors/model/command.js'
-import type { CallState } from '#actors/model/logic.js'
-import type { ActorInstance } from './actor-instance.js'
-import { type CallOutcome, outcomeOfCall } from './call-outcome.js'
-import { type Draft, sendResult } from './draft.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import { stopReasonsOf } from '#actors/errors/errors.ts'
+import type { Command, InvocationToken, MessageCommand, Outcome } from '#actors/model/command.ts'
+import type { CallState } from '#actors/model/logic.ts'
+import type { ActorInstance } from './actor-instance.ts'
+import { type CallOutcome, outcomeOfCall } from './call-outcome.ts'
+import { type Draft, sendResult } from './draft.ts'
 
 type Callee = Pick<ActorInstance, 'record' | 'binding' | 'state'>
 

@@ -3,8 +3,8 @@
  * command's delivery, which only the receiving process has, and from the fields `sender`, `unheard` and `attempts`.
  */
 
-import type { Command } from '#actors/model/command.js'
-import type { Delivery } from '#actors/ports/inbox.js'
+import type { Command } from '#actors/model/command.ts'
+import type { Delivery } from '#actors/ports/inbox.ts'
 
 /**
  * A command that arrives through the inbox has a delivery:

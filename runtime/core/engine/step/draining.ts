@@ -15,18 +15,18 @@
  * wait, and by which such an actor is recognized. The timer is set again while an attempt with a timeout is running.
  */
 
-import { copyKnown, normalize } from '#actors/codec/codec.js'
-import { PerdureError } from '#actors/errors/errors.js'
-import { type Address, parentOf } from '#actors/model/address.js'
-import type { ActorEvent } from '#actors/model/command.js'
-import { FORMAT_OF } from '#actors/model/formats.js'
-import type { Effect, Step, StepContext, Stimulus } from '#actors/model/logic.js'
-import type { ActorRecord } from '#actors/model/record.js'
-import { itemsOf } from '#actors/util/shared-list.js'
-import { runDeterministically } from '#machines/index.js'
-import { revive } from './actor-instance.js'
-import type { Draft } from './draft.js'
-import { linkedAddress } from './linked-actors.js'
+import { copyKnown, normalize } from '#actors/codec/codec.ts'
+import { PerdureError } from '#actors/errors/errors.ts'
+import { type Address, parentOf } from '#actors/model/address.ts'
+import type { ActorEvent } from '#actors/model/command.ts'
+import { FORMAT_OF } from '#actors/model/formats.ts'
+import type { Effect, Step, StepContext, Stimulus } from '#actors/model/logic.ts'
+import type { ActorRecord } from '#actors/model/record.ts'
+import { itemsOf } from '#actors/util/shared-list.ts'
+import { runDeterministically } from '#machines/index.ts'
+import { revive } from './actor-instance.ts'
+import type { Draft } from './draft.ts'
+import { linkedAddress } from './linked-actors.ts'
 
 const ID = 'xstate.draining'
 

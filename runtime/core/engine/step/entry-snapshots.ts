@@ -4,10 +4,10 @@
  * caused the upgrade.
  */
 
-import { decode, encode } from '#actors/codec/codec.js'
-import type { JournalEntry } from '#actors/model/commit.js'
-import { type ActorRecord, plainRecord } from '#actors/model/record.js'
-import type { Applied } from './step-result.js'
+import { decode, encode } from '#actors/codec/codec.ts'
+import type { JournalEntry } from '#actors/model/commit.ts'
+import { type ActorRecord, plainRecord } from '#actors/model/record.ts'
+import type { Applied } from './step-result.ts'
 
 /** Adds the resulting record to the entry of an upgrade. Any other step is returned as it is. */
 export function withSnapshot(step: Applied): Applied {

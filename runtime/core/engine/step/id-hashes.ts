@@ -3,8 +3,8 @@
  * scattered over the heap would take a quarter of a command's time, while their hashes are in one array.
  */
 
-import { codeAt } from '#actors/codec/plain-writer.js'
-import type { RecentCommand } from '#actors/model/record.js'
+import { codeAt } from '#actors/codec/plain-writer.ts'
+import type { RecentCommand } from '#actors/model/record.ts'
 
 type Commands = readonly RecentCommand[]
 

@@ -1,9 +1,9 @@
 /** Decides when an actor with `keep` gets a further snapshot, and how far its history may therefore exceed `keep`. */
 
-import type { Behavior } from '#actors/model/definition.js'
-import { entriesApart, periodOf } from '#actors/model/keep.js'
-import { type ActorRecord, ITEM_BYTES, itemCount } from '#actors/model/record.js'
-import { SNAPSHOT_BYTES_PER_ENTRY } from './actor-instance.js'
+import type { Behavior } from '#actors/model/definition.ts'
+import { entriesApart, periodOf } from '#actors/model/keep.ts'
+import { type ActorRecord, ITEM_BYTES, itemCount } from '#actors/model/record.ts'
+import { SNAPSHOT_BYTES_PER_ENTRY } from './actor-instance.ts'
 
 export type Keep = NonNullable<Behavior['keep']>
 

@@ -8,13 +8,13 @@
  * error follows as the call's result, with an entry of its own, before an attempt can begin.
  */
 
-import { toErrorValue } from '#actors/codec/codec.js'
-import { TooLargeError } from '#actors/errors/errors.js'
-import type { ResultCommand } from '#actors/model/command.js'
-import type { Effect } from '#actors/model/logic.js'
-import { carried } from '#actors/model/trace-context.js'
-import { activeEventTypes, isStatechart, listsEvent } from '#machines/index.js'
-import { type Draft, log, tokenOf } from './draft.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import { TooLargeError } from '#actors/errors/errors.ts'
+import type { ResultCommand } from '#actors/model/command.ts'
+import type { Effect } from '#actors/model/logic.ts'
+import { carried } from '#actors/model/trace-context.ts'
+import { activeEventTypes, isStatechart, listsEvent } from '#machines/index.ts'
+import { type Draft, log, tokenOf } from './draft.ts'
 
 /** The most such failures in a row. The limit ends the loop of an `onError` that makes the same call again. */
 const FAILURES_IN_A_ROW_MAX = 32

@@ -1,16 +1,16 @@
 /** Finds the calls that an upgrade by `migrate` would repeat, and the compensations that it would drop. */
 
-import { joined } from '#actors/codec/split-bytes.js'
-import { PerdureError } from '#actors/errors/errors.js'
-import type { Behavior, RepeatedSteps } from '#actors/model/definition.js'
-import { plainRecord } from '#actors/model/record.js'
-import { NeedsRerunError } from '#actors/model/revision.js'
-import { required } from '#actors/util/invariant.js'
-import { itemsOf } from '#actors/util/shared-list.js'
-import { mayCallAgain } from '#machines/index.js'
-import { type ActorInstance, revive } from './actor-instance.js'
-import { droppedUndos, openUndos } from './debts.js'
-import { activityOf, isHarmlessToRepeat } from './policies.js'
+import { joined } from '#actors/codec/split-bytes.ts'
+import { PerdureError } from '#actors/errors/errors.ts'
+import type { Behavior, RepeatedSteps } from '#actors/model/definition.ts'
+import { plainRecord } from '#actors/model/record.ts'
+import { NeedsRerunError } from '#actors/model/revision.ts'
+import { required } from '#actors/util/invariant.ts'
+import { itemsOf } from '#actors/util/shared-list.ts'
+import { mayCallAgain } from '#machines/index.ts'
+import { type ActorInstance, revive } from './actor-instance.ts'
+import { droppedUndos, openUndos } from './debts.ts'
+import { activityOf, isHarmlessToRepeat } from './policies.ts'
 
 /**
  * Refuses an upgrade that could repeat a call or drop a compensation. A machine does not record its calls in its state,

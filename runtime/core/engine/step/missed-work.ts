@@ -3,10 +3,10 @@
  * (actors/model/work-mark.ts).
  */
 
-import { FORMAT_OF } from '#actors/model/formats.js'
-import { isListed, isMissed, markNotes, type WorkMark } from '#actors/model/work-mark.js'
-import { marksAfter } from '#machines/index.js'
-import { type Draft, log } from './draft.js'
+import { FORMAT_OF } from '#actors/model/formats.ts'
+import { isListed, isMissed, markNotes, type WorkMark } from '#actors/model/work-mark.ts'
+import { marksAfter } from '#machines/index.ts'
+import { type Draft, log } from './draft.ts'
 
 /**
  * Removes the marks that no longer apply, and lists missed work as a problem. Every step with marks ends with this

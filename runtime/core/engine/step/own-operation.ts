@@ -1,7 +1,7 @@
 /** Makes the operations that the engine sends to an actor in that actor's own name. */
-import type { Address } from '#actors/model/address.js'
-import type { Operation, OperatorCommand } from '#actors/model/command.js'
-import type { ActorRecord } from '#actors/model/record.js'
+import type { Address } from '#actors/model/address.ts'
+import type { Operation, OperatorCommand } from '#actors/model/command.ts'
+import type { ActorRecord } from '#actors/model/record.ts'
 
 /** The command's id consists of the actor's address and `name`. */
 export function ownOperation(target: Address, name: string, order: Operation): OperatorCommand {

@@ -10,8 +10,8 @@
  * activity has the defaults of that edition.
  */
 
-import { digest } from '#actors/codec/digest.js'
-import { DEFAULT_POLICY } from '#actors/model/default-policy.js'
+import { digest } from '#actors/codec/digest.ts'
+import { DEFAULT_POLICY } from '#actors/model/default-policy.ts'
 import {
   type ActivityPolicy,
   type ActivitySource,
@@ -22,8 +22,8 @@ import {
   type PolicyValues,
   type Source,
   type TaskSource,
-} from '#actors/model/logic.js'
-import type { Invocation } from '#actors/model/record.js'
+} from '#actors/model/logic.ts'
+import type { Invocation } from '#actors/model/record.ts'
 
 /**
  * What an invocation runs. The source of an inline step has only its policy: `ActorLogic.inlineStep` gives its

@@ -1,9 +1,9 @@
 /** Finds the activity of a pending call as the present code defines it. */
 
-import type { ActivitySource } from '#actors/model/logic.js'
-import type { Invocation } from '#actors/model/record.js'
-import type { ActorInstance } from './actor-instance.js'
-import { activityOf } from './policies.js'
+import type { ActivitySource } from '#actors/model/logic.ts'
+import type { Invocation } from '#actors/model/record.ts'
+import type { ActorInstance } from './actor-instance.ts'
+import { activityOf } from './policies.ts'
 
 /**
  * Like `activityOf`, with all options that the present code gives. The record has only some options of an inline step,

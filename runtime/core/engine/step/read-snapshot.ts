@@ -1,8 +1,8 @@
 /** Lets users' code read the state after a step, without a way to change it. */
-import { LazyCopies } from '#actors/codec/lazy-copy.js'
-import type { ActorSnapshot } from '#actors/model/logic.js'
-import { copiedSnapshot } from './actor-instance.js'
-import type { Draft } from './draft.js'
+import { LazyCopies } from '#actors/codec/lazy-copy.ts'
+import type { ActorSnapshot } from '#actors/model/logic.ts'
+import { copiedSnapshot } from './actor-instance.ts'
+import type { Draft } from './draft.ts'
 
 /**
  * Calls `read` with a copy of the draft's snapshot. It first tries to copy only the values that are read, which costs

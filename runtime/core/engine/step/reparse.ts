@@ -5,16 +5,16 @@
  * schema returned, so a conversion that both schemas make, such as from euros to cents, is not made a second time.
  */
 
-import { digest } from '#actors/codec/digest.js'
-import { InvalidEventError } from '#actors/errors/errors.js'
-import type { Limits } from '#actors/limits/limits.js'
-import type { ActorEvent, Command, ReparsedValues } from '#actors/model/command.js'
-import { type Behavior, type Conversion, upgradesByReplay } from '#actors/model/definition.js'
-import type { Parsed, Parser } from '#actors/model/logic.js'
-import { type ActorRecord, plainRecord, type Timer } from '#actors/model/record.js'
-import { runDeterministically, seedWithActor } from '#machines/index.js'
-import { type ActorInstance, isDelayedEvent } from './actor-instance.js'
-import { storable } from './parse-command.js'
+import { digest } from '#actors/codec/digest.ts'
+import { InvalidEventError } from '#actors/errors/errors.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { ActorEvent, Command, ReparsedValues } from '#actors/model/command.ts'
+import { type Behavior, type Conversion, upgradesByReplay } from '#actors/model/definition.ts'
+import type { Parsed, Parser } from '#actors/model/logic.ts'
+import { type ActorRecord, plainRecord, type Timer } from '#actors/model/record.ts'
+import { runDeterministically, seedWithActor } from '#machines/index.ts'
+import { type ActorInstance, isDelayedEvent } from './actor-instance.ts'
+import { storable } from './parse-command.ts'
 
 /** The entry keeps what the schemas return, so it need not record their `entropy`. */
 type Moment = Pick<ActorRecord, 'address' | 'position' | 'at'> & { readonly entropy: string | undefined }

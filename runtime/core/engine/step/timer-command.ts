@@ -2,9 +2,9 @@
  * Makes the command for a due timer. Its id contains the actor's incarnation, because a restarted child numbers its
  * timers from 1 again and must not accept a due timer of the previous child.
  */
-import type { TimerCommand } from '#actors/model/command.js'
-import type { ActorRecord, Timer } from '#actors/model/record.js'
-import { carried } from '#actors/model/trace-context.js'
+import type { TimerCommand } from '#actors/model/command.ts'
+import type { ActorRecord, Timer } from '#actors/model/record.ts'
+import { carried } from '#actors/model/trace-context.ts'
 
 export function timerCommand(record: ActorRecord, { number, trace }: Timer): TimerCommand {
   const { address } = record

@@ -1,20 +1,20 @@
 /** Evaluates `until` conditions (`a.b`, `#tag`, `done` or a predicate), and detects waits that can never succeed. */
 
-import { toErrorValue } from '#actors/codec/codec.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
 import {
   type ErrorValue,
   InvalidEventError,
   NeverReachedError,
   type PerdureError,
-} from '#actors/errors/errors.js'
-import { stepFailed } from '#actors/errors/wire-error.js'
-import type { Address } from '#actors/model/address.js'
-import type { Behavior } from '#actors/model/definition.js'
-import type { ActorSnapshot } from '#actors/model/logic.js'
-import { nearestFirst, nearMiss } from '#actors/util/similar-names.js'
-import { statePaths } from '#journal/index.js'
-import { type StateNames, stateNames } from '#machines/index.js'
-import type { ActorInstance } from './actor-instance.js'
+} from '#actors/errors/errors.ts'
+import { stepFailed } from '#actors/errors/wire-error.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { Behavior } from '#actors/model/definition.ts'
+import type { ActorSnapshot } from '#actors/model/logic.ts'
+import { nearestFirst, nearMiss } from '#actors/util/similar-names.ts'
+import { statePaths } from '#journal/index.ts'
+import { type StateNames, stateNames } from '#machines/index.ts'
+import type { ActorInstance } from './actor-instance.ts'
 
 /** The snapshot fields that a condition reads. Some logics have no `value` or `tags`. */
 type ConditionFields = Partial<Pick<ActorSnapshot, 'value' | 'tags'>> & Pick<ActorSnapshot, 'status'>

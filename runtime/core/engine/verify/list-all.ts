@@ -1,6 +1,6 @@
 /** Lists a journal's actors without holding them all in memory. */
 
-import type { Journal, ListedActor } from '#actors/ports/journal.js'
+import type { Journal, ListedActor } from '#actors/ports/journal.ts'
 
 /** The actors of a query, read in pages of its `limit`. */
 export function* listAll(

@@ -1,9 +1,9 @@
 /** Counts what the replay of an actor has compared. */
 
-import type { JournalEntry } from '#actors/model/commit.js'
-import type { ActorInstance } from '../step/actor-instance.js'
-import { coversEffects, coversState } from '../step/entry.js'
-import type { Applied } from '../step/step-result.js'
+import type { JournalEntry } from '#actors/model/commit.ts'
+import type { ActorInstance } from '../step/actor-instance.ts'
+import { coversEffects, coversState } from '../step/entry.ts'
+import type { Applied } from '../step/step-result.ts'
 
 export class ReplayCounts {
   entries = 0

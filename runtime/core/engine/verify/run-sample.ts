@@ -6,11 +6,11 @@
  * likely to show, and some from each period of start times, which stand for the rest.
  */
 
-import type { Api, Input } from '#actors/contract/contract.js'
-import { filledList } from '#actors/contract/filled-page.js'
-import type { Address } from '#actors/model/address.js'
-import type { Clock } from '#actors/ports/clock.js'
-import type { ActorCount } from '#actors/ports/journal.js'
+import type { Api, Input } from '#actors/contract/contract.ts'
+import { filledList } from '#actors/contract/filled-page.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import type { ActorCount } from '#actors/ports/journal.ts'
 
 export type RunLister = Pick<Api, 'list' | 'count' | 'states'>
 

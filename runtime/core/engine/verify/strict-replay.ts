@@ -3,18 +3,18 @@
  * edit has added. `verify` runs it wherever its own replay has skipped entries or allowed a change.
  */
 
-import { toErrorValue } from '#actors/codec/codec.js'
-import { type Address, typeOf } from '#actors/model/address.js'
-import type { JournalEntry } from '#actors/model/commit.js'
-import type { ActorRecord } from '#actors/model/record.js'
-import { extendsValue } from '#machines/index.js'
-import { snapshotOf } from '../step/actor-instance.js'
-import { digestDifference, effectsDiffer } from '../step/entry.js'
-import { snapshotIn } from '../step/entry-snapshots.js'
-import { entriesOf, type ReplayDeps, versionBegunBy } from '../step/history.js'
-import type { StepResult } from '../step/step-result.js'
-import { ReplayAcrossCode } from './recalled-states.js'
-import { ReplayCounts } from './replay-counts.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import { type Address, typeOf } from '#actors/model/address.ts'
+import type { JournalEntry } from '#actors/model/commit.ts'
+import type { ActorRecord } from '#actors/model/record.ts'
+import { extendsValue } from '#machines/index.ts'
+import { snapshotOf } from '../step/actor-instance.ts'
+import { digestDifference, effectsDiffer } from '../step/entry.ts'
+import { snapshotIn } from '../step/entry-snapshots.ts'
+import { entriesOf, type ReplayDeps, versionBegunBy } from '../step/history.ts'
+import type { StepResult } from '../step/step-result.ts'
+import { ReplayAcrossCode } from './recalled-states.ts'
+import { ReplayCounts } from './replay-counts.ts'
 
 const OTHER_STATE = 'its state differs'
 

@@ -7,24 +7,24 @@
  * 3. Not `isAnsweredAtOnce`: its step would not reply by itself.
  */
 
-import { encodedLength } from '#actors/codec/codec.js'
+import { encodedLength } from '#actors/codec/codec.ts'
 import {
   type Command,
   isOfOtherTree,
   isPatientBatchEvent,
   type MessageCommand,
-} from '#actors/model/command.js'
-import type { Delivery } from '#actors/ports/inbox.js'
-import { listsEvent } from '#machines/index.js'
-import type { OpenCommit } from '../commit/open-commit.js'
-import { type ActorInstance, isRunning } from '../step/actor-instance.js'
-import { busyFor, Readiness } from '../step/busy-machine.js'
-import { commandOrigin } from '../step/command-origin.js'
-import { cannotWaitForRelease } from '../step/held-commands.js'
-import { repetition } from '../step/recent-commands.js'
-import { cannotWaitForFix } from '../step/suspension.js'
-import type { EventQueue } from './event-queue.js'
-import { hasRoom, mayMakeRoom } from './room.js'
+} from '#actors/model/command.ts'
+import type { Delivery } from '#actors/ports/inbox.ts'
+import { listsEvent } from '#machines/index.ts'
+import type { OpenCommit } from '../commit/open-commit.ts'
+import { type ActorInstance, isRunning } from '../step/actor-instance.ts'
+import { busyFor, Readiness } from '../step/busy-machine.ts'
+import { commandOrigin } from '../step/command-origin.ts'
+import { cannotWaitForRelease } from '../step/held-commands.ts'
+import { repetition } from '../step/recent-commands.ts'
+import { cannotWaitForFix } from '../step/suspension.ts'
+import type { EventQueue } from './event-queue.ts'
+import { hasRoom, mayMakeRoom } from './room.ts'
 
 /** Whether the command's sender allows it to wait in a queue. A client that waits for the outcome does not. */
 export function mayQueue(

@@ -1,14 +1,14 @@
 /** The index of one actor's queued events, and which of them the actor can take next. */
 
-import type { Limits } from '#actors/limits/limits.js'
-import type { Address } from '#actors/model/address.js'
-import type { ActorEvent, InvocationToken } from '#actors/model/command.js'
-import type { QueuedPlace } from '#actors/model/commit.js'
-import { type ActorInstance, isRunning } from '../step/actor-instance.js'
-import { taskNameOf } from '../step/attempt-commands.js'
-import { Readiness } from '../step/busy-machine.js'
-import { hasFailedForGood } from '../step/held-commands.js'
-import { hasRoom } from './room.js'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { ActorEvent, InvocationToken } from '#actors/model/command.ts'
+import type { QueuedPlace } from '#actors/model/commit.ts'
+import { type ActorInstance, isRunning } from '../step/actor-instance.ts'
+import { taskNameOf } from '../step/attempt-commands.ts'
+import { Readiness } from '../step/busy-machine.ts'
+import { hasFailedForGood } from '../step/held-commands.ts'
+import { hasRoom } from './room.ts'
 
 export interface QueuedEvent extends QueuedPlace {
   readonly reason: 'room'

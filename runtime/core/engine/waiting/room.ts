@@ -1,9 +1,9 @@
 /** Whether an actor can take another event now. */
 
-import { lengthMaxOf } from '#actors/codec/split-bytes.js'
-import type { Limits } from '#actors/limits/limits.js'
-import type { ActorRecord } from '#actors/model/record.js'
-import { type ActorInstance, recordBytesOf } from '../step/actor-instance.js'
+import { lengthMaxOf } from '#actors/codec/split-bytes.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { ActorRecord } from '#actors/model/record.ts'
+import { type ActorInstance, recordBytesOf } from '../step/actor-instance.ts'
 
 /**
  * Events may fill this share of a state or record. A mailbox that was refilled to the limit would fail the actor's next

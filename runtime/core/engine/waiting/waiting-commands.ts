@@ -12,18 +12,18 @@
  * - The commit that steps a command removes it from the journal.
  */
 
-import { encodedLength, toErrorValue } from '#actors/codec/codec.js'
-import type { PerdureError } from '#actors/errors/errors.js'
-import { type Address, rootOf } from '#actors/model/address.js'
-import type { Command, MessageCommand } from '#actors/model/command.js'
-import type { MissingCode, WaitingCommand } from '#actors/model/commit.js'
-import type { Journal, StoredWaitingCommand } from '#actors/ports/journal.js'
-import { required } from '#actors/util/invariant.js'
-import type { Extension } from '../commit/extension.js'
-import type { OpenCommit } from '../commit/open-commit.js'
-import { refusalOfErased } from '../commit/unapplied.js'
-import { commandHash } from '../step/recent-commands.js'
-import { EventQueue, type QueuedEvent } from './event-queue.js'
+import { encodedLength, toErrorValue } from '#actors/codec/codec.ts'
+import type { PerdureError } from '#actors/errors/errors.ts'
+import { type Address, rootOf } from '#actors/model/address.ts'
+import type { Command, MessageCommand } from '#actors/model/command.ts'
+import type { MissingCode, WaitingCommand } from '#actors/model/commit.ts'
+import type { Journal, StoredWaitingCommand } from '#actors/ports/journal.ts'
+import { required } from '#actors/util/invariant.ts'
+import type { Extension } from '../commit/extension.ts'
+import type { OpenCommit } from '../commit/open-commit.ts'
+import { refusalOfErased } from '../commit/unapplied.ts'
+import { commandHash } from '../step/recent-commands.ts'
+import { EventQueue, type QueuedEvent } from './event-queue.ts'
 
 const PAGE_COMMANDS = 256
 

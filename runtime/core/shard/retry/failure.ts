@@ -3,16 +3,16 @@
  * not have done anything outside, such as a compensation.
  */
 
-import { toErrorValue } from '#actors/codec/codec.js'
-import { joined } from '#actors/codec/split-bytes.js'
-import type { ErrorValue } from '#actors/errors/errors.js'
-import type { Command, ResultCommand } from '#actors/model/command.js'
-import { type ActorRecord, type Invocation, invocationIn } from '#actors/model/record.js'
-import type { Waiter } from '#actors/model/revision.js'
-import { itemIn, itemsOf } from '#actors/util/shared-list.js'
-import { readerOf } from '#machines/index.js'
-import type { ActorInstance } from '../../engine/index.js'
-import { NotResumable, type ReplayedStep } from '../replayed-steps.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import { joined } from '#actors/codec/split-bytes.ts'
+import type { ErrorValue } from '#actors/errors/errors.ts'
+import type { Command, ResultCommand } from '#actors/model/command.ts'
+import { type ActorRecord, type Invocation, invocationIn } from '#actors/model/record.ts'
+import type { Waiter } from '#actors/model/revision.ts'
+import { itemIn, itemsOf } from '#actors/util/shared-list.ts'
+import { readerOf } from '#machines/index.ts'
+import type { ActorInstance } from '../../engine/index.ts'
+import { NotResumable, type ReplayedStep } from '../replayed-steps.ts'
 
 /**
  * Returns the index of the step in which an actor's failure began. Usually a step has given the actor the error that it

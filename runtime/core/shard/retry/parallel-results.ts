@@ -5,12 +5,12 @@
  * back: the step in which the failure reached the actor, and all later ones.
  */
 
-import type { ResultCommand } from '#actors/model/command.js'
-import type { Invocation, Task } from '#actors/model/record.js'
-import { itemsOf } from '#actors/util/shared-list.js'
-import { revive, sourceOf, taskSource } from '../../engine/index.js'
-import type { ReplayedStep } from '../replayed-steps.js'
-import { endsStoppedWork, invocationOf, resultIn } from './failure.js'
+import type { ResultCommand } from '#actors/model/command.ts'
+import type { Invocation, Task } from '#actors/model/record.ts'
+import { itemsOf } from '#actors/util/shared-list.ts'
+import { revive, sourceOf, taskSource } from '../../engine/index.ts'
+import type { ReplayedStep } from '../replayed-steps.ts'
+import { endsStoppedWork, invocationOf, resultIn } from './failure.ts'
 
 interface ParallelResults {
   /** The undone steps. In the state before the first of them, the items that succeeded later are already done. */

@@ -2,7 +2,7 @@
  * The metadata that members and backups leave for each other in the shards bucket, since each may run while the other
  * does not.
  */
-import type { ClusterMetadata } from '#cluster/index.js'
+import type { ClusterMetadata } from '#cluster/index.ts'
 
 const REDACT = 'redact'
 const LAST_BACKUP = 'last-backup'

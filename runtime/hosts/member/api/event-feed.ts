@@ -6,11 +6,11 @@
  * Invariant: once the feed has caught up, it sends each entry when that is dispatched, before retention can remove it.
  */
 
-import { HistoryPrunedError } from '#actors/errors/errors.js'
-import { eventsMessage, NO_ACTOR_MESSAGE } from '#runtime/api/nats/feeds.js'
-import type { FeedRequest } from '#runtime/api/remote/transport.js'
-import { assertHistoryAfter } from '#runtime/core/views/views.js'
-import type { FeedDeps } from './feed.js'
+import { HistoryPrunedError } from '#actors/errors/errors.ts'
+import { eventsMessage, NO_ACTOR_MESSAGE } from '#runtime/api/nats/feeds.ts'
+import type { FeedRequest } from '#runtime/api/remote/transport.ts'
+import { assertHistoryAfter } from '#runtime/core/views/views.ts'
+import type { FeedDeps } from './feed.ts'
 
 export class EventFeed {
   readonly #deps: FeedDeps

@@ -5,18 +5,18 @@
  * that it had.
  */
 
-import { hasFailedTimer } from '#actors/contract/views.js'
-import { LaterEntryError } from '#actors/errors/errors.js'
-import type { Limits } from '#actors/limits/limits.js'
-import type { Address } from '#actors/model/address.js'
-import type { Clock } from '#actors/ports/clock.js'
-import type { Journal } from '#actors/ports/journal.js'
-import { arrayOf, shortLived } from '#actors/util/short-lived.js'
-import { NO_ACTOR_MESSAGE, stateMessage } from '#runtime/api/nats/feeds.js'
-import type { FeedRequest } from '#runtime/api/remote/transport.js'
-import { replacedError } from '#runtime/core/handle/same-actor.js'
-import type { CommittedState, StateSource } from '#runtime/core/handle/service.js'
-import { StateFollower } from '#runtime/core/handle/states.js'
+import { hasFailedTimer } from '#actors/contract/views.ts'
+import { LaterEntryError } from '#actors/errors/errors.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import type { Journal } from '#actors/ports/journal.ts'
+import { arrayOf, shortLived } from '#actors/util/short-lived.ts'
+import { NO_ACTOR_MESSAGE, stateMessage } from '#runtime/api/nats/feeds.ts'
+import type { FeedRequest } from '#runtime/api/remote/transport.ts'
+import { replacedError } from '#runtime/core/handle/same-actor.ts'
+import type { CommittedState, StateSource } from '#runtime/core/handle/service.ts'
+import { StateFollower } from '#runtime/core/handle/states.ts'
 
 export interface FeedDeps {
   readonly service: StateSource & {

@@ -2,11 +2,11 @@
  * Gives the inspector the actors of the shards that a member owns now. Its listeners also get the steps of shards that
  * are taken over later, and are notified when a shard leaves.
  */
-import type { Address } from '#actors/model/address.js'
-import type { Journal } from '#actors/ports/journal.js'
-import type { ActorInstance, FollowedStep } from '#runtime/core/engine/index.js'
-import type { Shard } from '#runtime/core/shard/shard-service.js'
-import { type InspectQuery, type InspectSource, listIn } from '../../inspector-options.js'
+import type { Address } from '#actors/model/address.ts'
+import type { Journal } from '#actors/ports/journal.ts'
+import type { ActorInstance, FollowedStep } from '#runtime/core/engine/index.ts'
+import type { Shard } from '#runtime/core/shard/shard-service.ts'
+import { type InspectQuery, type InspectSource, listIn } from '../../inspector-options.ts'
 
 type Listener = (step: FollowedStep) => void
 type LeaveListener = Parameters<InspectSource['onLeave']>[0]

@@ -3,15 +3,15 @@
  * about the member itself.
  */
 
-import { HEADER_RESERVE_BYTES } from '#cluster/connection/connection-settings.js'
-import { type ClusterClient, type ClusterDeps, PublicService } from '#cluster/index.js'
-import type { Transport } from '#runtime/api/remote/transport.js'
-import type { HostDeps } from '#runtime/core/util/host-deps.js'
-import type { Endpoint } from '../../embedded/embedded-runtime.js'
-import { type ClusterErasure, ERASURE_VERB } from './cluster-erasure.js'
-import { type JournalTransfers, TRANSFER_VERB } from './journal-transfer.js'
-import { handleMemberVerb, type MemberVerbDeps } from './member-verbs.js'
-import { WireService } from './wire-service.js'
+import { HEADER_RESERVE_BYTES } from '#cluster/connection/connection-settings.ts'
+import { type ClusterClient, type ClusterDeps, PublicService } from '#cluster/index.ts'
+import type { Transport } from '#runtime/api/remote/transport.ts'
+import type { HostDeps } from '#runtime/core/util/host-deps.ts'
+import type { Endpoint } from '../../embedded/embedded-runtime.ts'
+import { type ClusterErasure, ERASURE_VERB } from './cluster-erasure.ts'
+import { type JournalTransfers, TRANSFER_VERB } from './journal-transfer.ts'
+import { handleMemberVerb, type MemberVerbDeps } from './member-verbs.ts'
+import { WireService } from './wire-service.ts'
 
 export interface MemberEndpointsDeps extends HostDeps, ClusterDeps {
   /** The API of the whole cluster, since public requests may be about actors of any shard. */

@@ -2,12 +2,12 @@
  * Requests the status of each member of a cluster.
  */
 
-import { decodeReceived, encode, toErrorValue } from '#actors/codec/codec.js'
-import { UnavailableError } from '#actors/errors/errors.js'
-import { limits } from '#actors/limits/limits.js'
-import { STORED_NAME } from '#actors/model/stored-names.js'
-import type { ClusterAccess } from '#runtime/api/nats/connect-cluster.js'
-import type { Awaited, BackupSettings, Drained, LocalShard, MemberReply } from './member-verbs.js'
+import { decodeReceived, encode, toErrorValue } from '#actors/codec/codec.ts'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import { limits } from '#actors/limits/limits.ts'
+import { STORED_NAME } from '#actors/model/stored-names.ts'
+import type { ClusterAccess } from '#runtime/api/nats/connect-cluster.ts'
+import type { Awaited, BackupSettings, Drained, LocalShard, MemberReply } from './member-verbs.ts'
 
 type ConnectedCluster = Pick<ClusterAccess, 'client' | 'layout'>
 

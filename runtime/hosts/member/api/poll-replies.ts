@@ -4,10 +4,10 @@
  * although it never began.
  */
 
-import type { Api, Input } from '#actors/contract/contract.js'
-import { BoundedMap } from '#actors/util/bounded-map.js'
-import type { PollId } from '#runtime/api/nats/cluster-queues.js'
-import type { Lease } from '#runtime/features/queues/worker-verbs.js'
+import type { Api, Input } from '#actors/contract/contract.ts'
+import { BoundedMap } from '#actors/util/bounded-map.ts'
+import type { PollId } from '#runtime/api/nats/cluster-queues.ts'
+import type { Lease } from '#runtime/features/queues/worker-verbs.ts'
 
 const POLLERS_MAX = 4_096
 

@@ -1,10 +1,10 @@
 /** Ends the wait for an erasure, which has no timeout, when the member cannot commit. */
 
-import { JournalFullError, UnavailableError } from '#actors/errors/errors.js'
-import type { Limits } from '#actors/limits/limits.js'
-import type { Clock } from '#actors/ports/clock.js'
-import { repeat } from '#actors/ports/timers.js'
-import type { StorageHealth } from '#runtime/core/util/storage-health.js'
+import { JournalFullError, UnavailableError } from '#actors/errors/errors.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import { repeat } from '#actors/ports/timers.ts'
+import type { StorageHealth } from '#runtime/core/util/storage-health.ts'
 
 export interface CommitWatchDeps {
   readonly storage: StorageHealth

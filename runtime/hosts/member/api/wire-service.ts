@@ -7,30 +7,30 @@
  * - Replies hold no encoded states, which only Perdure's own clients can read.
  */
 
-import { encode, toErrorValue, toReplyJson } from '#actors/codec/codec.js'
-import { callVerb } from '#actors/contract/command-verbs.js'
-import type { Api, Input } from '#actors/contract/contract.js'
-import type { ActorView, AskReply, ReceiptReply } from '#actors/contract/views.js'
-import { NoStateError, TimeoutError, TooLargeError } from '#actors/errors/errors.js'
-import { requestStatuses, setupStatuses } from '#actors/errors/http-status.js'
-import { asPublicError, errorBody, internalError } from '#actors/errors/wire-error.js'
-import { type Command, isIfActive } from '#actors/model/command.js'
-import type { JournalEntry } from '#actors/model/commit.js'
-import { defined } from '#actors/util/defined.js'
+import { encode, toErrorValue, toReplyJson } from '#actors/codec/codec.ts'
+import { callVerb } from '#actors/contract/command-verbs.ts'
+import type { Api, Input } from '#actors/contract/contract.ts'
+import type { ActorView, AskReply, ReceiptReply } from '#actors/contract/views.ts'
+import { NoStateError, TimeoutError, TooLargeError } from '#actors/errors/errors.ts'
+import { requestStatuses, setupStatuses } from '#actors/errors/http-status.ts'
+import { asPublicError, errorBody, internalError } from '#actors/errors/wire-error.ts'
+import { type Command, isIfActive } from '#actors/model/command.ts'
+import type { JournalEntry } from '#actors/model/commit.ts'
+import { defined } from '#actors/util/defined.ts'
 import {
   type PublicMessage,
   type PublicReply,
   type PublicRequest,
   type RequestHandler,
   readRequest,
-} from '#cluster/index.js'
-import { MSGPACK } from '#runtime/api/http/paths.js'
-import { Reconnecting } from '#runtime/api/remote/reconnecting.js'
-import type { Transport } from '#runtime/api/remote/transport.js'
-import { receipt as receiptOf } from '#runtime/api/verbs/command-verbs.js'
-import type { HostDeps } from '#runtime/core/util/host-deps.js'
-import { assertBodyNames } from '#runtime/core/views/parameters.js'
-import { releaseAll } from '#runtime/features/queues/worker-verbs.js'
+} from '#cluster/index.ts'
+import { MSGPACK } from '#runtime/api/http/paths.ts'
+import { Reconnecting } from '#runtime/api/remote/reconnecting.ts'
+import type { Transport } from '#runtime/api/remote/transport.ts'
+import { receipt as receiptOf } from '#runtime/api/verbs/command-verbs.ts'
+import type { HostDeps } from '#runtime/core/util/host-deps.ts'
+import { assertBodyNames } from '#runtime/core/views/parameters.ts'
+import { releaseAll } from '#runtime/features/queues/worker-verbs.ts'
 
 export interface WireServiceDeps extends HostDeps {
   readonly api: Api

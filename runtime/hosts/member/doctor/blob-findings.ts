@@ -1,11 +1,11 @@
 /** The checks of `perdure doctor` for a cluster's blobs: whether those that actors name are stored, and their quota. */
 
-import type { Finding } from '#actors/contract/system.js'
-import type { HeldBlob } from '#actors/ports/blobs.js'
-import type { StreamRow } from '#cluster/index.js'
-import { type MemberCopies, requestMember } from '../api/member-replies.js'
-import type { CheckedCluster } from './copy-findings.js'
-import { spaceFinding } from './space-finding.js'
+import type { Finding } from '#actors/contract/system.ts'
+import type { HeldBlob } from '#actors/ports/blobs.ts'
+import type { StreamRow } from '#cluster/index.ts'
+import { type MemberCopies, requestMember } from '../api/member-replies.ts'
+import type { CheckedCluster } from './copy-findings.ts'
+import { spaceFinding } from './space-finding.ts'
 
 const LOOKUPS_AT_ONCE = 32
 

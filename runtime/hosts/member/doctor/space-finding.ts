@@ -1,7 +1,7 @@
 /** The finding of `perdure doctor` about something that may fill up. */
 
-import type { Finding } from '#actors/contract/system.js'
-import { STORED_NAME } from '#actors/model/stored-names.js'
+import type { Finding } from '#actors/contract/system.ts'
+import { STORED_NAME } from '#actors/model/stored-names.ts'
 
 /** Fractions of the limit. */
 export const FILL_WARNING = 0.8

@@ -6,9 +6,9 @@
  * purged until that member has returned, or an operator has accepted the loss.
  */
 
-import type { MissingHistory } from '#actors/contract/problems.js'
-import { FORMAT_OF } from '#actors/model/formats.js'
-import { coalesced } from '#actors/util/coalesced.js'
+import type { MissingHistory } from '#actors/contract/problems.ts'
+import { FORMAT_OF } from '#actors/model/formats.ts'
+import { coalesced } from '#actors/util/coalesced.ts'
 import type {
   ClusterClient,
   ClusterDeps,
@@ -16,10 +16,10 @@ import type {
   LogFloor,
   LogFloors,
   Membership,
-} from '#cluster/index.js'
-import { shardsIn } from '#runtime/core/shard/directory-mode.js'
-import { copiesIn, copiesOf } from '../api/member-replies.js'
-import type { KeptShard } from '../shards/checkpoint-keeper.js'
+} from '#cluster/index.ts'
+import { shardsIn } from '#runtime/core/shard/directory-mode.ts'
+import { copiesIn, copiesOf } from '../api/member-replies.ts'
+import type { KeptShard } from '../shards/checkpoint-keeper.ts'
 
 const KEY = 'history-holders'
 /** A shard has an owner and a standby. So a stopped member is forgotten once two later ones have its history. */

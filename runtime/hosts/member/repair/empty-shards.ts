@@ -7,18 +7,18 @@
  * journal of the shard with entries, or has lost one. Without that proof the shard has no owner, for however long,
  * unless an operator accepts its loss.
  */
-import { UnavailableError } from '#actors/errors/errors.js'
+import { UnavailableError } from '#actors/errors/errors.ts'
 import {
   type ClusterCommitLog,
   type ClusterDeps,
   type ClusterMetadata,
   type LostTails,
   streamInfo,
-} from '#cluster/index.js'
-import { type Roster, shardsIn } from '#runtime/core/shard/directory-mode.js'
-import type { HostLogger } from '#runtime/core/util/default-logger.js'
-import { type ShardCopy, shardsSetAside } from '../shards/shard-directory.js'
-import type { MemberDirectory } from './member-directory.js'
+} from '#cluster/index.ts'
+import { type Roster, shardsIn } from '#runtime/core/shard/directory-mode.ts'
+import type { HostLogger } from '#runtime/core/util/default-logger.ts'
+import { type ShardCopy, shardsSetAside } from '../shards/shard-directory.ts'
+import type { MemberDirectory } from './member-directory.ts'
 
 interface EmptyShardsDeps extends ClusterDeps {
   readonly log: Pick<ClusterCommitLog, 'last'>

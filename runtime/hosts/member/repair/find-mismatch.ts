@@ -1,9 +1,9 @@
 /** Checks a shard's journal against the streams, as a takeover does, but without changing anything. */
-import { LogMismatchError } from '#actors/errors/errors.js'
-import type { InboxPosition } from '#actors/model/commit.js'
-import type { Journal } from '#actors/ports/journal.js'
-import { assertLogNotReplaced, assertPosition, followCommits, type ReaderDeps } from '#cluster/index.js'
-import { assertNext } from '../shards/replicated-log.js'
+import { LogMismatchError } from '#actors/errors/errors.ts'
+import type { InboxPosition } from '#actors/model/commit.ts'
+import type { Journal } from '#actors/ports/journal.ts'
+import { assertLogNotReplaced, assertPosition, followCommits, type ReaderDeps } from '#cluster/index.ts'
+import { assertNext } from '../shards/replicated-log.ts'
 
 export interface JournalEnd extends Pick<Journal, 'position' | 'logPosition'> {
   /** How far the shard has read each of its inboxes, according to the journal. */

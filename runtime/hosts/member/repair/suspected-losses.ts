@@ -2,8 +2,8 @@
  * Tells a loss of data in NATS from a stale reply. A leader that is cut off answers for up to 20 s after the others
  * have replaced it, and its streams then seem to have lost their ends.
  */
-import type { Limits } from '#actors/limits/limits.js'
-import type { Clock } from '#actors/ports/clock.js'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { Clock } from '#actors/ports/clock.ts'
 
 /**
  * How long a mismatch must last to count as a loss, and the longest gap between two findings of it. Both are multiples

@@ -1,10 +1,10 @@
 /** Names the temporary files with which a member makes or loads a checkpoint, and deletes them after a kill. */
 import { readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { toErrorValue } from '#actors/codec/codec.js'
-import { STORED_NAME } from '#actors/model/stored-names.js'
-import type { HostLogger } from '#runtime/core/util/default-logger.js'
-import { shardDirectory } from './shard-directory.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import { STORED_NAME } from '#actors/model/stored-names.ts'
+import type { HostLogger } from '#runtime/core/util/default-logger.ts'
+import { shardDirectory } from './shard-directory.ts'
 
 const LOADING = 'beginning'
 const LOADING_DIRECTORY = new RegExp(`^shard-\\d+\\.${LOADING}$`)

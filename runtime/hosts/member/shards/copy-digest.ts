@@ -4,9 +4,9 @@
  * changed since.
  */
 
-import { digest } from '#actors/codec/digest.js'
-import type { Address } from '#actors/model/address.js'
-import type { Journal } from '#actors/ports/journal.js'
+import { digest } from '#actors/codec/digest.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { Journal } from '#actors/ports/journal.ts'
 
 export interface DigestRequest {
   readonly shard: number

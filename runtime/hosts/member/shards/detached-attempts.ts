@@ -15,11 +15,11 @@
  * Invariant: while the member's session lasts, a result is sent again until it is stored.
  */
 
-import { toErrorValue } from '#actors/codec/codec.js'
-import type { Command, MemberSession } from '#actors/model/command.js'
-import { sleep, within } from '#actors/ports/timers.js'
-import { type ActivityRunner, NO_GRACE } from '#runtime/core/engine/index.js'
-import type { HostDeps } from '#runtime/core/util/host-deps.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import type { Command, MemberSession } from '#actors/model/command.ts'
+import { sleep, within } from '#actors/ports/timers.ts'
+import { type ActivityRunner, NO_GRACE } from '#runtime/core/engine/index.ts'
+import type { HostDeps } from '#runtime/core/util/host-deps.ts'
 
 /**
  * The time that a stopping member gets for giving attempts back, beyond what is left of their time to end. An attempt

@@ -1,7 +1,7 @@
 /** Describes what a journal holds, so that another member can tell whether its own has all of that. */
 
-import type { Journal } from '#actors/ports/journal.js'
-import { copyDigest } from './copy-digest.js'
+import type { Journal } from '#actors/ports/journal.ts'
+import { copyDigest } from './copy-digest.ts'
 
 /** It is sent between members of different versions, so its fields are fixed. */
 export interface JournalExtent extends Pick<Journal, 'historyFrom' | 'position' | 'logPosition'> {

@@ -3,11 +3,11 @@
  * (runtime/features/consumer-groups/legacy.ts).
  */
 
-import type { Limits } from '#actors/limits/limits.js'
-import type { Clock } from '#actors/ports/clock.js'
-import type { ClusterClient } from '#cluster/index.js'
-import { isWanted } from '#runtime/features/consumer-groups/group-actor.js'
-import type { GroupSource } from '#runtime/features/consumer-groups/group-state.js'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import type { ClusterClient } from '#cluster/index.ts'
+import { isWanted } from '#runtime/features/consumer-groups/group-actor.ts'
+import type { GroupSource } from '#runtime/features/consumer-groups/group-state.ts'
 
 const HOUR_MS = 3_600_000
 /**

@@ -7,13 +7,13 @@
  * Invariant: the journal never holds what the log does not.
  */
 
-import { isJournalFull, LogMismatchError } from '#actors/errors/errors.js'
-import type { Limits } from '#actors/limits/limits.js'
-import type { Commit, InboxPosition, StatesBefore } from '#actors/model/commit.js'
-import type { Clock } from '#actors/ports/clock.js'
-import type { CommitLog, Journal, LogPosition } from '#actors/ports/journal.js'
-import { sleep } from '#actors/ports/timers.js'
-import type { StorageHealth } from '#runtime/core/util/storage-health.js'
+import { isJournalFull, LogMismatchError } from '#actors/errors/errors.ts'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { Commit, InboxPosition, StatesBefore } from '#actors/model/commit.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import type { CommitLog, Journal, LogPosition } from '#actors/ports/journal.ts'
+import { sleep } from '#actors/ports/timers.ts'
+import type { StorageHealth } from '#runtime/core/util/storage-health.ts'
 
 /** The cluster's log, as the owner of one shard writes to it. */
 export interface SharedLog {

@@ -1,10 +1,10 @@
 /** `perdure accept-history-loss`: gives up the histories that no running member has. */
 import { Command } from 'commander'
-import { limits } from '#actors/limits/limits.js'
-import { type ClusterFlags, withClusterOptions } from '../input/cluster-flags.js'
-import { withHelp } from '../input/with-help.js'
-import { printJson, printLine } from '../output/output.js'
-import { withClusterAsMember } from '../sources/source.js'
+import { limits } from '#actors/limits/limits.ts'
+import { type ClusterFlags, withClusterOptions } from '../input/cluster-flags.ts'
+import { withHelp } from '../input/with-help.ts'
+import { printJson, printLine } from '../output/output.ts'
+import { withClusterAsMember } from '../sources/source.ts'
 
 export function acceptHistoryLossCommand(): Command {
   const command = new Command('accept-history-loss')
@@ -18,9 +18,9 @@ export function acceptHistoryLossCommand(): Command {
 }
 
 async function accept(flags: ClusterFlags): Promise<void> {
-  const { readCheckpoints } = await import('#cluster/index.js')
-  const { copiesOf } = await import('#runtime/hosts/member/api/member-replies.js')
-  const { acceptHistoryLoss } = await import('#runtime/hosts/member/doctor/history-findings.js')
+  const { readCheckpoints } = await import('#cluster/index.ts')
+  const { copiesOf } = await import('#runtime/hosts/member/api/member-replies.ts')
+  const { acceptHistoryLoss } = await import('#runtime/hosts/member/doctor/history-findings.ts')
   const accepted = await withClusterAsMember(flags, async cluster => {
     const members = (await cluster.tables()).members.map(({ id }) => id)
     const rows = await readCheckpoints({ ...cluster, limits })

@@ -1,10 +1,10 @@
 /** `perdure done` and `perdure beat`: results and heartbeats of external workers, by the token of the attempt. */
 import { Command } from 'commander'
-import { defined } from '#actors/util/defined.js'
-import { json } from '../input/arguments.js'
-import { withHelp } from '../input/with-help.js'
-import { printReceipt } from '../output/text.js'
-import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+import { defined } from '#actors/util/defined.ts'
+import { json } from '../input/arguments.ts'
+import { withHelp } from '../input/with-help.ts'
+import { printReceipt } from '../output/text.ts'
+import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.ts'
 
 interface CompleteFlags extends SourceFlags {
   readonly error?: string

@@ -1,15 +1,15 @@
 /** `perdure audit`: who asked for which operation, when and why. */
 import { basename, resolve } from 'node:path'
 import { Command, Option } from 'commander'
-import type { AuditView } from '#actors/contract/audit.js'
-import { WHOLE_RUNTIME } from '#actors/contract/audit.js'
-import { idOf, rootOf } from '#actors/model/address.js'
-import { address, nonEmpty, parseInteger } from '../input/arguments.js'
-import { serversOf } from '../input/cluster-flags.js'
-import { withHelp } from '../input/with-help.js'
-import { printError, printJson, printLine } from '../output/output.js'
-import { formatCaller, formatTime } from '../output/text.js'
-import { pagesOf, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+import type { AuditView } from '#actors/contract/audit.ts'
+import { WHOLE_RUNTIME } from '#actors/contract/audit.ts'
+import { idOf, rootOf } from '#actors/model/address.ts'
+import { address, nonEmpty, parseInteger } from '../input/arguments.ts'
+import { serversOf } from '../input/cluster-flags.ts'
+import { withHelp } from '../input/with-help.ts'
+import { printError, printJson, printLine } from '../output/output.ts'
+import { formatCaller, formatTime } from '../output/text.ts'
+import { pagesOf, type SourceFlags, withApi, withSourceOptions } from '../sources/source.ts'
 
 interface Flags extends SourceFlags {
   readonly by?: string
@@ -69,8 +69,8 @@ async function pathsOf(flags: Flags): Promise<readonly string[]> {
     printError(
       'warning: these are the erasures of one shard only: join the lists of all shards, or use --nats or a whole backup',
     )
-  const { readClusterManifest } = await import('#runtime/hosts/backup/backup-format.js')
-  const { shardDirectory } = await import('#runtime/hosts/member/shards/shard-directory.js')
+  const { readClusterManifest } = await import('#runtime/hosts/backup/backup-format.ts')
+  const { shardDirectory } = await import('#runtime/hosts/member/shards/shard-directory.ts')
   return (
     readClusterManifest(flags.path)?.shards.map((_, shard) => shardDirectory(shard, flags)) ?? [flags.path]
   )

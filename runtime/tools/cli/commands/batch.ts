@@ -1,15 +1,15 @@
 /** `perdure batch`: applies one operation to all matching actors. */
 
 import { Command } from 'commander'
-import type { Api } from '#actors/contract/contract.js'
-import { seenList, type Target } from '#actors/contract/decide-each.js'
-import { retrySummary } from '#actors/contract/retry-summary.js'
-import type { ActorView, ListedView } from '#actors/contract/views.js'
-import { PerdureError, StepFailedError } from '#actors/errors/errors.js'
-import { addressOf } from '#actors/model/address.js'
-import { countedNoteText } from '#actors/model/upgrade-note.js'
-import { defined } from '#actors/util/defined.js'
-import { mintCommandId } from '#runtime/core/util/command-id.js'
+import type { Api } from '#actors/contract/contract.ts'
+import { seenList, type Target } from '#actors/contract/decide-each.ts'
+import { retrySummary } from '#actors/contract/retry-summary.ts'
+import type { ActorView, ListedView } from '#actors/contract/views.ts'
+import { PerdureError, StepFailedError } from '#actors/errors/errors.ts'
+import { addressOf } from '#actors/model/address.ts'
+import { countedNoteText } from '#actors/model/upgrade-note.ts'
+import { defined } from '#actors/util/defined.ts'
+import { mintCommandId } from '#runtime/core/util/command-id.ts'
 import {
   BATCH_TYPE,
   type BatchContext,
@@ -18,19 +18,19 @@ import {
   queryOf,
   selectionOf,
   suspendedQueryOf,
-} from '#runtime/features/batches/batch-workflow.js'
-import { BATCH_START_ID, isBuiltInProblem } from '#runtime/features/batches/client.js'
-import { eventOf, nonEmpty, payload } from '../input/arguments.js'
-import { type FilterFlags, filterOf, withFilterOptions } from '../input/filter-flags.js'
-import { assertKnownType, unknownFilter } from '../input/known-names.js'
-import { type SeenSet, seenActors, seenHint, seenOption } from '../input/seen-set.js'
-import { withHelp } from '../input/with-help.js'
-import { exitCodes } from '../output/exit-codes.js'
-import { interruptible } from '../output/interruption.js'
-import { printError, printJson, printLine } from '../output/output.js'
-import { pagesOf, withApi, withSourceOptions } from '../sources/source.js'
-import { harmlessOption, printRetrySummary, type RetryFlags, retryOperation } from './retry.js'
-import { BEGIN, dismissOption, RERUN } from './revisions.js'
+} from '#runtime/features/batches/batch-workflow.ts'
+import { BATCH_START_ID, isBuiltInProblem } from '#runtime/features/batches/client.ts'
+import { eventOf, nonEmpty, payload } from '../input/arguments.ts'
+import { type FilterFlags, filterOf, withFilterOptions } from '../input/filter-flags.ts'
+import { assertKnownType, unknownFilter } from '../input/known-names.ts'
+import { type SeenSet, seenActors, seenHint, seenOption } from '../input/seen-set.ts'
+import { withHelp } from '../input/with-help.ts'
+import { exitCodes } from '../output/exit-codes.ts'
+import { interruptible } from '../output/interruption.ts'
+import { printError, printJson, printLine } from '../output/output.ts'
+import { pagesOf, withApi, withSourceOptions } from '../sources/source.ts'
+import { harmlessOption, printRetrySummary, type RetryFlags, retryOperation } from './retry.ts'
+import { BEGIN, dismissOption, RERUN } from './revisions.ts'
 
 interface Flags extends RetryFlags, FilterFlags {
   readonly preview?: boolean

@@ -1,7 +1,7 @@
 /** `perdure completion`: prints a script for command completion in a shell. */
 import tab from '@bomb.sh/tab/commander'
 import type { Command } from 'commander'
-import { withHelp } from '../input/with-help.js'
+import { withHelp } from '../input/with-help.ts'
 
 /** Adds the command. Call this last, because it reads all commands that were added so far. */
 export function addCompletion(program: Command): void {

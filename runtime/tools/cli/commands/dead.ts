@@ -1,16 +1,16 @@
 /** `perdure dead`: lists, counts, redrives or removes dead letters. */
 import { Command } from 'commander'
-import type { Api } from '#actors/contract/contract.js'
-import { decideEach } from '#actors/contract/decide-each.js'
-import type { DeadLetterView, ReceiptReply, SendReply } from '#actors/contract/views.js'
-import { DOUBLE_CLICK, RETRY_ONE_BY_ONE } from '#actors/errors/double-click.js'
-import { DeadLetterNotFoundError, PerdureError } from '#actors/errors/errors.js'
-import { explained, nameOrCode } from '#actors/errors/wire-error.js'
-import { idOf, rootOf } from '#actors/model/address.js'
-import { nonEmpty, parseInteger, pastTime } from '../input/arguments.js'
-import { seenHint, seenLetters, seenOption } from '../input/seen-set.js'
-import { withHelp } from '../input/with-help.js'
-import { exitCodes } from '../output/exit-codes.js'
+import type { Api } from '#actors/contract/contract.ts'
+import { decideEach } from '#actors/contract/decide-each.ts'
+import type { DeadLetterView, ReceiptReply, SendReply } from '#actors/contract/views.ts'
+import { DOUBLE_CLICK, RETRY_ONE_BY_ONE } from '#actors/errors/double-click.ts'
+import { DeadLetterNotFoundError, PerdureError } from '#actors/errors/errors.ts'
+import { explained, nameOrCode } from '#actors/errors/wire-error.ts'
+import { idOf, rootOf } from '#actors/model/address.ts'
+import { nonEmpty, parseInteger, pastTime } from '../input/arguments.ts'
+import { seenHint, seenLetters, seenOption } from '../input/seen-set.ts'
+import { withHelp } from '../input/with-help.ts'
+import { exitCodes } from '../output/exit-codes.ts'
 import {
   fields,
   formatFields,
@@ -19,9 +19,9 @@ import {
   printLine,
   printTable,
   printText,
-} from '../output/output.js'
-import { formatTime, formatValue, receiptText } from '../output/text.js'
-import { pagesOf, reasonOption, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+} from '../output/output.ts'
+import { formatTime, formatValue, receiptText } from '../output/text.ts'
+import { pagesOf, reasonOption, type SourceFlags, withApi, withSourceOptions } from '../sources/source.ts'
 
 /** Times are in milliseconds since 1970. */
 interface Filter {

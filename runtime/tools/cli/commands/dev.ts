@@ -7,11 +7,11 @@ import { basename, dirname, relative, resolve, sep } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { Command } from 'commander'
-import { withHelp } from '../input/with-help.js'
-import { exitCodes } from '../output/exit-codes.js'
-import { STOP_SIGNALS } from '../output/interruption.js'
-import { printError } from '../output/output.js'
-import { withRuntimeOptions } from './run.js'
+import { withHelp } from '../input/with-help.ts'
+import { exitCodes } from '../output/exit-codes.ts'
+import { STOP_SIGNALS } from '../output/interruption.ts'
+import { printError } from '../output/output.ts'
+import { withRuntimeOptions } from './run.ts'
 
 // During a restart, another `perdure` command may fail with "no runtime is running", and can simply be repeated.
 

@@ -2,17 +2,17 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { Command, Option } from 'commander'
-import type { Finding } from '#actors/contract/system.js'
-import { SetupError, UnavailableError } from '#actors/errors/errors.js'
-import { STORED_NAME } from '#actors/model/stored-names.js'
-import type { LostStream } from '#cluster/index.js'
-import { readMemberFile } from '#runtime/core/shard/directory-mode.js'
-import { each, nonEmpty } from '../input/arguments.js'
-import { type ClusterFlags, serversOf, withClusterOptions } from '../input/cluster-flags.js'
-import { withHelp } from '../input/with-help.js'
-import { exitCodes } from '../output/exit-codes.js'
-import { fields, printJson, printLine, printTable } from '../output/output.js'
-import { dataDirectory, withCluster } from '../sources/source.js'
+import type { Finding } from '#actors/contract/system.ts'
+import { SetupError, UnavailableError } from '#actors/errors/errors.ts'
+import { STORED_NAME } from '#actors/model/stored-names.ts'
+import type { LostStream } from '#cluster/index.ts'
+import { readMemberFile } from '#runtime/core/shard/directory-mode.ts'
+import { each, nonEmpty } from '../input/arguments.ts'
+import { type ClusterFlags, serversOf, withClusterOptions } from '../input/cluster-flags.ts'
+import { withHelp } from '../input/with-help.ts'
+import { exitCodes } from '../output/exit-codes.ts'
+import { fields, printJson, printLine, printTable } from '../output/output.ts'
+import { dataDirectory, withCluster } from '../sources/source.ts'
 
 interface Flags extends ClusterFlags {
   readonly monitor?: readonly string[]
@@ -57,12 +57,12 @@ export function doctorCommand(): Command {
 }
 
 async function ofCluster(flags: Flags): Promise<readonly Finding[]> {
-  const { clusterOf, gapsOfCluster } = await import('../sources/cluster.js')
+  const { clusterOf, gapsOfCluster } = await import('../sources/cluster.ts')
   const { clusterFindings, lostStreamFindings } = await import(
-    '#runtime/hosts/member/doctor/cluster-findings.js'
+    '#runtime/hosts/member/doctor/cluster-findings.ts'
   )
-  const { findingsOf: ofActors, VERSIONS } = await import('#runtime/api/verbs/system/findings.js')
-  const { SOURCES } = await import('#runtime/api/verbs/system/sources.js')
+  const { findingsOf: ofActors, VERSIONS } = await import('#runtime/api/verbs/system/findings.ts')
+  const { SOURCES } = await import('#runtime/api/verbs/system/sources.ts')
   const options = { cluster: clusterOf(flags), monitor: flags.monitor }
   return withCluster<readonly Finding[]>(flags, async cluster => {
     const findings = await clusterFindings(cluster, options)
@@ -87,7 +87,7 @@ async function ofCluster(flags: Flags): Promise<readonly Finding[]> {
 }
 
 async function ofDirectory(path: string, { actors }: Flags): Promise<readonly Finding[]> {
-  const { directoryFindings } = await import('../doctor/directory-findings.js')
+  const { directoryFindings } = await import('../doctor/directory-findings.ts')
   return directoryFindings(dataDirectory(path), actors)
 }
 

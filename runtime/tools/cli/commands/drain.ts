@@ -3,14 +3,14 @@ import { existsSync, readdirSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
 import { Command } from 'commander'
-import { PerdureError } from '#actors/errors/errors.js'
-import type { MemberRow } from '#cluster/index.js'
-import { runningHolder } from '#runtime/api/control/socket-path.js'
-import { type ClusterFlags, withClusterOptions } from '../input/cluster-flags.js'
-import { withHelp } from '../input/with-help.js'
-import { exitCodes } from '../output/exit-codes.js'
-import { printJson, printLine } from '../output/output.js'
-import { dataDirectory, pathOption, withCluster } from '../sources/source.js'
+import { PerdureError } from '#actors/errors/errors.ts'
+import type { MemberRow } from '#cluster/index.ts'
+import { runningHolder } from '#runtime/api/control/socket-path.ts'
+import { type ClusterFlags, withClusterOptions } from '../input/cluster-flags.ts'
+import { withHelp } from '../input/with-help.ts'
+import { exitCodes } from '../output/exit-codes.ts'
+import { printJson, printLine } from '../output/output.ts'
+import { dataDirectory, pathOption, withCluster } from '../sources/source.ts'
 
 interface Flags extends ClusterFlags {
   readonly path: string
@@ -31,7 +31,7 @@ export function drainCommand(): Command {
 }
 
 async function drain(named: string | undefined, flags: Flags): Promise<void> {
-  const { drainMember } = await import('#runtime/hosts/member/api/member-replies.js')
+  const { drainMember } = await import('#runtime/hosts/member/api/member-replies.ts')
   const result = await withCluster(flags, async cluster => {
     const { members } = await cluster.tables()
     const member = selectedMember(named, members, flags)

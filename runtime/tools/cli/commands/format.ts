@@ -1,14 +1,14 @@
 /** `perdure format`: shows the format of a data directory or a cluster, and holds it, so that an upgrade of Perdure can be rolled back. */
 import { existsSync } from 'node:fs'
 import { Argument, Command } from 'commander'
-import { UnavailableError } from '#actors/errors/errors.js'
-import { CURRENT_FORMAT, FIRST_FORMAT } from '#actors/model/formats.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
-import { serversOf } from '../input/cluster-flags.js'
-import { withHelp } from '../input/with-help.js'
-import { formatFields, printError, printJson, printLine, printText } from '../output/output.js'
-import { formatTime } from '../output/text.js'
-import { dataDirectory, type SourceFlags, withClusterAsMember, withSourceOptions } from '../sources/source.js'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import { CURRENT_FORMAT, FIRST_FORMAT } from '#actors/model/formats.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import { serversOf } from '../input/cluster-flags.ts'
+import { withHelp } from '../input/with-help.ts'
+import { formatFields, printError, printJson, printLine, printText } from '../output/output.ts'
+import { formatTime } from '../output/text.ts'
+import { dataDirectory, type SourceFlags, withClusterAsMember, withSourceOptions } from '../sources/source.ts'
 
 type Action = 'hold' | 'release' | undefined
 
@@ -59,7 +59,7 @@ async function format(action: Action, flags: SourceFlags): Promise<void> {
 }
 
 async function clusterFormat(action: Action, flags: SourceFlags): Promise<FormatReport> {
-  const { holdFormat } = await import('#cluster/index.js')
+  const { holdFormat } = await import('#cluster/index.ts')
   const { members, format } = await withClusterAsMember(
     flags,
     async ({ connection, layout, clock, tables }) => {
@@ -80,10 +80,10 @@ async function clusterFormat(action: Action, flags: SourceFlags): Promise<Format
 
 /** Works on the directory's files alone, since its runtime may be of the previous release. */
 async function directoryFormat(action: Action, flags: SourceFlags): Promise<FormatReport> {
-  const { assertNotHeldElsewhere, journalFiles } = await import('#journal/index.js')
-  const { readMemberFile, shardsIn } = await import('#runtime/core/shard/directory-mode.js')
-  const { readFormatHold, writeFormatHold } = await import('#runtime/core/shard/format-hold.js')
-  const { openReadOnly } = await import('../sources/offline.js')
+  const { assertNotHeldElsewhere, journalFiles } = await import('#journal/index.ts')
+  const { readMemberFile, shardsIn } = await import('#runtime/core/shard/directory-mode.ts')
+  const { readFormatHold, writeFormatHold } = await import('#runtime/core/shard/format-hold.ts')
+  const { openReadOnly } = await import('../sources/offline.ts')
   const path = dataDirectory(flags.path)
   const partOfCluster = () =>
     new UnavailableError(

@@ -1,15 +1,15 @@
 /** `perdure history`: the entries of an actor, optionally with new ones as they are committed. */
 import { Command, Option } from 'commander'
-import type { Api } from '#actors/contract/contract.js'
-import { PerdureError } from '#actors/errors/errors.js'
-import type { Address } from '#actors/model/address.js'
-import type { JournalEntry } from '#actors/model/commit.js'
-import { address, parseInteger } from '../input/arguments.js'
-import { withHelp } from '../input/with-help.js'
-import { entryLine, entryLineHead } from '../output/history.js'
-import { interruptible } from '../output/interruption.js'
-import { printJson, printLine, terminalColumns } from '../output/output.js'
-import { pagesOf, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+import type { Api } from '#actors/contract/contract.ts'
+import { PerdureError } from '#actors/errors/errors.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { JournalEntry } from '#actors/model/commit.ts'
+import { address, parseInteger } from '../input/arguments.ts'
+import { withHelp } from '../input/with-help.ts'
+import { entryLine, entryLineHead } from '../output/history.ts'
+import { interruptible } from '../output/interruption.ts'
+import { printJson, printLine, terminalColumns } from '../output/output.ts'
+import { pagesOf, type SourceFlags, withApi, withSourceOptions } from '../sources/source.ts'
 
 interface Flags extends SourceFlags {
   readonly after: number

@@ -1,7 +1,7 @@
 /** `perdure init TEMPLATE DIR`: writes a starter project or a project with the order service, or upgrades the latter. */
 import { Argument, Command } from 'commander'
-import { withHelp } from '../input/with-help.js'
-import { printLine } from '../output/output.js'
+import { withHelp } from '../input/with-help.ts'
+import { printLine } from '../output/output.ts'
 
 interface Flags {
   readonly source: boolean
@@ -47,7 +47,7 @@ function run(template: string, directory: string, flags: Flags, command: Command
 }
 
 async function initApp(directory: string): Promise<void> {
-  const { writeAppProject } = await import('../init/app-project.js')
+  const { writeAppProject } = await import('../init/app-project.ts')
   writeAppProject(directory)
   printFirstSteps(
     'The starter project',
@@ -57,7 +57,7 @@ async function initApp(directory: string): Promise<void> {
 }
 
 async function initOrders(directory: string, source: boolean): Promise<void> {
-  const { writeOrdersProject } = await import('../init/orders-project.js')
+  const { writeOrdersProject } = await import('../init/orders-project.ts')
   writeOrdersProject(directory, { source })
   printFirstSteps(
     'The order service',
@@ -67,7 +67,7 @@ async function initOrders(directory: string, source: boolean): Promise<void> {
 }
 
 async function upgradeOrders(directory: string): Promise<void> {
-  const { upgradeOrdersProject } = await import('../init/orders-upgrade.js')
+  const { upgradeOrdersProject } = await import('../init/orders-upgrade.ts')
   for (const line of upgradeOrdersProject(directory)) printLine(line)
 }
 

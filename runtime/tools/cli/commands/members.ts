@@ -1,11 +1,11 @@
 /** `perdure members`: the members of a cluster. */
 import { Command } from 'commander'
-import type { MemberRow } from '#cluster/index.js'
-import { type ClusterFlags, withClusterOptions } from '../input/cluster-flags.js'
-import { withHelp } from '../input/with-help.js'
-import { printJson, printLine, printTable } from '../output/output.js'
-import { formatTime } from '../output/text.js'
-import { withCluster } from '../sources/source.js'
+import type { MemberRow } from '#cluster/index.ts'
+import { type ClusterFlags, withClusterOptions } from '../input/cluster-flags.ts'
+import { withHelp } from '../input/with-help.ts'
+import { printJson, printLine, printTable } from '../output/output.ts'
+import { formatTime } from '../output/text.ts'
+import { withCluster } from '../sources/source.ts'
 
 export function membersCommand(): Command {
   const command = new Command('members')

@@ -1,14 +1,14 @@
 /** `perdure mentions`: lists the actors that store a text. */
 import { Command } from 'commander'
-import type { MentionHit, MentionPage } from '#actors/contract/mentions.js'
-import { PerdureError } from '#actors/errors/errors.js'
-import { collectMentions, type Mentions } from '#runtime/api/client/mentions.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
-import { withHelp } from '../input/with-help.js'
-import { exitCodes } from '../output/exit-codes.js'
-import { printError, printJson, printLine } from '../output/output.js'
-import { withProgress } from '../output/progress.js'
-import { type SourceFlags, withSourceOptions } from '../sources/source.js'
+import type { MentionHit, MentionPage } from '#actors/contract/mentions.ts'
+import { PerdureError } from '#actors/errors/errors.ts'
+import { collectMentions, type Mentions } from '#runtime/api/client/mentions.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import { withHelp } from '../input/with-help.ts'
+import { exitCodes } from '../output/exit-codes.ts'
+import { printError, printJson, printLine } from '../output/output.ts'
+import { withProgress } from '../output/progress.ts'
+import { type SourceFlags, withSourceOptions } from '../sources/source.ts'
 
 export function mentionsCommand(): Command {
   const command = new Command('mentions')
@@ -26,7 +26,7 @@ export function mentionsCommand(): Command {
 }
 
 async function mentions(texts: string[], flags: SourceFlags): Promise<void> {
-  const { withMentionPages } = await import('../sources/mention-pages.js')
+  const { withMentionPages } = await import('../sources/mention-pages.ts')
   const clock = new SystemClock()
   const found = await withProgress({ clock }, onProgress => {
     async function* counted(pages: AsyncIterable<MentionPage>): AsyncGenerator<MentionPage> {

@@ -1,12 +1,12 @@
 /** `perdure pause` and `perdure resume`: stop and continue all that a runtime or a cluster does by itself. */
 import { Command } from 'commander'
-import type { Api } from '#actors/contract/contract.js'
-import { formatPause } from '#runtime/api/verbs/system/findings.js'
-import { duration, parsePositiveInteger } from '../input/arguments.js'
-import { withHelp } from '../input/with-help.js'
-import { exitCodes } from '../output/exit-codes.js'
-import { printError, printJson, printLine } from '../output/output.js'
-import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+import type { Api } from '#actors/contract/contract.ts'
+import { formatPause } from '#runtime/api/verbs/system/findings.ts'
+import { duration, parsePositiveInteger } from '../input/arguments.ts'
+import { withHelp } from '../input/with-help.ts'
+import { exitCodes } from '../output/exit-codes.ts'
+import { printError, printJson, printLine } from '../output/output.ts'
+import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.ts'
 
 interface Flags extends SourceFlags {
   readonly reason?: string

@@ -1,10 +1,10 @@
 /** `perdure permissions`: the subjects that a user of NATS needs. */
 import { Argument, Command } from 'commander'
-import { SetupError } from '#actors/errors/errors.js'
-import type { NatsRole } from '#cluster/index.js'
-import { clusterNameOption } from '../input/cluster-flags.js'
-import { withHelp } from '../input/with-help.js'
-import { printError, printJson, printLine } from '../output/output.js'
+import { SetupError } from '#actors/errors/errors.ts'
+import type { NatsRole } from '#cluster/index.ts'
+import { clusterNameOption } from '../input/cluster-flags.ts'
+import { withHelp } from '../input/with-help.ts'
+import { printError, printJson, printLine } from '../output/output.ts'
 
 interface Flags {
   readonly clusterName: string
@@ -47,7 +47,7 @@ async function permissions(role: NatsRole, flags: Flags): Promise<void> {
     )
   if (types !== undefined && role !== 'client')
     throw new SetupError('InvalidDefinition', `--type applies only to a client, not to a ${role}`)
-  const { permissionsOf } = await import('#cluster/index.js')
+  const { permissionsOf } = await import('#cluster/index.ts')
   const permitted = permissionsOf(role, { name, types, domain, inbox, largeValues, streams })
   if (types !== undefined && largeValues)
     printError(

@@ -1,33 +1,33 @@
 /** `perdure problems`: shows what needs an operator, grouped by cause, and retries all of one cause. */
 
 import { Command } from 'commander'
-import { toJson } from '#actors/codec/codec.js'
-import type { Api } from '#actors/contract/contract.js'
-import { membersOf } from '#actors/contract/decide-each.js'
-import { positionOf } from '#actors/contract/filled-page.js'
-import type { ProblemMember, ProblemsReply, ProblemView } from '#actors/contract/problems.js'
-import { retrySummary } from '#actors/contract/retry-summary.js'
-import { InvalidEventError, PerdureError } from '#actors/errors/errors.js'
-import { addressOf, typeOf } from '#actors/model/address.js'
+import { toJson } from '#actors/codec/codec.ts'
+import type { Api } from '#actors/contract/contract.ts'
+import { membersOf } from '#actors/contract/decide-each.ts'
+import { positionOf } from '#actors/contract/filled-page.ts'
+import type { ProblemMember, ProblemsReply, ProblemView } from '#actors/contract/problems.ts'
+import { retrySummary } from '#actors/contract/retry-summary.ts'
+import { InvalidEventError, PerdureError } from '#actors/errors/errors.ts'
+import { addressOf, typeOf } from '#actors/model/address.ts'
 import {
   BACKGROUND_TASK,
   kindOfProblem,
   SAGA_COMPENSATION,
   SCHEDULE_TICKS,
   UNBEGUN_WORK,
-} from '#actors/model/problem.js'
-import { STUCK_MS, shellWord } from '#actors/model/settlement.js'
-import { ownFramesFirst } from '#runtime/core/util/stack-frames.js'
-import { keptActorsText } from '#runtime/core/views/kept-actors.js'
-import { missingHistoryText } from '#runtime/core/views/missing-history.js'
-import { sourceAdvice, sourceText } from '#runtime/core/views/source-text.js'
-import { stuckGroupText } from '#runtime/core/views/stuck-group.js'
-import { unservedText } from '#runtime/core/views/wait-sentence.js'
-import { BATCH_TYPE, type BatchInput } from '#runtime/features/batches/batch-workflow.js'
-import { GROUP_TYPE } from '#runtime/features/consumer-groups/group-actor.js'
-import { parseInteger } from '../input/arguments.js'
-import { seenMembers, seenOption } from '../input/seen-set.js'
-import { withHelp } from '../input/with-help.js'
+} from '#actors/model/problem.ts'
+import { STUCK_MS, shellWord } from '#actors/model/settlement.ts'
+import { ownFramesFirst } from '#runtime/core/util/stack-frames.ts'
+import { keptActorsText } from '#runtime/core/views/kept-actors.ts'
+import { missingHistoryText } from '#runtime/core/views/missing-history.ts'
+import { sourceAdvice, sourceText } from '#runtime/core/views/source-text.ts'
+import { stuckGroupText } from '#runtime/core/views/stuck-group.ts'
+import { unservedText } from '#runtime/core/views/wait-sentence.ts'
+import { BATCH_TYPE, type BatchInput } from '#runtime/features/batches/batch-workflow.ts'
+import { GROUP_TYPE } from '#runtime/features/consumer-groups/group-actor.ts'
+import { parseInteger } from '../input/arguments.ts'
+import { seenMembers, seenOption } from '../input/seen-set.ts'
+import { withHelp } from '../input/with-help.ts'
 import {
   fields,
   formatFields,
@@ -36,13 +36,13 @@ import {
   printLine,
   printTable,
   printText,
-} from '../output/output.js'
-import { formatTime } from '../output/text.js'
-import { pagesOf, withApi, withSourceOptions } from '../sources/source.js'
-import { runBatch, withIdOption } from './batch.js'
-import { notePause } from './pause.js'
-import { harmlessOption, printRetrySummary, type RetryFlags, retryOperation } from './retry.js'
-import { closeProblemCommand, settleProblemCommand, stuckEventsOf } from './settle.js'
+} from '../output/output.ts'
+import { formatTime } from '../output/text.ts'
+import { pagesOf, withApi, withSourceOptions } from '../sources/source.ts'
+import { runBatch, withIdOption } from './batch.ts'
+import { notePause } from './pause.ts'
+import { harmlessOption, printRetrySummary, type RetryFlags, retryOperation } from './retry.ts'
+import { closeProblemCommand, settleProblemCommand, stuckEventsOf } from './settle.ts'
 
 /** How many actors or dead letters of a problem are shown by default. */
 const defaultRows = 20

@@ -1,15 +1,15 @@
 /** `perdure retry`: continues one retrying, suspended or failed actor. Also has what the retries of many actors share. */
 import { Command, Option } from 'commander'
-import type { RetrySummary } from '#actors/contract/retry-summary.js'
-import type { Address } from '#actors/model/address.js'
-import type { BatchOperation } from '#actors/model/command.js'
-import { address, nonEmpty } from '../input/arguments.js'
-import { seenHint } from '../input/seen-set.js'
-import { withHelp } from '../input/with-help.js'
-import { exitCodes } from '../output/exit-codes.js'
-import { fields, printJson, printLine, printTable } from '../output/output.js'
-import { printSettleCommand } from '../output/text.js'
-import { reasonOption, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+import type { RetrySummary } from '#actors/contract/retry-summary.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { BatchOperation } from '#actors/model/command.ts'
+import { address, nonEmpty } from '../input/arguments.ts'
+import { seenHint } from '../input/seen-set.ts'
+import { withHelp } from '../input/with-help.ts'
+import { exitCodes } from '../output/exit-codes.ts'
+import { fields, printJson, printLine, printTable } from '../output/output.ts'
+import { printSettleCommand } from '../output/text.ts'
+import { reasonOption, type SourceFlags, withApi, withSourceOptions } from '../sources/source.ts'
 
 export interface RetryFlags extends SourceFlags {
   readonly harmless?: readonly string[]

@@ -1,12 +1,12 @@
 /** `perdure stats`: the runtime of a directory, and its metrics. */
 
 import { Command } from 'commander'
-import type { Description, Stats } from '#actors/contract/views.js'
-import { formatPause } from '#runtime/api/verbs/system/findings.js'
-import { withHelp } from '../input/with-help.js'
-import { fields, formatFields, printJson, printLine, printTable, printText } from '../output/output.js'
-import { formatTime } from '../output/text.js'
-import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+import type { Description, Stats } from '#actors/contract/views.ts'
+import { formatPause } from '#runtime/api/verbs/system/findings.ts'
+import { withHelp } from '../input/with-help.ts'
+import { fields, formatFields, printJson, printLine, printTable, printText } from '../output/output.ts'
+import { formatTime } from '../output/text.ts'
+import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.ts'
 
 export function statsCommand(): Command {
   const command = new Command('stats')

@@ -1,7 +1,7 @@
 /** `perdure system`: load, schedules, queues and consumer groups of a runtime or a cluster. */
 import { Command } from 'commander'
-import type { GroupView, QueueView, SystemView } from '#actors/contract/system.js'
-import { withHelp } from '../input/with-help.js'
+import type { GroupView, QueueView, SystemView } from '#actors/contract/system.ts'
+import { withHelp } from '../input/with-help.ts'
 import {
   type Columns,
   fields,
@@ -10,9 +10,9 @@ import {
   printLine,
   printTable,
   printText,
-} from '../output/output.js'
-import { formatTime } from '../output/text.js'
-import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+} from '../output/output.ts'
+import { formatTime } from '../output/text.ts'
+import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.ts'
 
 export function systemCommand(): Command {
   const command = new Command('system')

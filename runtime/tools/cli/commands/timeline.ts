@@ -1,14 +1,14 @@
 /** `perdure timeline`: an actor's states, steps, attempts, timers and children, with their durations. */
 import { Command } from 'commander'
-import { TIMELINE_ENTRIES, type TimelineAttempt, type TimelineRow } from '#actors/contract/timeline.js'
-import { explained } from '#actors/errors/wire-error.js'
-import type { Address } from '#actors/model/address.js'
-import { address, parseInteger, parsePositiveInteger } from '../input/arguments.js'
-import { withHelp } from '../input/with-help.js'
-import { missingInput } from '../output/history.js'
-import { fields, printJson, printLine, printTable } from '../output/output.js'
-import { formatCaller, formatTime, formatValue } from '../output/text.js'
-import { actorsOption, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+import { TIMELINE_ENTRIES, type TimelineAttempt, type TimelineRow } from '#actors/contract/timeline.ts'
+import { explained } from '#actors/errors/wire-error.ts'
+import type { Address } from '#actors/model/address.ts'
+import { address, parseInteger, parsePositiveInteger } from '../input/arguments.ts'
+import { withHelp } from '../input/with-help.ts'
+import { missingInput } from '../output/history.ts'
+import { fields, printJson, printLine, printTable } from '../output/output.ts'
+import { formatCaller, formatTime, formatValue } from '../output/text.ts'
+import { actorsOption, type SourceFlags, withApi, withSourceOptions } from '../sources/source.ts'
 
 interface Flags extends SourceFlags {
   readonly after?: number

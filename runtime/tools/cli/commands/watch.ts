@@ -1,14 +1,14 @@
 /** `perdure watch`: shows the states of actors as they change. */
 import { Command } from 'commander'
-import type { Api } from '#actors/contract/contract.js'
-import type { ActorView } from '#actors/contract/views.js'
-import type { Address } from '#actors/model/address.js'
-import { address, each } from '../input/arguments.js'
-import { withHelp } from '../input/with-help.js'
-import { interruptible } from '../output/interruption.js'
-import { printLine, printView } from '../output/output.js'
-import { formatState, formatTime } from '../output/text.js'
-import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+import type { Api } from '#actors/contract/contract.ts'
+import type { ActorView } from '#actors/contract/views.ts'
+import type { Address } from '#actors/model/address.ts'
+import { address, each } from '../input/arguments.ts'
+import { withHelp } from '../input/with-help.ts'
+import { interruptible } from '../output/interruption.ts'
+import { printLine, printView } from '../output/output.ts'
+import { formatState, formatTime } from '../output/text.ts'
+import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.ts'
 
 export function watchCommand(): Command {
   const command = new Command('watch')

@@ -5,24 +5,24 @@
 
 import { accessSync, constants, existsSync, statfsSync } from 'node:fs'
 import { join } from 'node:path'
-import { toErrorValue } from '#actors/codec/codec.js'
-import type { Finding } from '#actors/contract/system.js'
-import type { Description, Pause } from '#actors/contract/views.js'
-import { PerdureError, SetupError, type SetupErrorCode } from '#actors/errors/errors.js'
-import { limits } from '#actors/limits/limits.js'
-import { CURRENT_FORMAT } from '#actors/model/formats.js'
-import { STORED_NAME } from '#actors/model/stored-names.js'
-import type { ActorCount, Journal, ListFilter } from '#actors/ports/journal.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import type { Finding } from '#actors/contract/system.ts'
+import type { Description, Pause } from '#actors/contract/views.ts'
+import { PerdureError, SetupError, type SetupErrorCode } from '#actors/errors/errors.ts'
+import { limits } from '#actors/limits/limits.ts'
+import { CURRENT_FORMAT } from '#actors/model/formats.ts'
+import { STORED_NAME } from '#actors/model/stored-names.ts'
+import type { ActorCount, Journal, ListFilter } from '#actors/ports/journal.ts'
 import {
   assertNotHeldElsewhere,
   checkIntegrity,
   type JournalIntegrity,
   runToCompletion,
-} from '#journal/index.js'
-import { ControlConnection } from '#runtime/api/control/connection.js'
-import { runningHolder } from '#runtime/api/control/socket-path.js'
-import { TIMERS } from '#runtime/api/verbs/system/catching-up.js'
-import { recentBatchesIn } from '#runtime/api/verbs/system/failed-batches.js'
+} from '#journal/index.ts'
+import { ControlConnection } from '#runtime/api/control/connection.ts'
+import { runningHolder } from '#runtime/api/control/socket-path.ts'
+import { TIMERS } from '#runtime/api/verbs/system/catching-up.ts'
+import { recentBatchesIn } from '#runtime/api/verbs/system/failed-batches.ts'
 import {
   type ActorFigures,
   actorFindings,
@@ -37,20 +37,20 @@ import {
   REPLICA,
   retryingIn,
   versionFindings,
-} from '#runtime/api/verbs/system/findings.js'
-import { storedSystem } from '#runtime/api/verbs/system/shard-system.js'
-import { SOURCES } from '#runtime/api/verbs/system/sources.js'
-import { gapFindings, VERSION_GAPS } from '#runtime/api/verbs/system/version-gaps.js'
-import { type Bindings, bindHistories, lettersExpireAt } from '#runtime/core/engine/index.js'
-import { MEMBER_FILE, readMemberFile, shardsIn } from '#runtime/core/shard/directory-mode.js'
-import { readFormatHold } from '#runtime/core/shard/format-hold.js'
-import { readPause } from '#runtime/core/shard/pause-file.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
-import { typeView } from '#runtime/core/views/views.js'
-import { shardDirectory, shardsSetAside } from '#runtime/hosts/member/shards/shard-directory.js'
-import { formatTime } from '../output/text.js'
-import { bindingsOf, openReadOnly } from '../sources/offline.js'
-import { findRuntime } from '../sources/source.js'
+} from '#runtime/api/verbs/system/findings.ts'
+import { storedSystem } from '#runtime/api/verbs/system/shard-system.ts'
+import { SOURCES } from '#runtime/api/verbs/system/sources.ts'
+import { gapFindings, VERSION_GAPS } from '#runtime/api/verbs/system/version-gaps.ts'
+import { type Bindings, bindHistories, lettersExpireAt } from '#runtime/core/engine/index.ts'
+import { MEMBER_FILE, readMemberFile, shardsIn } from '#runtime/core/shard/directory-mode.ts'
+import { readFormatHold } from '#runtime/core/shard/format-hold.ts'
+import { readPause } from '#runtime/core/shard/pause-file.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import { typeView } from '#runtime/core/views/views.ts'
+import { shardDirectory, shardsSetAside } from '#runtime/hosts/member/shards/shard-directory.ts'
+import { formatTime } from '../output/text.ts'
+import { bindingsOf, openReadOnly } from '../sources/offline.ts'
+import { findRuntime } from '../sources/source.ts'
 
 const RESTORE = "restore a backup into a new directory ('perdure restore')"
 const JOURNAL_ADVICE: Partial<Record<SetupErrorCode, string>> = {

@@ -1,6 +1,6 @@
 /** Writes a new starter project, made of the package's `examples/starter`. */
-import { readOwnPackage, selectFolder } from './own-package.js'
-import { addPerdure, nameInProject, writeProject } from './project.js'
+import { readOwnPackage, selectFolder } from './own-package.ts'
+import { addPerdure, nameInProject, writeProject } from './project.ts'
 
 export function writeAppProject(directory: string): void {
   const own = readOwnPackage()

@@ -1,8 +1,8 @@
 /** Writes a new project with the order service. */
 // biome-ignore lint/style/noRestrictedImports: a secret must not follow from a seed
 import { randomBytes } from 'node:crypto'
-import { collectWithoutSource, collectWithSource } from './orders-files.js'
-import { writeProject } from './project.js'
+import { collectWithoutSource, collectWithSource } from './orders-files.ts'
+import { writeProject } from './project.ts'
 
 export function writeOrdersProject(directory: string, { source } = { source: true }): void {
   const files = source ? collectWithSource() : collectWithoutSource()

@@ -1,9 +1,9 @@
 /** What the projects of all templates share: their manifest, their copy of Perdure, and how they are written. */
 import { lstatSync, mkdirSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { SetupError } from '#actors/errors/errors.js'
-import { packageVersion } from '#runtime/core/util/package-version.js'
-import { type Files, pack } from './own-package.js'
+import { SetupError } from '#actors/errors/errors.ts'
+import { packageVersion } from '#runtime/core/util/package-version.ts'
+import { type Files, pack } from './own-package.ts'
 
 export interface Manifest {
   version?: string

@@ -4,16 +4,16 @@
  */
 
 import { InvalidArgumentError } from 'commander'
-import { parseJsonWithBlobs } from '#actors/codec/blob.js'
-import { toErrorValue } from '#actors/codec/codec.js'
-import { ROUNDED, roundedIntegerIn } from '#actors/codec/rounded-integers.js'
-import { type Address, addressOf, encodeToken, parentOf } from '#actors/model/address.js'
-import type { ActorEvent } from '#actors/model/command.js'
-import { parseDuration } from '#actors/options/duration.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
-import type { InspectQuery } from '#runtime/hosts/inspector-options.js'
-import { QUOTE_JSON } from '../output/json-help.js'
-import { printError } from '../output/output.js'
+import { parseJsonWithBlobs } from '#actors/codec/blob.ts'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import { ROUNDED, roundedIntegerIn } from '#actors/codec/rounded-integers.ts'
+import { type Address, addressOf, encodeToken, parentOf } from '#actors/model/address.ts'
+import type { ActorEvent } from '#actors/model/command.ts'
+import { parseDuration } from '#actors/options/duration.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import type { InspectQuery } from '#runtime/hosts/inspector-options.ts'
+import { QUOTE_JSON } from '../output/json-help.ts'
+import { printError } from '../output/output.ts'
 
 /** Parses `500ms`, `10s`, `5m`, `1.5h` or `2d` to milliseconds. */
 export function duration(text: string): number {

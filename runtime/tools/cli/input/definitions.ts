@@ -8,12 +8,12 @@
 import { existsSync } from 'node:fs'
 import { extname, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { toErrorValue } from '#actors/codec/codec.js'
-import { SetupError } from '#actors/errors/errors.js'
-import { behavior, type Definition } from '#actors/model/definition.js'
-import { type Outbox, outboxDatabase } from '#runtime/addons/outbox/database.js'
-import { isSource, type StreamSource } from '#runtime/addons/source/definition.js'
-import type { Hooks } from '#runtime/core/engine/index.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import { SetupError } from '#actors/errors/errors.ts'
+import { behavior, type Definition } from '#actors/model/definition.ts'
+import { type Outbox, outboxDatabase } from '#runtime/addons/outbox/database.ts'
+import { isSource, type StreamSource } from '#runtime/addons/source/definition.ts'
+import type { Hooks } from '#runtime/core/engine/index.ts'
 
 const TYPESCRIPT = ['.ts', '.mts', '.cts', '.tsx']
 const JAVASCRIPT = ['.js', '.mjs', '.cjs']

@@ -3,16 +3,16 @@
  * --erasures` prints it.
  */
 import { readFileSync } from 'node:fs'
-import type { AuditView } from '#actors/contract/audit.js'
-import { SetupError } from '#actors/errors/errors.js'
-import type { Address } from '#actors/model/address.js'
-import type { AuditRecord } from '#actors/model/audit.js'
-import { CALLER_CHANNELS } from '#actors/model/caller.js'
-import { defined } from '#actors/util/defined.js'
-import { erasureRecord } from '#runtime/core/engine/index.js'
-import { assertErasable } from '#runtime/core/shard/erasure.js'
-import type { ErasureList } from '#runtime/hosts/backup/later-erasures.js'
-import { address } from './arguments.js'
+import type { AuditView } from '#actors/contract/audit.ts'
+import { SetupError } from '#actors/errors/errors.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { AuditRecord } from '#actors/model/audit.ts'
+import { CALLER_CHANNELS } from '#actors/model/caller.ts'
+import { defined } from '#actors/util/defined.ts'
+import { erasureRecord } from '#runtime/core/engine/index.ts'
+import { assertErasable } from '#runtime/core/shard/erasure.ts'
+import type { ErasureList } from '#runtime/hosts/backup/later-erasures.ts'
+import { address } from './arguments.ts'
 
 /**
  * Returns the latest erasure of each actor in the file.

@@ -2,12 +2,12 @@
  * Suggests existing events and states for an unknown name, from the result of `describe`.
  */
 
-import type { Api, Input } from '#actors/contract/contract.js'
-import type { TypeView } from '#actors/contract/views.js'
-import { InvalidEventError } from '#actors/errors/errors.js'
-import { type Address, parentOf, typeOf } from '#actors/model/address.js'
-import { nearestFirst } from '#actors/util/similar-names.js'
-import { statePaths } from '#journal/index.js'
+import type { Api, Input } from '#actors/contract/contract.ts'
+import type { TypeView } from '#actors/contract/views.ts'
+import { InvalidEventError } from '#actors/errors/errors.ts'
+import { type Address, parentOf, typeOf } from '#actors/model/address.ts'
+import { nearestFirst } from '#actors/util/similar-names.ts'
+import { statePaths } from '#journal/index.ts'
 
 const SUGGESTIONS_MAX = 8
 

@@ -8,11 +8,11 @@
  */
 import { hash } from 'node:crypto'
 import { Option } from 'commander'
-import type { ProblemMember } from '#actors/contract/problems.js'
-import type { DeadLetterView, ListedView } from '#actors/contract/views.js'
-import { PerdureError } from '#actors/errors/errors.js'
-import { seenOf } from '#actors/model/seen.js'
-import { nonEmpty } from './arguments.js'
+import type { ProblemMember } from '#actors/contract/problems.ts'
+import type { DeadLetterView, ListedView } from '#actors/contract/views.ts'
+import { PerdureError } from '#actors/errors/errors.ts'
+import { seenOf } from '#actors/model/seen.ts'
+import { nonEmpty } from './arguments.ts'
 
 const HASH_CHARS = 10
 

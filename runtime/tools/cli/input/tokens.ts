@@ -4,12 +4,12 @@ import { hash, timingSafeEqual } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import type { IncomingMessage } from 'node:http'
 import type { Command } from 'commander'
-import { toErrorValue } from '#actors/codec/codec.js'
-import { ROLES, type Role } from '#actors/contract/schema.js'
-import { SetupError } from '#actors/errors/errors.js'
-import type { AccessOptions } from '#runtime/api/http/access.js'
-import { HOW_TO_SET_TOKENS, type Listening } from '../output/local-server.js'
-import { nonEmpty } from './arguments.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import { ROLES, type Role } from '#actors/contract/schema.ts'
+import { SetupError } from '#actors/errors/errors.ts'
+import type { AccessOptions } from '#runtime/api/http/access.ts'
+import { HOW_TO_SET_TOKENS, type Listening } from '../output/local-server.ts'
+import { nonEmpty } from './arguments.ts'
 
 export interface AccessFlags {
   readonly host?: string

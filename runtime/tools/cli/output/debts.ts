@@ -1,8 +1,8 @@
 /** Prints the debts that a command has dropped. */
 
-import type { ReceiptReply } from '#actors/contract/views.js'
-import { debtText } from '#actors/model/debt.js'
-import { printError } from './output.js'
+import type { ReceiptReply } from '#actors/contract/views.ts'
+import { debtText } from '#actors/model/debt.ts'
+import { printError } from './output.ts'
 
 /** Prints a warning for each debt. The warnings go to standard error, so that scripts can still read the output. */
 export function printDropped({ dropped = [] }: Pick<ReceiptReply, 'dropped'>): void {

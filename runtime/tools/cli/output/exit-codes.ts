@@ -6,8 +6,8 @@ import {
   type RequestErrorCode,
   SetupError,
   type SetupErrorCode,
-} from '#actors/errors/errors.js'
-import { InterruptedError } from './interruption.js'
+} from '#actors/errors/errors.ts'
+import { InterruptedError } from './interruption.ts'
 
 export const exitCodes = {
   done: 0,

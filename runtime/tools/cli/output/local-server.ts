@@ -2,10 +2,10 @@
 
 import { once } from 'node:events'
 import type { IncomingMessage, RequestListener } from 'node:http'
-import { AccessError } from '#actors/errors/wire-error.js'
-import type { AccessOptions } from '#runtime/api/http/access.js'
-import { HttpRefusal, replyError } from '#runtime/api/http/replies.js'
-import { http, LOCAL_HOSTS, LOOPBACK, listen, urlOf } from '#runtime/core/util/node-http.js'
+import { AccessError } from '#actors/errors/wire-error.ts'
+import type { AccessOptions } from '#runtime/api/http/access.ts'
+import { HttpRefusal, replyError } from '#runtime/api/http/replies.ts'
+import { http, LOCAL_HOSTS, LOOPBACK, listen, urlOf } from '#runtime/core/util/node-http.ts'
 
 /** How a server of the command line listens. */
 export interface Listening {

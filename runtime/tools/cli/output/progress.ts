@@ -1,10 +1,10 @@
 /** Shows on standard error how far a long command has come. */
 
-import type { Clock } from '#actors/ports/clock.js'
-import { repeat } from '#actors/ports/timers.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
-import type { OnProgress } from '#runtime/hosts/backup/backup-format.js'
-import { printError } from './output.js'
+import type { Clock } from '#actors/ports/clock.ts'
+import { repeat } from '#actors/ports/timers.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import type { OnProgress } from '#runtime/hosts/backup/backup-format.ts'
+import { printError } from './output.ts'
 
 const TERMINAL_MS = 1_000
 const LOG_MS = 10_000

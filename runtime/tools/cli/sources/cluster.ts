@@ -3,17 +3,17 @@
  * NATS client.
  */
 
-import type { Finding } from '#actors/contract/system.js'
-import { limits } from '#actors/limits/limits.js'
-import type { Clock } from '#actors/ports/clock.js'
-import { type ClusterTables, clusterOptionsOf, readTables } from '#cluster/index.js'
-import { type ClusterApi, clusterApi } from '#runtime/api/nats/cluster-api.js'
-import { type ClusterAccess, openCluster } from '#runtime/api/nats/connect-cluster.js'
-import { VERSION_GAPS } from '#runtime/api/verbs/system/version-gaps.js'
-import { mintCommandId } from '#runtime/core/util/command-id.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
-import { clusterFindings } from '#runtime/hosts/member/doctor/cluster-findings.js'
-import { type ClusterFlags, serversOf } from '../input/cluster-flags.js'
+import type { Finding } from '#actors/contract/system.ts'
+import { limits } from '#actors/limits/limits.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import { type ClusterTables, clusterOptionsOf, readTables } from '#cluster/index.ts'
+import { type ClusterApi, clusterApi } from '#runtime/api/nats/cluster-api.ts'
+import { type ClusterAccess, openCluster } from '#runtime/api/nats/connect-cluster.ts'
+import { VERSION_GAPS } from '#runtime/api/verbs/system/version-gaps.ts'
+import { mintCommandId } from '#runtime/core/util/command-id.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import { clusterFindings } from '#runtime/hosts/member/doctor/cluster-findings.ts'
+import { type ClusterFlags, serversOf } from '../input/cluster-flags.ts'
 
 export interface ConnectedCluster extends ClusterAccess {
   readonly api: ClusterApi

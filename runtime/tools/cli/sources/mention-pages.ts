@@ -5,29 +5,29 @@
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { toErrorValue } from '#actors/codec/codec.js'
-import type { MentionPage } from '#actors/contract/mentions.js'
-import { limits } from '#actors/limits/limits.js'
-import type { Address } from '#actors/model/address.js'
-import type { Clock } from '#actors/ports/clock.js'
-import type { Scanned } from '#actors/ports/stored-data.js'
-import { journalFiles, runToCompletion } from '#journal/index.js'
-import { mentionPages } from '#runtime/api/client/mentions.js'
-import { inSource } from '#runtime/api/nats/cluster-mentions.js'
-import { searchPage } from '#runtime/api/verbs/mentions/search-page.js'
-import { assertTexts } from '#runtime/api/verbs/mentions/text-finder.js'
-import { offlineApi } from '#runtime/api/verbs/offline-api.js'
-import { packageVersion } from '#runtime/core/util/package-version.js'
+import { toErrorValue } from '#actors/codec/codec.ts'
+import type { MentionPage } from '#actors/contract/mentions.ts'
+import { limits } from '#actors/limits/limits.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import type { Scanned } from '#actors/ports/stored-data.ts'
+import { journalFiles, runToCompletion } from '#journal/index.ts'
+import { mentionPages } from '#runtime/api/client/mentions.ts'
+import { inSource } from '#runtime/api/nats/cluster-mentions.ts'
+import { searchPage } from '#runtime/api/verbs/mentions/search-page.ts'
+import { assertTexts } from '#runtime/api/verbs/mentions/text-finder.ts'
+import { offlineApi } from '#runtime/api/verbs/offline-api.ts'
+import { packageVersion } from '#runtime/core/util/package-version.ts'
 import {
   type ClusterManifest,
   readClusterManifest,
   type SavedCommand,
-} from '#runtime/hosts/backup/backup-format.js'
-import { assertChecksum, readValues } from '#runtime/hosts/backup/value-file.js'
-import { shardDirectory } from '#runtime/hosts/member/shards/shard-directory.js'
-import { serversOf } from '../input/cluster-flags.js'
-import { openReadOnly } from './offline.js'
-import { dataDirectory, type SourceFlags, withApi } from './source.js'
+} from '#runtime/hosts/backup/backup-format.ts'
+import { assertChecksum, readValues } from '#runtime/hosts/backup/value-file.ts'
+import { shardDirectory } from '#runtime/hosts/member/shards/shard-directory.ts'
+import { serversOf } from '../input/cluster-flags.ts'
+import { openReadOnly } from './offline.ts'
+import { dataDirectory, type SourceFlags, withApi } from './source.ts'
 
 type Pages = AsyncGenerator<MentionPage>
 

@@ -2,11 +2,11 @@
  * Combines the information about a cluster's shards from the buckets, the log and the members.
  */
 
-import { limits } from '#actors/limits/limits.js'
-import { readCheckpoints, readTail, type ShardRow } from '#cluster/index.js'
-import { copiesOf } from '#runtime/hosts/member/api/member-replies.js'
-import type { LocalShard } from '#runtime/hosts/member/api/member-verbs.js'
-import type { ConnectedCluster } from './cluster.js'
+import { limits } from '#actors/limits/limits.ts'
+import { readCheckpoints, readTail, type ShardRow } from '#cluster/index.ts'
+import { copiesOf } from '#runtime/hosts/member/api/member-replies.ts'
+import type { LocalShard } from '#runtime/hosts/member/api/member-verbs.ts'
+import type { ConnectedCluster } from './cluster.ts'
 
 /** What is known about one shard. `perdure shards --json` prints it, so the names of its fields must not change. */
 export interface ShardReport extends ShardRow {

@@ -7,18 +7,18 @@ import { existsSync } from 'node:fs'
 import { userInfo } from 'node:os'
 import { join, resolve } from 'node:path'
 import { type Command, Option } from 'commander'
-import { type Api, verbOf } from '#actors/contract/contract.js'
-import { PerdureError } from '#actors/errors/errors.js'
-import { limits } from '#actors/limits/limits.js'
-import type { Clock } from '#actors/ports/clock.js'
-import { ConnectionLostError, NotRunningError, SilentError } from '#runtime/api/control/connection.js'
-import { type ControlApi, controlApi } from '#runtime/api/control/control-api.js'
-import { findControl } from '#runtime/api/control/socket-path.js'
-import { mintLastingId } from '#runtime/core/util/command-id.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
-import { forwardingApi } from '#runtime/core/views/forwarding-api.js'
-import { type ClusterFlags, clusterNameOption, natsOption, serversOf } from '../input/cluster-flags.js'
-import type { ConnectedCluster } from './cluster.js'
+import { type Api, verbOf } from '#actors/contract/contract.ts'
+import { PerdureError } from '#actors/errors/errors.ts'
+import { limits } from '#actors/limits/limits.ts'
+import type { Clock } from '#actors/ports/clock.ts'
+import { ConnectionLostError, NotRunningError, SilentError } from '#runtime/api/control/connection.ts'
+import { type ControlApi, controlApi } from '#runtime/api/control/control-api.ts'
+import { findControl } from '#runtime/api/control/socket-path.ts'
+import { mintLastingId } from '#runtime/core/util/command-id.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import { forwardingApi } from '#runtime/core/views/forwarding-api.ts'
+import { type ClusterFlags, clusterNameOption, natsOption, serversOf } from '../input/cluster-flags.ts'
+import type { ConnectedCluster } from './cluster.ts'
 
 /** Options of every command that reads a data directory or a cluster. */
 export interface SourceFlags extends ClusterFlags {
@@ -90,7 +90,7 @@ export async function withApi<Result>(
   const clock = new SystemClock()
   const live = await findRuntime(path, clock)
   if (live === undefined) {
-    const { withJournal } = await import('./offline.js')
+    const { withJournal } = await import('./offline.ts')
     return withJournal(path, flags.actors, clock, use)
   }
   const close = () => live.close()
@@ -110,7 +110,7 @@ export async function withCluster<Result>(
   use: (cluster: ConnectedCluster) => Promise<Result>,
   signal?: AbortSignal,
 ): Promise<Result> {
-  const cluster = await (await import('./cluster.js')).connectTo(flags)
+  const cluster = await (await import('./cluster.ts')).connectTo(flags)
   signal?.addEventListener('abort', () => void cluster.close().catch(() => {}), { once: true })
   try {
     return await use(cluster)
@@ -129,7 +129,7 @@ export function withClusterAsMember<Result>(
 ): Promise<Result> {
   return withCluster(flags, cluster =>
     use(cluster).catch(async (error: unknown) => {
-      const { DeniedError } = await import('#cluster/index.js')
+      const { DeniedError } = await import('#cluster/index.ts')
       const { firstDenial } = cluster.connection
       throw firstDenial === undefined ? error : new DeniedError(firstDenial)
     }),

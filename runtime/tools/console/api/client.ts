@@ -1,12 +1,12 @@
 /** Calls the verbs of the contract over HTTP. Special values in requests and responses have their JSON form, such as `{ $date }`. */
 
-import type { CallerView } from '#actors/contract/audit.js'
-import { type Api, type Input, type VerbName, verbOf } from '#actors/contract/contract.js'
-import { TAGGED_JSON } from '#runtime/api/http/paths.js'
-import { writeRequest } from '#runtime/api/http/write-request.js'
-import { apiUrl } from '../urls.js'
-import { adjustClock } from './clock.js'
-import { token } from './session.js'
+import type { CallerView } from '#actors/contract/audit.ts'
+import { type Api, type Input, type VerbName, verbOf } from '#actors/contract/contract.ts'
+import { TAGGED_JSON } from '#runtime/api/http/paths.ts'
+import { writeRequest } from '#runtime/api/http/write-request.ts'
+import { apiUrl } from '../urls.ts'
+import { adjustClock } from './clock.ts'
+import { token } from './session.ts'
 
 /** Requests are given up after these times, because one on a silently lost connection would never fail. */
 const READ_MS_MAX = 30_000

@@ -1,7 +1,7 @@
 /** Reads what an actor was started with. */
-import type { Command } from '#actors/model/command.js'
-import { call } from './client.js'
-import { type Incarnated, type Query, usePastOf } from './queries.js'
+import type { Command } from '#actors/model/command.ts'
+import { call } from './client.ts'
+import { type Incarnated, type Query, usePastOf } from './queries.ts'
 
 /**
  * Loads the input with which an actor was started, and who started it. The data is undefined for a fork, and if the

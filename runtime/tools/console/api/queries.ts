@@ -2,10 +2,10 @@
 import { signal } from '@preact/signals'
 import { QueryCache, QueryClient, QueryObserver, type QueryObserverOptions } from '@tanstack/query-core'
 import { useEffect, useLayoutEffect, useReducer, useRef, useState } from 'preact/hooks'
-import type { Input } from '#actors/contract/contract.js'
-import type { ActorView } from '#actors/contract/views.js'
-import { ApiError, type Callable, call, isTemporary, type Output, send } from './client.js'
-import { FILLERS, type Filler } from './pages.js'
+import type { Input } from '#actors/contract/contract.ts'
+import type { ActorView } from '#actors/contract/views.ts'
+import { ApiError, type Callable, call, isTemporary, type Output, send } from './client.ts'
+import { FILLERS, type Filler } from './pages.ts'
 
 const EVERY_MS = 2_000
 /** The changes of a busy actor are shown this often at most. */

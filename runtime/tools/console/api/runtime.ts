@@ -1,14 +1,14 @@
 /** What many views need to know about the runtime. */
 import { signal } from '@preact/signals'
-import type { CallerView } from '#actors/contract/audit.js'
-import { type VerbName, verbOf } from '#actors/contract/contract.js'
-import type { ProblemsReply } from '#actors/contract/problems.js'
-import type { Description } from '#actors/contract/views.js'
-import { BUILT_IN_PREFIX } from '#actors/model/address.js'
-import { parameters, path } from '../links.js'
-import { call, callerWith } from './client.js'
-import { type Query, useLoaded } from './queries.js'
-import { token } from './session.js'
+import type { CallerView } from '#actors/contract/audit.ts'
+import { type VerbName, verbOf } from '#actors/contract/contract.ts'
+import type { ProblemsReply } from '#actors/contract/problems.ts'
+import type { Description } from '#actors/contract/views.ts'
+import { BUILT_IN_PREFIX } from '#actors/model/address.ts'
+import { parameters, path } from '../links.ts'
+import { call, callerWith } from './client.ts'
+import { type Query, useLoaded } from './queries.ts'
+import { token } from './session.ts'
 
 const LATE_MS = 6_000
 

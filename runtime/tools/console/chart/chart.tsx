@@ -1,14 +1,14 @@
 /** The chart of a machine, with where an actor is and was, or with the number of actors in each state. It can also be read as a list. */
 import './chart.css'
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
-import type { ChartState } from '#actors/contract/definition.js'
-import { useLoaded } from '../api/queries.js'
-import { Badge, Button } from '../ui/controls.js'
-import { Loading, Notice } from '../ui/states.js'
-import { Text } from '../ui/text.js'
-import { countText, Drawing, type Highlights, type StateCount } from './drawing.js'
-import { type Box, boxesAt, type Graph, graphOf, labelOf, trailOf } from './graph.js'
-import { type Layout, layoutOf } from './layout.js'
+import type { ChartState } from '#actors/contract/definition.ts'
+import { useLoaded } from '../api/queries.ts'
+import { Badge, Button } from '../ui/controls.tsx'
+import { Loading, Notice } from '../ui/states.tsx'
+import { Text } from '../ui/text.tsx'
+import { countText, Drawing, type Highlights, type StateCount } from './drawing.tsx'
+import { type Box, boxesAt, type Graph, graphOf, labelOf, trailOf } from './graph.ts'
+import { type Layout, layoutOf } from './layout.ts'
 
 interface ChartProps {
   readonly chart: ChartState

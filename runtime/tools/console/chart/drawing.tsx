@@ -1,8 +1,8 @@
 /** Draws a graph with its layout as SVG. */
 import type { ElkPoint } from 'elkjs/lib/elk-api.js'
-import { visible } from '#runtime/core/util/visible-text.js'
-import { formatDuration, now, plural } from '../ui/text.js'
-import { type Arrow, type Box, type Graph, labelsOf, type Trail } from './graph.js'
+import { visible } from '#runtime/core/util/visible-text.ts'
+import { formatDuration, now, plural } from '../ui/text.tsx'
+import { type Arrow, type Box, type Graph, labelsOf, type Trail } from './graph.ts'
 import {
   fitted,
   headerHeight,
@@ -13,7 +13,7 @@ import {
   shownLabels,
   shownLines,
   widthOf,
-} from './layout.js'
+} from './layout.ts'
 
 export interface StateCount {
   readonly count: number

@@ -2,8 +2,8 @@
  * Decides what a chart shows: a box for each state with lines of text, and arrows. Transitions with the same ends share an arrow.
  * Those that would make it unreadable, or that the layout cannot draw, are lines in their source's box instead.
  */
-import type { ChartState, ChartTransition } from '#actors/contract/definition.js'
-import { formatDuration } from '../ui/text.js'
+import type { ChartState, ChartTransition } from '#actors/contract/definition.ts'
+import { formatDuration } from '../ui/text.tsx'
 
 export interface Box {
   readonly id: string

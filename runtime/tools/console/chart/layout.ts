@@ -1,10 +1,10 @@
 /** Places the boxes and arrows of a graph with elkjs, which runs in a worker and is loaded for the first chart. */
 
 import type { ElkExtendedEdge, ElkNode, ElkPoint } from 'elkjs/lib/elk-api.js'
-import { visible } from '#runtime/core/util/visible-text.js'
-import { ApiError } from '../api/client.js'
-import { layoutWorkerUrl } from '../urls.js'
-import type { Arrow, Box, Graph, Line } from './graph.js'
+import { visible } from '#runtime/core/util/visible-text.ts'
+import { ApiError } from '../api/client.ts'
+import { layoutWorkerUrl } from '../urls.ts'
+import type { Arrow, Box, Graph, Line } from './graph.ts'
 
 export interface Rect {
   readonly x: number

@@ -1,8 +1,8 @@
 /** Derives the fields of a form from a JSON Schema, and reads a value from their texts. What no plain field can hold is entered as JSON. */
 
 import type { OutputUnit, SchemaObject as Schema } from '@cfworker/json-schema'
-import { type JsonSchema, TAG_KEYWORD } from '#actors/contract/definition.js'
-import { parseBigint, parseJson, parseNumber, parseTime } from './parse.js'
+import { type JsonSchema, TAG_KEYWORD } from '#actors/contract/definition.ts'
+import { parseBigint, parseJson, parseNumber, parseTime } from './parse.ts'
 
 /**
  * How the text of each kind of field becomes its value. `date` is a `Date`; `time` and `day` are strings in the formats

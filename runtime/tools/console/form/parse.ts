@@ -1,5 +1,5 @@
 /** Reads the text of one field, as the tagged JSON that the API takes. Each function throws an Error with a message for the user. */
-import { isUtc } from '../ui/preferences.js'
+import { isUtc } from '../ui/preferences.ts'
 
 export function parseNumber(text: string): number {
   if (!Number.isFinite(Number(text))) throw new Error('Enter a number, such as 12.5.')

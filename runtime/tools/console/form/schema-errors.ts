@@ -1,7 +1,7 @@
 /** Checks a value against its JSON Schema. The validator is large, so the first form loads this module. */
 
 import { type OutputUnit, type SchemaObject as Schema, Validator } from '@cfworker/json-schema'
-import type { JsonSchema } from '#actors/contract/definition.js'
+import type { JsonSchema } from '#actors/contract/definition.ts'
 
 /** Errors with these keywords only say that a part of the value has an error. */
 const SUMMARIES = new Set(['properties', 'items', 'prefixItems', 'allOf', 'anyOf', 'oneOf', '$ref', 'false'])

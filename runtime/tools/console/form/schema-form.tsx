@@ -2,18 +2,18 @@
 import './schema-form.css'
 import type { ComponentChildren } from 'preact'
 import { useId, useMemo, useState } from 'preact/hooks'
-import type { JsonSchema } from '#actors/contract/definition.js'
-import { visible } from '#runtime/core/util/visible-text.js'
-import { useAction, useLoaded } from '../api/queries.js'
-import { Button } from '../ui/controls.js'
-import { isUtc } from '../ui/preferences.js'
-import { ActionError } from '../ui/states.js'
-import { Text, wallTime } from '../ui/text.js'
-import { hasRedacted } from '../ui/values.js'
-import { canHold, exampleOf, type Field, formOf, read, type Texts, textsOf, unescaped } from './fields.js'
-import { hasZone } from './parse.js'
+import type { JsonSchema } from '#actors/contract/definition.ts'
+import { visible } from '#runtime/core/util/visible-text.ts'
+import { useAction, useLoaded } from '../api/queries.ts'
+import { Button } from '../ui/controls.tsx'
+import { isUtc } from '../ui/preferences.ts'
+import { ActionError } from '../ui/states.tsx'
+import { Text, wallTime } from '../ui/text.tsx'
+import { hasRedacted } from '../ui/values.tsx'
+import { canHold, exampleOf, type Field, formOf, read, type Texts, textsOf, unescaped } from './fields.ts'
+import { hasZone } from './parse.ts'
 
-const loadSchemaErrors = async () => (await import('./schema-errors.js')).schemaErrors
+const loadSchemaErrors = async () => (await import('./schema-errors.ts')).schemaErrors
 
 interface SchemaFormProps {
   readonly schema: JsonSchema | undefined

@@ -1,10 +1,10 @@
 /** Keeps a caller who may see only some types to the views of those. */
 import type { ComponentChildren } from 'preact'
 import { useEffect } from 'preact/hooks'
-import { BUILT_IN_PREFIX } from '#actors/model/address.js'
-import { useCaller, useOwnTypes, useProblems } from '../api/runtime.js'
-import { href, parameters, path, setParameters } from '../links.js'
-import { Loading } from '../ui/states.js'
+import { BUILT_IN_PREFIX } from '#actors/model/address.ts'
+import { useCaller, useOwnTypes, useProblems } from '../api/runtime.ts'
+import { href, parameters, path, setParameters } from '../links.ts'
+import { Loading } from '../ui/states.tsx'
 
 /** The views that show all types, each with the parameter of its link that limits it to one type. */
 const TYPE_PARAMETERS: ReadonlyMap<string, string> = new Map([

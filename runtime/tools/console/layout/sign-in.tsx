@@ -1,13 +1,13 @@
 /** Asks for a token when the server does not know the caller, and shows who is signed in. */
 import { useState } from 'preact/hooks'
-import { ApiError, callerWith } from '../api/client.js'
-import { useAction } from '../api/queries.js'
-import { useCaller } from '../api/runtime.js'
-import { setToken, token } from '../api/session.js'
-import { Button } from '../ui/controls.js'
-import { ActionError } from '../ui/states.js'
-import { Text } from '../ui/text.js'
-import { Card, View } from '../ui/view.js'
+import { ApiError, callerWith } from '../api/client.ts'
+import { useAction } from '../api/queries.ts'
+import { useCaller } from '../api/runtime.ts'
+import { setToken, token } from '../api/session.ts'
+import { Button } from '../ui/controls.tsx'
+import { ActionError } from '../ui/states.tsx'
+import { Text } from '../ui/text.tsx'
+import { Card, View } from '../ui/view.tsx'
 
 export function SignIn() {
   const [secret, setSecret] = useState('')

@@ -1,9 +1,9 @@
 /** Buttons, badges and progress bars. */
 import './controls.css'
 import type { ButtonHTMLAttributes, ComponentChildren } from 'preact'
-import type { VerbName } from '#actors/contract/contract.js'
-import { useRefusal } from '../api/runtime.js'
-import { Icon, type IconName } from './icon.js'
+import type { VerbName } from '#actors/contract/contract.ts'
+import { useRefusal } from '../api/runtime.ts'
+import { Icon, type IconName } from './icon.tsx'
 
 export type Tone = 'neutral' | 'info' | 'success' | 'warning' | 'danger'
 

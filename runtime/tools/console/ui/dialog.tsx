@@ -3,11 +3,11 @@ import './dialog.css'
 import { type Signal, signal } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
 import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks'
-import { useAction } from '../api/queries.js'
-import { Button, type ButtonProps, type Tone } from './controls.js'
-import { Icon } from './icon.js'
-import { ActionError, messageOf } from './states.js'
-import { Text } from './text.js'
+import { useAction } from '../api/queries.ts'
+import { Button, type ButtonProps, type Tone } from './controls.tsx'
+import { Icon } from './icon.tsx'
+import { ActionError, messageOf } from './states.tsx'
+import { Text } from './text.tsx'
 
 const TOAST_MS = 6_000
 

@@ -1,9 +1,9 @@
 /** The buttons that take a value out of the page: to the clipboard, or a blob to a file. */
-import { blobWith } from '../api/client.js'
-import { useAction } from '../api/queries.js'
-import { Button } from './controls.js'
-import { toast } from './dialog.js'
-import { ActionError } from './states.js'
+import { blobWith } from '../api/client.ts'
+import { useAction } from '../api/queries.ts'
+import { Button } from './controls.tsx'
+import { toast } from './dialog.tsx'
+import { ActionError } from './states.tsx'
 
 /** How long a download's URL stays valid. The browser reads the blob only some time after the click. */
 const DOWNLOAD_MS = 60_000

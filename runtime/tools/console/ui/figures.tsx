@@ -1,6 +1,6 @@
 /** The main numbers of a view, side by side. */
 import './figures.css'
-import type { Tone } from './controls.js'
+import type { Tone } from './controls.tsx'
 
 interface Figure {
   readonly label: string

@@ -1,8 +1,8 @@
 /** Lists to choose from. */
 import type { ComponentChildren } from 'preact'
-import { BUILT_IN_PREFIX } from '#actors/model/address.js'
-import { visible } from '#runtime/core/util/visible-text.js'
-import { useDescription, useOwnTypes } from '../api/runtime.js'
+import { BUILT_IN_PREFIX } from '#actors/model/address.ts'
+import { visible } from '#runtime/core/util/visible-text.ts'
+import { useDescription, useOwnTypes } from '../api/runtime.ts'
 
 interface SelectProps {
   readonly label: string

@@ -1,11 +1,11 @@
 /** What a view shows in place of data: that it loads, that there is none, that it failed. Each says what to do. */
 import './view.css'
 import type { ComponentChildren } from 'preact'
-import { ApiError } from '../api/client.js'
-import type { Query } from '../api/queries.js'
-import { Button, type Tone } from './controls.js'
-import { Icon, type IconName } from './icon.js'
-import { Text } from './text.js'
+import { ApiError } from '../api/client.ts'
+import type { Query } from '../api/queries.ts'
+import { Button, type Tone } from './controls.tsx'
+import { Icon, type IconName } from './icon.tsx'
+import { Text } from './text.tsx'
 
 /** Shows a query's data once it is there. If a later request fails, the data stays, below a notice. */
 export function Loaded<Data>({

@@ -1,13 +1,13 @@
 /** Shows numbers, times, and text that comes from users and their code, such as keys, names and messages. */
 
-import { decodeToken } from '#actors/model/address.js'
-import { SOURCE_PREFIX } from '#actors/model/source.js'
-import { visible, visibleLines } from '#runtime/core/util/visible-text.js'
-import { now, serverTime } from '../api/clock.js'
-import { href } from '../links.js'
-import { isUtc } from './preferences.js'
+import { decodeToken } from '#actors/model/address.ts'
+import { SOURCE_PREFIX } from '#actors/model/source.ts'
+import { visible, visibleLines } from '#runtime/core/util/visible-text.ts'
+import { now, serverTime } from '../api/clock.ts'
+import { href } from '../links.ts'
+import { isUtc } from './preferences.ts'
 
-export { plural } from '#runtime/core/util/plural.js'
+export { plural } from '#runtime/core/util/plural.ts'
 
 /** Matches a word so long that it may be broken. For shorter words, a table widens its column instead. */
 const LONG_WORD = /\S{29}/

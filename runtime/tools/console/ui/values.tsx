@@ -1,12 +1,12 @@
 /** Shows values of actors, and errors. */
 import './values.css'
 import { useState } from 'preact/hooks'
-import type { ErrorValue, TracedErrorValue } from '#actors/errors/errors.js'
-import { isLibraryFrame, ownFramesFirst } from '#runtime/core/util/stack-frames.js'
-import { visible } from '#runtime/core/util/visible-text.js'
-import { Button } from './controls.js'
-import { Copy, Download } from './export.js'
-import { plural, Text } from './text.js'
+import type { ErrorValue, TracedErrorValue } from '#actors/errors/errors.ts'
+import { isLibraryFrame, ownFramesFirst } from '#runtime/core/util/stack-frames.ts'
+import { visible } from '#runtime/core/util/visible-text.ts'
+import { Button } from './controls.tsx'
+import { Copy, Download } from './export.tsx'
+import { plural, Text } from './text.tsx'
 
 /** Fields of an object, and characters of a string, that are shown before a click. */
 const FIELDS_SHOWN = 50

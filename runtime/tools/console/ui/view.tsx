@@ -2,10 +2,10 @@
 import './view.css'
 import type { ComponentChildren } from 'preact'
 import { useEffect } from 'preact/hooks'
-import { visible } from '#runtime/core/util/visible-text.js'
-import { parameters, setParameters } from '../links.js'
-import { Button } from './controls.js'
-import { Text } from './text.js'
+import { visible } from '#runtime/core/util/visible-text.ts'
+import { parameters, setParameters } from '../links.ts'
+import { Button } from './controls.tsx'
+import { Text } from './text.tsx'
 
 interface ViewProps {
   /** The heading of the view, which is also the title of the browser's tab. */

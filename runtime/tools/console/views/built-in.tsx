@@ -1,11 +1,11 @@
 /** What the views of a schedule and of a batch share. Both are actors of built-in types. */
 import type { ComponentChildren } from 'preact'
-import type { ActorView } from '#actors/contract/views.js'
-import { useChanges, useQuery } from '../api/queries.js'
-import { href } from '../links.js'
-import { Empty, Loaded } from '../ui/states.js'
-import { View } from '../ui/view.js'
-import { Status } from './actor/status.js'
+import type { ActorView } from '#actors/contract/views.ts'
+import { useChanges, useQuery } from '../api/queries.ts'
+import { href } from '../links.ts'
+import { Empty, Loaded } from '../ui/states.tsx'
+import { View } from '../ui/view.tsx'
+import { Status } from './actor/status.tsx'
 
 interface BuiltInProps {
   readonly address: string

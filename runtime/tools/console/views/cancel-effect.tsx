@@ -1,10 +1,10 @@
 /** Says whether a cancellation lets an actor, or the actors of a type, clean up. */
-import type { DefinitionView } from '#actors/contract/definition.js'
-import type { ActorView } from '#actors/contract/views.js'
-import { useQuery } from '../api/queries.js'
-import { Loaded, Notice } from '../ui/states.js'
-import { Text } from '../ui/text.js'
-import { eventsOfState, takenEvents } from './actor/send.js'
+import type { DefinitionView } from '#actors/contract/definition.ts'
+import type { ActorView } from '#actors/contract/views.ts'
+import { useQuery } from '../api/queries.ts'
+import { Loaded, Notice } from '../ui/states.tsx'
+import { Text } from '../ui/text.tsx'
+import { eventsOfState, takenEvents } from './actor/send.tsx'
 
 export function CancelEffect({
   type,

@@ -2,10 +2,10 @@
 import { signal } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
-import type { Target } from '#actors/contract/decide-each.js'
-import type { ActorView } from '#actors/contract/views.js'
-import { seenOf } from '#actors/model/seen.js'
-import { type Confirmation, Consent, confirm } from '../ui/dialog.js'
+import type { Target } from '#actors/contract/decide-each.ts'
+import type { ActorView } from '#actors/contract/views.ts'
+import { seenOf } from '#actors/model/seen.ts'
+import { type Confirmation, Consent, confirm } from '../ui/dialog.tsx'
 
 export interface Decision {
   /** The actor as it was when the dialog opened. */

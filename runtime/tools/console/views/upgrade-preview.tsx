@@ -1,14 +1,14 @@
 /** What an upgrade would do, shown before it is confirmed: to one actor, and to the first actors of a batch. */
 
 import type { Signal } from '@preact/signals'
-import type { Target } from '#actors/contract/decide-each.js'
-import type { UpgradePreview } from '#actors/contract/upgrade.js'
-import { countedNoteText, mergedNotes, notesOfActor, noteText } from '#actors/model/upgrade-note.js'
-import { call } from '../api/client.js'
-import { useLoaded, useQuery } from '../api/queries.js'
-import { Loaded, messageOf, Notice } from '../ui/states.js'
-import { formatCount, plural, Text } from '../ui/text.js'
-import { Debts } from './debts.js'
+import type { Target } from '#actors/contract/decide-each.ts'
+import type { UpgradePreview } from '#actors/contract/upgrade.ts'
+import { countedNoteText, mergedNotes, notesOfActor, noteText } from '#actors/model/upgrade-note.ts'
+import { call } from '../api/client.ts'
+import { useLoaded, useQuery } from '../api/queries.ts'
+import { Loaded, messageOf, Notice } from '../ui/states.tsx'
+import { formatCount, plural, Text } from '../ui/text.tsx'
+import { Debts } from './debts.tsx'
 
 const SAMPLE_ACTORS = 50
 const EVERY_MS = 10_000

@@ -1,17 +1,17 @@
 /** The sentence on why an actor waits, for the top of its view and for lists; and the queues without workers, for Problems. */
 
-import type { ActorView, ListedView } from '#actors/contract/views.js'
+import type { ActorView, ListedView } from '#actors/contract/views.ts'
 import {
   EXPLAINED_MAX,
   isStuck,
   timeInSentence,
   type UnservedQueue,
   type WhyView,
-} from '#actors/contract/waits.js'
-import { useQuery } from '../api/queries.js'
-import { messageOf } from '../ui/states.js'
-import { ActorLink, formatDuration, formatTime, plural, Text } from '../ui/text.js'
-import { Line, Name, Thrown } from './actor/status.js'
+} from '#actors/contract/waits.ts'
+import { useQuery } from '../api/queries.ts'
+import { messageOf } from '../ui/states.tsx'
+import { ActorLink, formatDuration, formatTime, plural, Text } from '../ui/text.tsx'
+import { Line, Name, Thrown } from './actor/status.tsx'
 
 const LIST_EVERY_MS = 5_000
 

@@ -3,12 +3,12 @@
  * no reply are sent again under their ids, and its waits get the states that they have missed.
  */
 
-import type { Command } from '#actors/model/command.js'
-import type { Commit } from '#actors/model/commit.js'
-import type { AppliedCommand } from '#actors/ports/inbox.js'
-import { instanceAt } from '#runtime/core/engine/index.js'
-import type { SubmitUntil } from '#runtime/core/handle/send-order.js'
-import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
+import type { Command } from '#actors/model/command.ts'
+import type { Commit } from '#actors/model/commit.ts'
+import type { AppliedCommand } from '#actors/ports/inbox.ts'
+import { instanceAt } from '#runtime/core/engine/index.ts'
+import type { SubmitUntil } from '#runtime/core/handle/send-order.ts'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
 
 export class Crashes {
   readonly #engine: EmbeddedRuntime

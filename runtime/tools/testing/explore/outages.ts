@@ -3,14 +3,14 @@
  * result is withheld instead of its attempts failing, so this also works for a call that has only one attempt.
  */
 
-import { endRequestIn } from '#actors/contract/command-verbs.js'
-import { type Address, isBuiltIn } from '#actors/model/address.js'
-import type { Command } from '#actors/model/command.js'
-import { invocationIn } from '#actors/model/record.js'
-import { currentTask } from '#runtime/core/engine/index.js'
-import { beginsHere, type Points } from './points.js'
-import type { ReadRecord, Trace } from './trace.js'
-import type { Disturbance } from './types.js'
+import { endRequestIn } from '#actors/contract/command-verbs.ts'
+import { type Address, isBuiltIn } from '#actors/model/address.ts'
+import type { Command } from '#actors/model/command.ts'
+import { invocationIn } from '#actors/model/record.ts'
+import { currentTask } from '#runtime/core/engine/index.ts'
+import { beginsHere, type Points } from './points.ts'
+import type { ReadRecord, Trace } from './trace.ts'
+import type { Disturbance } from './types.ts'
 
 interface OutagesDeps {
   readonly trace: Trace

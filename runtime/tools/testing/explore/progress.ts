@@ -1,7 +1,7 @@
 /** Shows how far a search has come. It writes whole lines, which test runners pass on, and nothing for a short search. */
 
-import { realTime } from '../virtual-clock.js'
-import type { ExploreOptions } from './types.js'
+import { realTime } from '../virtual-clock.ts'
+import type { ExploreOptions } from './types.ts'
 
 const EVERY_MS = 2_000
 

@@ -1,10 +1,10 @@
 /** The journal of a run. Creating and opening one costs more than most scenarios, so both are done as seldom as possible. */
 
 import { readFileSync, writeFileSync } from 'node:fs'
-import type { Commit } from '#actors/model/commit.js'
-import type { Journal } from '#actors/ports/journal.js'
-import { journalFiles } from '#journal/index.js'
-import { withOverrides } from '../with-overrides.js'
+import type { Commit } from '#actors/model/commit.ts'
+import type { Journal } from '#actors/ports/journal.ts'
+import { journalFiles } from '#journal/index.ts'
+import { withOverrides } from '../with-overrides.ts'
 
 /** The file of a journal without commits. */
 let emptyFile: Uint8Array | undefined

@@ -2,8 +2,8 @@
 import { createHash } from 'node:crypto'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { UnavailableError } from '#actors/errors/errors.js'
-import { run } from './programs.js'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import { run } from './programs.ts'
 
 const VERSION = '2.15.0'
 

@@ -6,9 +6,9 @@
 import { chmod, mkdir, mkdtempDisposable, readdir, rename } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { delimiter, join } from 'node:path'
-import { UnavailableError } from '#actors/errors/errors.js'
-import { fetchRelease, releasesUrl } from './download.js'
-import { run } from './programs.js'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import { fetchRelease, releasesUrl } from './download.ts'
+import { run } from './programs.ts'
 
 export interface FindOptions {
   readonly env?: NodeJS.ProcessEnv

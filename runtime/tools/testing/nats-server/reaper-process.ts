@@ -1,7 +1,7 @@
 /** The process started by reaper.ts. Reads one registration per line, and cleans up when stdin closes. */
 import { rmSync } from 'node:fs'
 import { createInterface } from 'node:readline'
-import type { Reaped } from './reaper.js'
+import type { Reaped } from './reaper.ts'
 
 const kept = new Map<number, Reaped>()
 

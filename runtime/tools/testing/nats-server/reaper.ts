@@ -23,7 +23,7 @@ export function cancelReaping(pid: number): void {
 }
 
 function startReaper(): (line: string) => void {
-  const program = fileURLToPath(new URL('./reaper-process.js', import.meta.url))
+  const program = fileURLToPath(new URL('./reaper-process.ts', import.meta.url))
   const child = spawn(process.execPath, ['--max-old-space-size=32', program], {
     stdio: ['pipe', 'ignore', 'inherit'],
     // The reaper must survive a Ctrl-C sent to this process group.

@@ -8,9 +8,9 @@ import { createServer } from 'node:net'
 import { availableParallelism, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { UnavailableError } from '#actors/errors/errors.js'
-import { ensureNatsServer } from './find-server.js'
-import { cancelReaping, reapLater } from './reaper.js'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import { ensureNatsServer } from './find-server.ts'
+import { cancelReaping, reapLater } from './reaper.ts'
 
 const portTriesMax = 5
 const readyMsMax = 30_000

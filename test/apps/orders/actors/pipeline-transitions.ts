@@ -3,9 +3,9 @@
  * events, so the machine needs no instrumentation.
  */
 import type { AnyMachineSnapshot, AnyStateMachine, AnyStateNode, AnyTransitionDefinition } from 'xstate'
-import type { StepContext } from '#actors/model/logic.js'
-import { closeWindow, openWindow } from '#machines/common/deterministic-window.js'
-import { StepSystem } from '#machines/statechart/interpreter/system.js'
+import type { StepContext } from '#actors/model/logic.ts'
+import { closeWindow, openWindow } from '#machines/common/deterministic-window.ts'
+import { StepSystem } from '#machines/statechart/interpreter/system.ts'
 
 /** Every transition of a machine, as `stage.charging.next always 2`: node, event, place in its list. */
 export function transitionsOf(machine: AnyStateMachine): string[] {

@@ -1,9 +1,9 @@
 /** What “Refuse and block” selects and warns of. test/scenarios/order-service/junk-phone.test.ts uses a browser. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { afterUse, emptySignal } from '#apps/orders/actors/fraud/signal-features.js'
-import { order, signalProfile } from '#apps/orders/service/definitions.js'
-import { openMarkedShop, shareVirtualClock } from './marked-shop.js'
+import { afterUse, emptySignal } from '#apps/orders/actors/fraud/signal-features.ts'
+import { order, signalProfile } from '#apps/orders/service/definitions.ts'
+import { openMarkedShop, shareVirtualClock } from './marked-shop.ts'
 
 const thief = { card: 'fp_thief', device: 'd_thief', email: 'thief@example.com', phone: '+11234567890' }
 const { card, device, email, phone } = thief

@@ -1,9 +1,9 @@
 /** The ids that stand for all guests, in purchases, marks and erasures. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { order, riskProfile } from '#apps/orders/service/definitions.js'
-import { openMarkedShop } from './marked-shop.js'
-import { readPurchase } from './read-purchase.js'
+import { order, riskProfile } from '#apps/orders/service/definitions.ts'
+import { openMarkedShop } from './marked-shop.ts'
+import { readPurchase } from './read-purchase.ts'
 
 const IGNORED_VALUES = 'customer=walk-in,phone=1234567890'
 

@@ -1,11 +1,11 @@
 /** The form that rejects several orders. test/scenarios/order-service/bot-attack.test.ts sends it from a browser. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { afterUse, emptySignal } from '#apps/orders/actors/fraud/signal-features.js'
-import { order, signalProfile } from '#apps/orders/service/definitions.js'
-import { sendFollowUp } from '#apps/orders/service/delivery/follow-up.js'
-import { rejectsAsFraud } from '#apps/orders/training/from-service.js'
-import { connect, openMarkedShop, shareVirtualClock } from './marked-shop.js'
+import { afterUse, emptySignal } from '#apps/orders/actors/fraud/signal-features.ts'
+import { order, signalProfile } from '#apps/orders/service/definitions.ts'
+import { sendFollowUp } from '#apps/orders/service/delivery/follow-up.ts'
+import { rejectsAsFraud } from '#apps/orders/training/from-service.ts'
+import { connect, openMarkedShop, shareVirtualClock } from './marked-shop.ts'
 
 const dayMs = 86_400_000
 const ip = '198.51.100.7'

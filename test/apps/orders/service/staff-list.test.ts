@@ -1,10 +1,10 @@
 /** The pages and the sorting of the list of open cases. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isSoak } from '#test/support/effort.js'
-import { delivered, handedOver } from '../actors/order-life.js'
-import { bought, chargeback, refund } from '../actors/shop-fixture.js'
-import { openMarkedShop, shareVirtualClock } from './marked-shop.js'
+import { isSoak } from '#test/support/effort.ts'
+import { delivered, handedOver } from '../actors/order-life.ts'
+import { bought, chargeback, refund } from '../actors/shop-fixture.ts'
+import { openMarkedShop, shareVirtualClock } from './marked-shop.ts'
 
 type Shop = Awaited<ReturnType<typeof openMarkedShop>>
 

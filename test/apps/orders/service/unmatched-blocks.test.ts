@@ -1,13 +1,13 @@
 /** A block that cannot match gets a warning, and an address matches with any port. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { readMessage } from '#apps/orders/service/intake/intake.js'
-import { signalsOf } from '#apps/orders/service/intake/signals.js'
-import { warnOfChangedSignalKey } from '#apps/orders/service/signal-key.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { OrderService } from '#test/support/order-service.js'
-import { until } from '#test/support/until.js'
-import { connect, openMarkedShop, shareVirtualClock } from './marked-shop.js'
+import { readMessage } from '#apps/orders/service/intake/intake.ts'
+import { signalsOf } from '#apps/orders/service/intake/signals.ts'
+import { warnOfChangedSignalKey } from '#apps/orders/service/signal-key.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { OrderService } from '#test/support/order-service.ts'
+import { until } from '#test/support/until.ts'
+import { connect, openMarkedShop, shareVirtualClock } from './marked-shop.ts'
 
 test("the reply warns of a gateway's names, domains, ranges and local numbers, and sets them all", async t => {
   const shop = await openMarkedShop(t)

@@ -7,11 +7,11 @@ import { join } from 'node:path'
 import { after, type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { parse } from 'csv-parse/sync'
-import { isFull } from '#test/support/effort.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { openMarkedShop } from '../service/marked-shop.js'
+import { isFull } from '#test/support/effort.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { openMarkedShop } from '../service/marked-shop.ts'
 
-const MAIN = fileURLToPath(new URL('../../../../apps/orders/training/main.js', import.meta.url))
+const MAIN = fileURLToPath(new URL('../../../../apps/orders/training/main.ts', import.meta.url))
 const { path, remove } = temporaryDirectory()
 after(remove)
 

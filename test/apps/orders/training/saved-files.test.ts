@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, type TestContext, test } from 'node:test'
-import { purchaseOf } from '#apps/orders/actors/order/facts.js'
-import { readOrders } from '#apps/orders/training/filed-orders.js'
-import { readOptions } from '#apps/orders/training/options.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
+import { purchaseOf } from '#apps/orders/actors/order/facts.ts'
+import { readOrders } from '#apps/orders/training/filed-orders.ts'
+import { readOptions } from '#apps/orders/training/options.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
 
 const { path, remove } = temporaryDirectory()
 after(remove)

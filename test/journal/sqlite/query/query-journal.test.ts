@@ -4,11 +4,11 @@ import { once } from 'node:events'
 import { readFileSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { queryJournal } from '#journal/index.js'
-import { readingThreads } from '#journal/threads/reading-threads.js'
-import { CommitMaker } from '#test/support/journal-commits.js'
-import { openForTest, temporaryDirectory } from '#test/support/journal-files.js'
-import { ended } from '#test/support/until.js'
+import { queryJournal } from '#journal/index.ts'
+import { readingThreads } from '#journal/threads/reading-threads.ts'
+import { CommitMaker } from '#test/support/journal-commits.ts'
+import { openForTest, temporaryDirectory } from '#test/support/journal-files.ts'
+import { ended } from '#test/support/until.ts'
 
 test('the views of a journal that is open can be queried in its process, and not changed', async t => {
   const { path, remove } = temporaryDirectory()
@@ -131,7 +131,7 @@ test('an endless query ends by its signal, and does not hold up process.exit', a
   await journal.append(new CommitMaker().make([{ address: 'order/1' }]))
   journal.materialize()
   const program = `
-    import { queryJournal } from '${new URL('../../../../journal/index.js', import.meta.url)}'
+    import { queryJournal } from '${new URL('../../../../journal/index.ts', import.meta.url)}'
     const [, path, sql] = process.argv
     const stop = new AbortController()
     queryJournal(path, sql)
@@ -164,7 +164,7 @@ test("a query survives a signal to its host's group, and runs where no process c
   t.after(remove)
   openForTest(path).close()
   const program = `
-    import { queryJournal } from '${new URL('../../../../journal/index.js', import.meta.url)}'
+    import { queryJournal } from '${new URL('../../../../journal/index.ts', import.meta.url)}'
     const query = async n => (await queryJournal(process.argv[1], 'SELECT ? AS n', [n]))[0].n
     process.on('SIGHUP', () => {})
     setImmediate(() => process.kill(-process.pid, 'SIGHUP'))

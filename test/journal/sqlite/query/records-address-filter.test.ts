@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import * as fc from 'fast-check'
-import { openJournal, type SqliteJournal } from '#journal/index.js'
-import { ADDRESS_FILTER_BYTES_MAX, AddressFilter } from '#journal/sqlite/query/records.js'
-import { runs } from '#test/support/effort.js'
-import { CommitMaker, remove as removeFrom } from '#test/support/journal-commits.js'
-import { openForTest, temporaryDirectory } from '#test/support/journal-files.js'
+import { openJournal, type SqliteJournal } from '#journal/index.ts'
+import { ADDRESS_FILTER_BYTES_MAX, AddressFilter } from '#journal/sqlite/query/records.ts'
+import { runs } from '#test/support/effort.ts'
+import { CommitMaker, remove as removeFrom } from '#test/support/journal-commits.ts'
+import { openForTest, temporaryDirectory } from '#test/support/journal-files.ts'
 
 const BYTES_MAX = ADDRESS_FILTER_BYTES_MAX
 const ROWS = 5_000

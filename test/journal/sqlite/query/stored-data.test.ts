@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { CommitMaker } from '#test/support/journal-commits.js'
-import { openForTest, temporaryDirectory } from '#test/support/journal-files.js'
+import { CommitMaker } from '#test/support/journal-commits.ts'
+import { openForTest, temporaryDirectory } from '#test/support/journal-files.ts'
 
 function journalFor(t: TestContext) {
   const { path, remove } = temporaryDirectory()

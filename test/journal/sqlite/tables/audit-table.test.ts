@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { auditKeyOf } from '#actors/model/audit.js'
-import { connect } from '#journal/files/database.js'
-import { AuditTable } from '#journal/sqlite/tables/audit-table.js'
-import { CommitMaker, T0 } from '#test/support/journal-commits.js'
-import { openForTest, temporaryDirectory } from '#test/support/journal-files.js'
+import { auditKeyOf } from '#actors/model/audit.ts'
+import { connect } from '#journal/files/database.ts'
+import { AuditTable } from '#journal/sqlite/tables/audit-table.ts'
+import { CommitMaker, T0 } from '#test/support/journal-commits.ts'
+import { openForTest, temporaryDirectory } from '#test/support/journal-files.ts'
 
 const DAY_MS = 86_400_000
 

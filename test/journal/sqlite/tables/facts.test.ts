@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, it } from 'node:test'
-import type { Commit, InboxPosition } from '#actors/model/commit.js'
-import type { Journal, LogPosition } from '#actors/ports/journal.js'
-import { openJournal } from '#journal/index.js'
-import { CommitMaker } from '#test/support/journal-commits.js'
-import { copyJournal, openForTest, temporaryDirectory, writers } from '#test/support/journal-files.js'
+import type { Commit, InboxPosition } from '#actors/model/commit.ts'
+import type { Journal, LogPosition } from '#actors/ports/journal.ts'
+import { openJournal } from '#journal/index.ts'
+import { CommitMaker } from '#test/support/journal-commits.ts'
+import { copyJournal, openForTest, temporaryDirectory, writers } from '#test/support/journal-files.ts'
 
 const log = (sequence: number): LogPosition => ({ incarnation: 1, sequence, hash: `l${sequence}` })
 const read = (inbox: InboxPosition['inbox'], sequence: number) => ({ inbox, sequence, hash: `i${sequence}` })

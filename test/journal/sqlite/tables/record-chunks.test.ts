@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { openDatabase } from '#journal/files/database.js'
-import { CommitMaker, noise, remove } from '#test/support/journal-commits.js'
-import { copyJournal, openForTest, temporaryDirectory } from '#test/support/journal-files.js'
+import { openDatabase } from '#journal/files/database.ts'
+import { CommitMaker, noise, remove } from '#test/support/journal-commits.ts'
+import { copyJournal, openForTest, temporaryDirectory } from '#test/support/journal-files.ts'
 
 const address = 'crawl/1'
 

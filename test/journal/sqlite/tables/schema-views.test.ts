@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { afterEach, beforeEach, it } from 'node:test'
 import Database from 'better-sqlite3'
-import { CommitMaker, T0 } from '#test/support/journal-commits.js'
-import { openForTest, temporaryDirectory } from '#test/support/journal-files.js'
+import { CommitMaker, T0 } from '#test/support/journal-commits.ts'
+import { openForTest, temporaryDirectory } from '#test/support/journal-files.ts'
 
 let directory: ReturnType<typeof temporaryDirectory>
 beforeEach(() => {

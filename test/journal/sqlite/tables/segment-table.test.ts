@@ -4,12 +4,12 @@ import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import Database from 'better-sqlite3'
-import { COMPRESSED_MARKER } from '#journal/segment/compression.js'
-import { createRuntime } from '#runtime/index.js'
-import { counter } from '#test/support/control-child.js'
-import { CommitMaker, noise } from '#test/support/journal-commits.js'
-import { copyJournal, openForTest, temporaryDirectory } from '#test/support/journal-files.js'
-import { filesWith } from '#test/support/stored-text.js'
+import { COMPRESSED_MARKER } from '#journal/segment/compression.ts'
+import { createRuntime } from '#runtime/index.ts'
+import { counter } from '#test/support/control-child.ts'
+import { CommitMaker, noise } from '#test/support/journal-commits.ts'
+import { copyJournal, openForTest, temporaryDirectory } from '#test/support/journal-files.ts'
+import { filesWith } from '#test/support/stored-text.ts'
 
 function directory(t: TestContext): string {
   const { path, remove } = temporaryDirectory()

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { openDatabase } from '#journal/files/database.js'
-import { randomBits } from '#machines/common/random.js'
-import { CommitMaker } from '#test/support/journal-commits.js'
-import { copyJournal, openForTest, temporaryDirectory } from '#test/support/journal-files.js'
+import { openDatabase } from '#journal/files/database.ts'
+import { randomBits } from '#machines/common/random.ts'
+import { CommitMaker } from '#test/support/journal-commits.ts'
+import { copyJournal, openForTest, temporaryDirectory } from '#test/support/journal-files.ts'
 
 test('searches are exact while attributes wait for their index, and after crashes at those times', async t => {
   const root = temporaryDirectory()

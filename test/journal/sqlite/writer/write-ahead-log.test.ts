@@ -5,11 +5,11 @@ import { copyFileSync, mkdtempSync, rmSync, statSync, truncateSync } from 'node:
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { type Connection, connect } from '#journal/files/database.js'
-import { WalCopier } from '#journal/sqlite/writer/wal-copier.js'
-import { WriteAheadLog } from '#journal/sqlite/writer/write-ahead-log.js'
-import { startThread } from '#journal/threads/start-thread.js'
-import { until } from '#test/support/until.js'
+import { type Connection, connect } from '#journal/files/database.ts'
+import { WalCopier } from '#journal/sqlite/writer/wal-copier.ts'
+import { WriteAheadLog } from '#journal/sqlite/writer/write-ahead-log.ts'
+import { startThread } from '#journal/threads/start-thread.ts'
+import { until } from '#test/support/until.ts'
 
 const MB = 2 ** 20
 

@@ -1,5 +1,5 @@
 /** The life of a support chat, generated from a seed. A life is plain data, so it can be shrunk and played again. */
-import { Random } from '#test/simulation/random.js'
+import { Random } from '#test/simulation/random.ts'
 
 /** The first value of each setting is the plainest, towards which a failing life is shrunk. */
 const SETTINGS = {

@@ -1,13 +1,13 @@
 /** Plays the life of a chat on the virtual clock, through the chat's route and the providers' real packages. */
 import { type LanguageModel, tool, type UIMessage } from 'ai'
 import { z } from 'zod'
-import { chatResponse, defineAgent, type MessageMode } from '#machines/agent/index.js'
-import type { AgentData } from '#machines/agent/state.js'
-import { agentFixture, type TestSettings } from '#test/support/agent-fixture.js'
-import { FORMATS } from '#test/support/provider-formats.js'
-import type { Act, Life, Setup } from './life.js'
-import { Knowledge, type Property } from './properties.js'
-import { LOST_REPLY, Provider, TROUBLES } from './provider.js'
+import { chatResponse, defineAgent, type MessageMode } from '#machines/agent/index.ts'
+import type { AgentData } from '#machines/agent/state.ts'
+import { agentFixture, type TestSettings } from '#test/support/agent-fixture.ts'
+import { FORMATS } from '#test/support/provider-formats.ts'
+import type { Act, Life, Setup } from './life.ts'
+import { Knowledge, type Property } from './properties.ts'
+import { LOST_REPLY, Provider, TROUBLES } from './provider.ts'
 
 const ROUTE = 'http://127.0.0.1/chat'
 const MIXED_MODES = ['steer', 'queue', undefined, 'steer', undefined] as const

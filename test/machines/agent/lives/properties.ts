@@ -8,10 +8,10 @@
  * - `once`: an order is refunded at most once.
  * - `private`: the page gets nothing of a private call.
  */
-import { piecesOf } from '#machines/agent/messages.js'
-import type { AgentData } from '#machines/agent/state.js'
-import type { Setup } from './life.js'
-import { found } from './provider.js'
+import { piecesOf } from '#machines/agent/messages.ts'
+import type { AgentData } from '#machines/agent/state.ts'
+import type { Setup } from './life.ts'
+import { found } from './provider.ts'
 
 export type Property = 'answers' | 'runs' | 'knows' | 'keeps' | 'once' | 'private'
 

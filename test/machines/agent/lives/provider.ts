@@ -4,9 +4,9 @@
  * Each text has a mark with a number: U7 is the customer's, S8 the staff's, and A9 the model's. The customer asks for a
  * call with `want_refund_7`, and that call's input has `job_refund_7`.
  */
-import { type Answer, type ChatRequest, callsTools, says, status } from '#examples/agents/model-server.js'
-import { claudeRefuses, claudeSends, FILTERED, formProblem } from '#test/support/provider-rules.js'
-import type { Setup } from './life.js'
+import { type Answer, type ChatRequest, callsTools, says, status } from '#examples/agents/model-server.ts'
+import { claudeRefuses, claudeSends, FILTERED, formProblem } from '#test/support/provider-rules.ts'
+import type { Setup } from './life.ts'
 
 const NARROW_CHARS = 6_000
 const REQUESTS_MAX = 1_000

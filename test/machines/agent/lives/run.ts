@@ -3,8 +3,8 @@
  * each kind in its shrunk form. `--life JSON` plays one life, and prints its requests.
  */
 import { parseArgs } from 'node:util'
-import { generateLife, shrinkLife } from './life.js'
-import { playLife } from './play.js'
+import { generateLife, shrinkLife } from './life.ts'
+import { playLife } from './play.ts'
 
 const { values } = parseArgs({
   options: {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type AnyMachineSnapshot, assign, createMachine, getNextSnapshot, raise, sendTo, setup } from 'xstate'
-import { limits } from '#actors/limits/limits.js'
-import { machineLogic } from '#machines/index.js'
-import { executorsOf, SideBySide } from '#test/contracts/executors/side-by-side.js'
-import { contextAt } from '#test/contracts/logic.contract.js'
-import { Stepper } from '../../stepping.js'
+import { limits } from '#actors/limits/limits.ts'
+import { machineLogic } from '#machines/index.ts'
+import { executorsOf, SideBySide } from '#test/contracts/executors/side-by-side.ts'
+import { contextAt } from '#test/contracts/logic.contract.ts'
+import { Stepper } from '../../stepping.ts'
 
 const lights = createMachine({
   id: 'lights',

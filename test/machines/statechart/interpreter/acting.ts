@@ -1,7 +1,7 @@
 /** A machine that runs given actions, with one actor of each kind in its setup. */
 import { assign, fromPromise, fromTransition, setup } from 'xstate'
-import { activity, asks, each } from '#machines/index.js'
-import { Stepper } from '../../stepping.js'
+import { activity, asks, each } from '#machines/index.ts'
+import { Stepper } from '../../stepping.ts'
 
 export const kid = setup({}).createMachine({ id: 'kid' })
 const work = activity(async () => 1)

@@ -11,9 +11,9 @@ import {
   sendTo,
   stopChild,
 } from 'xstate'
-import { ref } from '#machines/index.js'
-import { Stepper, underEither } from '../../stepping.js'
-import { during, kid, on } from './acting.js'
+import { ref } from '#machines/index.ts'
+import { Stepper, underEither } from '../../stepping.ts'
+import { during, kid, on } from './acting.ts'
 
 const refused: readonly [what: string, actions: unknown, message: RegExp][] = [
   ['sendTo an unknown child', sendTo('nobody', { type: 'X' }), /Unable to send event to actor 'nobody'/],

@@ -16,10 +16,10 @@ import {
   spawnChild,
   stopChild,
 } from 'xstate'
-import type { Effect } from '#actors/model/logic.js'
-import { activity, ref } from '#machines/index.js'
-import { firstEffects, Stepper, underEither } from '../../stepping.js'
-import { during, kid, on, parts } from './acting.js'
+import type { Effect } from '#actors/model/logic.ts'
+import { activity, ref } from '#machines/index.ts'
+import { firstEffects, Stepper, underEither } from '../../stepping.ts'
+import { during, kid, on, parts } from './acting.ts'
 
 const rows: readonly [construct: string, actions: unknown, effects: readonly Effect[]][] = [
   ['raise', raise({ type: 'X' }), []],

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { assign, fromPromise } from 'xstate'
 import { z } from 'zod'
-import { Deploys, orderWith } from '#test/support/edited-code.js'
+import { Deploys, orderWith } from '#test/support/edited-code.ts'
 
 async function chargedBy(t: TestContext, charge: () => Promise<unknown>): Promise<Deploys> {
   const site = new Deploys(t)

@@ -15,10 +15,10 @@ import {
   createMachine,
   fromPromise,
 } from 'xstate'
-import { activity, createRuntime, createWorker, defineMachine, defineStore } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { REASONS, readingOf } from '#test/contracts/beside-xstate/machines.js'
-import { assertReplays, historyOf } from '#test/support/engine-fixture.js'
+import { activity, createRuntime, createWorker, defineMachine, defineStore } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { REASONS, readingOf } from '#test/contracts/beside-xstate/machines.ts'
+import { assertReplays, historyOf } from '#test/support/engine-fixture.ts'
 
 const logger = { warn() {}, error() {} }
 

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { assign, createMachine } from 'xstate'
-import { Stepper, underEither } from '../../stepping.js'
+import { Stepper, underEither } from '../../stepping.ts'
 
 underEither(() => {
   /** Forces a full garbage collection, so that only retained memory remains. */

@@ -12,12 +12,12 @@ import {
   setup,
 } from 'xstate'
 import { z } from 'zod'
-import { asStartInput } from '#actors/model/start-snapshot.js'
-import { toStartSnapshot } from '#machines/index.js'
-import { permissionsFor } from '#runtime/api/http/permissions.js'
-import { defineMachine, defineWorkflow, starts } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertReplays } from '#test/support/engine-fixture.js'
+import { asStartInput } from '#actors/model/start-snapshot.ts'
+import { toStartSnapshot } from '#machines/index.ts'
+import { permissionsFor } from '#runtime/api/http/permissions.ts'
+import { defineMachine, defineWorkflow, starts } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { assertReplays } from '#test/support/engine-fixture.ts'
 
 const parcel = createMachine({
   initial: 'out',

@@ -10,11 +10,11 @@ import {
   setup,
   stopChild,
 } from 'xstate'
-import { activity } from '#machines/index.js'
-import { ChildReference } from '#machines/statechart/interpreter/references.js'
-import { contextAt } from '#test/contracts/logic.contract.js'
-import { logicOf, Stepper, underEither } from '../../stepping.js'
-import { unlawful } from '../../xstate-fixtures.js'
+import { activity } from '#machines/index.ts'
+import { ChildReference } from '#machines/statechart/interpreter/references.ts'
+import { contextAt } from '#test/contracts/logic.contract.ts'
+import { logicOf, Stepper, underEither } from '../../stepping.ts'
+import { unlawful } from '../../xstate-fixtures.ts'
 
 const kid = setup({}).createMachine({ id: 'kid' })
 

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, createMachine, enqueueActions, raise, setup, spawnChild } from 'xstate'
-import { activity, defineMachine } from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
+import { activity, defineMachine } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
 import {
   DAY,
   type Plan,
@@ -11,7 +11,7 @@ import {
   type Subscription,
   subscriptionWith,
   untilDate,
-} from '#test/support/renewals.js'
+} from '#test/support/renewals.ts'
 
 interface Bill {
   readonly cents: number

@@ -1,12 +1,12 @@
 /** The day on which a waiting subscription is charged after a deploy, and what its upgrade says about that. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { limits } from '#actors/limits/limits.js'
-import { noteText } from '#actors/model/upgrade-note.js'
-import { openJournal } from '#journal/index.js'
-import { Bindings, checkDefinitions, verifyJournal } from '#runtime/core/engine/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { unpack } from '#test/released/archives.js'
+import { limits } from '#actors/limits/limits.ts'
+import { noteText } from '#actors/model/upgrade-note.ts'
+import { openJournal } from '#journal/index.ts'
+import { Bindings, checkDefinitions, verifyJournal } from '#runtime/core/engine/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { unpack } from '#test/released/archives.ts'
 import {
   DAY,
   forDays,
@@ -16,7 +16,7 @@ import {
   subscriptionWith,
   untilDate,
   type Wait,
-} from '#test/support/renewals.js'
+} from '#test/support/renewals.ts'
 
 interface Case {
   readonly from: Wait

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createMachine, type StateValue } from 'xstate'
-import { limits } from '#actors/limits/limits.js'
-import { messagesOf } from '#runtime/addons/inspector/messages.js'
-import type { Message } from '#runtime/addons/inspector/protocol.js'
-import { Redactor } from '#runtime/addons/inspector/redactor.js'
-import { inspectionOf } from '#runtime/hosts/inspector-options.js'
-import { activity, defineWorkflow, step } from '#runtime/index.js'
-import { engineFixture } from '#test/support/engine-fixture.js'
+import { limits } from '#actors/limits/limits.ts'
+import { messagesOf } from '#runtime/addons/inspector/messages.ts'
+import type { Message } from '#runtime/addons/inspector/protocol.ts'
+import { Redactor } from '#runtime/addons/inspector/redactor.ts'
+import { inspectionOf } from '#runtime/hosts/inspector-options.ts'
+import { activity, defineWorkflow, step } from '#runtime/index.ts'
+import { engineFixture } from '#test/support/engine-fixture.ts'
 
 test('each state of a workflow that the inspector is sent exists in its chart', async () => {
   const order = defineWorkflow({

@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { sendTo, setup } from 'xstate'
-import { limits } from '#actors/limits/limits.js'
-import { messagesOf } from '#runtime/addons/inspector/messages.js'
-import { Redactor } from '#runtime/addons/inspector/redactor.js'
-import { inspectionOf } from '#runtime/hosts/inspector-options.js'
-import { activity, defineMachine, ref } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { lineOf } from './orders.js'
+import { limits } from '#actors/limits/limits.ts'
+import { messagesOf } from '#runtime/addons/inspector/messages.ts'
+import { Redactor } from '#runtime/addons/inspector/redactor.ts'
+import { inspectionOf } from '#runtime/hosts/inspector-options.ts'
+import { activity, defineMachine, ref } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { lineOf } from './orders.ts'
 
 const inspection = inspectionOf({ actors: ['job/j'] }, ['job'], limits)
 const redactor = new Redactor(inspection, { warn: () => {} })

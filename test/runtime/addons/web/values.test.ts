@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import { decode, encode, toJson } from '#actors/codec/codec.js'
-import { fromTaggedJson } from '#actors/codec/tagged-json.js'
-import { revived, tagged } from '#runtime/addons/web/values.js'
-import { anyValue } from '#test/support/any-value.js'
-import { runs } from '#test/support/effort.js'
+import { decode, encode, toJson } from '#actors/codec/codec.ts'
+import { fromTaggedJson } from '#actors/codec/tagged-json.ts'
+import { revived, tagged } from '#runtime/addons/web/values.ts'
+import { anyValue } from '#test/support/any-value.ts'
+import { runs } from '#test/support/effort.ts'
 
 test('every storable value reaches the client as it was stored, and comes back the same', async () => {
   await fc.assert(

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createClient } from '#runtime/addons/web/client.js'
-import { RENEW_MS } from '#runtime/api/http/watch.js'
-import { until } from '#test/support/until.js'
-import { account, clientOn, watched, webFixture } from '#test/support/web-fixture.js'
+import { createClient } from '#runtime/addons/web/client.ts'
+import { RENEW_MS } from '#runtime/api/http/watch.ts'
+import { until } from '#test/support/until.ts'
+import { account, clientOn, watched, webFixture } from '#test/support/web-fixture.ts'
 
 const TOTAL = { select: 'times', argument: 1n }
 

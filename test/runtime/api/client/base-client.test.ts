@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { defineMachine, type ListOptions } from '#runtime/index.js'
-import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { counterMachine } from '#test/support/engine-counter.js'
-import { engineFixture } from '#test/support/engine-fixture.js'
+import { defineMachine, type ListOptions } from '#runtime/index.ts'
+import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { counterMachine } from '#test/support/engine-counter.ts'
+import { engineFixture } from '#test/support/engine-fixture.ts'
 
 const counter = defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 async function listed(rt: VirtualTimeRuntime, query: ListOptions): Promise<string[]> {

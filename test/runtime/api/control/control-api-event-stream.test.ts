@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createParser } from 'eventsource-parser'
 import * as fc from 'fast-check'
-import { serverEvents } from '#runtime/api/control/control-api.js'
+import { serverEvents } from '#runtime/api/control/control-api.ts'
 
 async function* cut(text: string, sizes: readonly number[]): AsyncGenerator<Uint8Array> {
   const bytes = Buffer.from(text)

@@ -16,11 +16,11 @@ import { connect, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { afterEach, suite, test } from 'node:test'
-import { type Limits, limitsWith } from '#actors/limits/limits.js'
-import { type ControlOptions, openControlSocket } from '#runtime/api/control/control-socket.js'
-import { findControl } from '#runtime/api/control/socket-path.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
-import { gate } from '#test/support/engine-fixture.js'
+import { type Limits, limitsWith } from '#actors/limits/limits.ts'
+import { type ControlOptions, openControlSocket } from '#runtime/api/control/control-socket.ts'
+import { findControl } from '#runtime/api/control/socket-path.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import { gate } from '#test/support/engine-fixture.ts'
 
 const made: string[] = []
 afterEach(() => {

@@ -4,10 +4,10 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { type TestContext, test } from 'node:test'
-import { UnavailableError } from '#actors/errors/errors.js'
-import type { WireRequest } from '#runtime/api/control/connection.js'
-import { CommandOrder, inRequestOrder } from '#runtime/api/control/request-order.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import type { WireRequest } from '#runtime/api/control/connection.ts'
+import { CommandOrder, inRequestOrder } from '#runtime/api/control/request-order.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
 
 /** Every wait is over at once, as on a machine that stalls. */
 class ImpatientClock extends SystemClock {

@@ -4,17 +4,17 @@ import { once } from 'node:events'
 import { createServer, type RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { type TestContext, test } from 'node:test'
-import { verbOf } from '#actors/contract/contract.js'
-import { type Client, connect } from '#runtime/index.js'
+import { verbOf } from '#actors/contract/contract.ts'
+import { type Client, connect } from '#runtime/index.ts'
 import {
   payment,
   plantedRuntime,
   requestFor,
   sampleInput,
   servedVerbs,
-} from '#test/support/contract-requests.js'
-import { listeningLogger } from '#test/support/engine-fixture.js'
-import { testLimits } from '#test/support/timeouts.js'
+} from '#test/support/contract-requests.ts'
+import { listeningLogger } from '#test/support/engine-fixture.ts'
+import { testLimits } from '#test/support/timeouts.ts'
 
 /** The only routes that need no credentials. */
 const HEALTH_CHECKS = ['GET /healthz', 'GET /readyz']

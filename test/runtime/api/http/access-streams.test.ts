@@ -1,14 +1,14 @@
 /** The hook `authorize` is asked about an open stream again each minute. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { verbOf } from '#actors/contract/contract.js'
-import { createClient } from '#runtime/addons/web/client.js'
-import type { RuntimeOptions } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { note, requestFor, sampleInput, servedVerbs } from '#test/support/contract-requests.js'
-import { listeningLogger } from '#test/support/engine-fixture.js'
-import { TIMEOUT_MS } from '#test/support/timeouts.js'
-import { ended } from '#test/support/until.js'
+import { verbOf } from '#actors/contract/contract.ts'
+import { createClient } from '#runtime/addons/web/client.ts'
+import type { RuntimeOptions } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { note, requestFor, sampleInput, servedVerbs } from '#test/support/contract-requests.ts'
+import { listeningLogger } from '#test/support/engine-fixture.ts'
+import { TIMEOUT_MS } from '#test/support/timeouts.ts'
+import { ended } from '#test/support/until.ts'
 
 async function runtimeWith(authorize: RuntimeOptions['authorize']): Promise<VirtualTimeRuntime> {
   const runtime = new VirtualTimeRuntime({ actors: [note], logger: listeningLogger() })

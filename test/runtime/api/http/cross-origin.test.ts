@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { request } from 'node:http'
 import { test } from 'node:test'
-import { verbNames, verbOf } from '#actors/contract/contract.js'
-import { HttpFixture } from '#test/support/http-fixture.js'
+import { verbNames, verbOf } from '#actors/contract/contract.ts'
+import { HttpFixture } from '#test/support/http-fixture.ts'
 
 type Headers = Readonly<Record<string, string>>
 

@@ -3,9 +3,9 @@ import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { type TestContext, test } from 'node:test'
-import { connect, createRuntime } from '#runtime/index.js'
-import { replacedServerContract, settings } from '#test/contracts/replaced-server.contract.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
+import { connect, createRuntime } from '#runtime/index.ts'
+import { replacedServerContract, settings } from '#test/contracts/replaced-server.contract.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
 
 /** @param stop ends what still uses the directory when the test is over */
 function directoryFor(t: TestContext, stop: () => Promise<void> = async () => {}): string {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { decode, encode } from '#actors/codec/codec.js'
-import { MSGPACK } from '#runtime/api/http/paths.js'
-import { engineFixture } from '#test/support/engine-fixture.js'
-import { parcel, strict } from '#test/support/http-fixture.js'
+import { decode, encode } from '#actors/codec/codec.ts'
+import { MSGPACK } from '#runtime/api/http/paths.ts'
+import { engineFixture } from '#test/support/engine-fixture.ts'
+import { parcel, strict } from '#test/support/http-fixture.ts'
 
 const get = (path: string, init?: RequestInit) => new Request(`https://shop.test${path}`, init)
 const post = (path: string, body: unknown, headers = {}) =>

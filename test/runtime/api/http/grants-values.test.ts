@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { createClient } from '#runtime/addons/web/client.js'
-import { defineWorkflow } from '#runtime/index.js'
-import { sha256 } from '#test/support/blob-actors.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { startRuntime } from '#test/support/members.js'
-import { TIMEOUT_MS } from '#test/support/timeouts.js'
-import { watched } from '#test/support/web-fixture.js'
+import { createClient } from '#runtime/addons/web/client.ts'
+import { defineWorkflow } from '#runtime/index.ts'
+import { sha256 } from '#test/support/blob-actors.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { startRuntime } from '#test/support/members.ts'
+import { TIMEOUT_MS } from '#test/support/timeouts.ts'
+import { watched } from '#test/support/web-fixture.ts'
 
 const table = defineWorkflow({
   type: 'table',

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { CommandHeldError, heldIn } from '#actors/errors/errors.js'
-import { shownError } from '#runtime/api/http/grants.js'
-import { grantsContract } from '#test/contracts/grants.contract.js'
+import { CommandHeldError, heldIn } from '#actors/errors/errors.ts'
+import { shownError } from '#runtime/api/http/grants.ts'
+import { grantsContract } from '#test/contracts/grants.contract.ts'
 import {
   SECRET as CARD,
   plantedRuntime,
   requestFor,
   sampleInput,
   servedVerbs,
-} from '#test/support/contract-requests.js'
+} from '#test/support/contract-requests.ts'
 
 test('a grant admits no other verb, option or actor, even from a hook that gives it for everything', async t => {
   let grant: object = { caller: 'ann', events: ['BREAK', 'TRIGGER'] }

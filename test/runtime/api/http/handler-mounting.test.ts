@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import Fastify from 'fastify'
-import { ask, codeOf, HttpFixture } from '#test/support/http-fixture.js'
+import { ask, codeOf, HttpFixture } from '#test/support/http-fixture.ts'
 
 const P = '/actors/parcel/p-1'
 

@@ -6,10 +6,10 @@ import type { AddressInfo } from 'node:net'
 import { json } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { verbOf } from '#actors/contract/contract.js'
-import { writeRequest } from '#runtime/api/http/write-request.js'
-import { defineWorkflow } from '#runtime/index.js'
-import { payment, plantedRuntime, sampleInput, servedVerbs } from '#test/support/contract-requests.js'
+import { verbOf } from '#actors/contract/contract.ts'
+import { writeRequest } from '#runtime/api/http/write-request.ts'
+import { defineWorkflow } from '#runtime/index.ts'
+import { payment, plantedRuntime, sampleInput, servedVerbs } from '#test/support/contract-requests.ts'
 
 const cart = defineWorkflow({
   type: 'cart',

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { behavior } from '#actors/model/definition.js'
-import { sendUnawaited } from '#test/support/engine-fixture.js'
-import { codeOf, HttpFixture, parcel, strict } from '#test/support/http-fixture.js'
+import { behavior } from '#actors/model/definition.ts'
+import { sendUnawaited } from '#test/support/engine-fixture.ts'
+import { codeOf, HttpFixture, parcel, strict } from '#test/support/http-fixture.ts'
 
 const P = '/actors/parcel/p-1'
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { Validator } from '@seriousme/openapi-schema-validator'
-import { verbNames, verbOf } from '#actors/contract/contract.js'
-import { sendUnawaited } from '#test/support/engine-fixture.js'
-import { HttpFixture } from '#test/support/http-fixture.js'
+import { verbNames, verbOf } from '#actors/contract/contract.ts'
+import { sendUnawaited } from '#test/support/engine-fixture.ts'
+import { HttpFixture } from '#test/support/http-fixture.ts'
 
 suite('the OpenAPI document', () => {
   test('is valid, and describes every enabled route and the types of this runtime', async () => {

@@ -1,10 +1,10 @@
 /** When a body is decoded, and what is said about its numbers. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { roundedIntegerIn } from '#actors/codec/rounded-integers.js'
-import { createRuntime, defineStore, type RuntimeOptions } from '#runtime/index.js'
-import { json } from '#runtime/tools/cli/input/arguments.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
+import { roundedIntegerIn } from '#actors/codec/rounded-integers.ts'
+import { createRuntime, defineStore, type RuntimeOptions } from '#runtime/index.ts'
+import { json } from '#runtime/tools/cli/input/arguments.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
 
 const wallet = defineStore({
   type: 'wallet',

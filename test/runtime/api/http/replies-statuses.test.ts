@@ -1,16 +1,14 @@
 /** Each error has an HTTP status. The reference lists the error codes that have no HTTP status, because only machines get them. */
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { test } from 'node:test'
-import { fileURLToPath } from 'node:url'
-import { PerdureError, SetupError } from '#actors/errors/errors.js'
-import { httpStatusOf, requestStatuses } from '#actors/errors/http-status.js'
-import { AccessError } from '#actors/errors/wire-error.js'
-import { COMPENSATION_FAILED } from '#actors/model/problem.js'
-import { sourceRoot } from '#test/support/source-root.js'
+import { PerdureError, SetupError } from '#actors/errors/errors.ts'
+import { httpStatusOf, requestStatuses } from '#actors/errors/http-status.ts'
+import { AccessError } from '#actors/errors/wire-error.ts'
+import { COMPENSATION_FAILED } from '#actors/model/problem.ts'
+import { root } from '#test/support/root.ts'
 
-const root = sourceRoot(dirname(fileURLToPath(import.meta.url)))
 const page = readFileSync(join(root, 'docs/reference/errors.md'), 'utf8')
 const ofMachines = /^An error that comes from Perdure itself has(.*?)^#/ms.exec(page)?.[1] ?? ''
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { toReplyJson } from '#actors/codec/codec.js'
-import { HttpFixture } from '#test/support/http-fixture.js'
+import { toReplyJson } from '#actors/codec/codec.ts'
+import { HttpFixture } from '#test/support/http-fixture.ts'
 
 const P = '/actors/parcel/p-1'
 

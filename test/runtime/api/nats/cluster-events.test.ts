@@ -1,9 +1,9 @@
 /** How the responses of a cluster's shards are merged. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { encode } from '#actors/codec/codec.js'
-import { limits } from '#actors/limits/limits.js'
-import { ClusterEvents } from '#runtime/api/nats/cluster-events.js'
+import { encode } from '#actors/codec/codec.ts'
+import { limits } from '#actors/limits/limits.ts'
+import { ClusterEvents } from '#runtime/api/nats/cluster-events.ts'
 
 test('offsets from before and after the log was recreated count as those of the old log', async () => {
   const incarnations = [2, 1, 2]

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import { shardOf } from '#cluster/connection/names.js'
-import { mergedPage } from '#runtime/api/nats/merged-page.js'
-import { runs } from '#test/support/effort.js'
+import { shardOf } from '#cluster/connection/names.ts'
+import { mergedPage } from '#runtime/api/nats/merged-page.ts'
+import { runs } from '#test/support/effort.ts'
 
 interface Row {
   readonly value: number

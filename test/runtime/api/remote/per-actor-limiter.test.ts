@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { limitsWith } from '#actors/limits/limits.js'
-import { PerActorLimiter, type Slot } from '#runtime/api/remote/per-actor-limiter.js'
+import { limitsWith } from '#actors/limits/limits.ts'
+import { PerActorLimiter, type Slot } from '#runtime/api/remote/per-actor-limiter.ts'
 
 /** Submits `count` commands to an actor that remembers eight ids, so four may be unanswered. */
 function crowd(count: number) {

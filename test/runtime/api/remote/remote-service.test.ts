@@ -2,14 +2,14 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Api } from '#actors/contract/contract.js'
-import { UnavailableError } from '#actors/errors/errors.js'
-import { RemoteService } from '#runtime/api/remote/remote-service.js'
-import { defineMachine } from '#runtime/index.js'
-import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { counterMachine } from '#test/support/engine-counter.js'
-import { engineFixture, gate } from '#test/support/engine-fixture.js'
-import { verbTransport } from '#test/support/verb-transport.js'
+import type { Api } from '#actors/contract/contract.ts'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import { RemoteService } from '#runtime/api/remote/remote-service.ts'
+import { defineMachine } from '#runtime/index.ts'
+import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { counterMachine } from '#test/support/engine-counter.ts'
+import { engineFixture, gate } from '#test/support/engine-fixture.ts'
+import { verbTransport } from '#test/support/verb-transport.ts'
 
 const counter = defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 

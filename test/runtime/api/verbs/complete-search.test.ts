@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createMachine } from 'xstate'
-import { type AnyDefinition, defineMachine, type PerdureError, type Runtime } from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { redeploys } from '#test/support/redeploys.js'
-import { until } from '#test/support/until.js'
+import { type AnyDefinition, defineMachine, type PerdureError, type Runtime } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { redeploys } from '#test/support/redeploys.ts'
+import { until } from '#test/support/until.ts'
 
 type Context = Record<string, string>
 

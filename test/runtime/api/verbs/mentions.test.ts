@@ -3,13 +3,13 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import Database from 'better-sqlite3'
-import { defineAgent } from '#machines/agent/index.js'
-import { collectMentions, mentionPages } from '#runtime/api/client/mentions.js'
-import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
-import { createRuntime, type Mentions, type PerdureError } from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { perdure } from '#test/scenarios/cli/in-process.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
+import { defineAgent } from '#machines/agent/index.ts'
+import { collectMentions, mentionPages } from '#runtime/api/client/mentions.ts'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
+import { createRuntime, type Mentions, type PerdureError } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { perdure } from '#test/scenarios/cli/in-process.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
 import {
   assertAllFound,
   box,
@@ -22,8 +22,8 @@ import {
   plantedTexts,
   removed,
   textsIn,
-} from '#test/support/planted-texts.js'
-import { textsInTables } from '#test/support/stored-columns.js'
+} from '#test/support/planted-texts.ts'
+import { textsInTables } from '#test/support/stored-columns.ts'
 
 const logger = { warn() {}, error() {} }
 

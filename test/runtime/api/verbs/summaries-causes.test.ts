@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import Database from 'better-sqlite3'
-import type { ProblemView } from '#actors/contract/problems.js'
-import { journalFiles } from '#journal/index.js'
-import { activity, createRuntime, defineWorkflow } from '#runtime/index.js'
-import { requestFor } from '#test/support/contract-requests.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { testLimits } from '#test/support/timeouts.js'
+import type { ProblemView } from '#actors/contract/problems.ts'
+import { journalFiles } from '#journal/index.ts'
+import { activity, createRuntime, defineWorkflow } from '#runtime/index.ts'
+import { requestFor } from '#test/support/contract-requests.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { testLimits } from '#test/support/timeouts.ts'
 
 /** What a batch of format 5 holds for these errors. */
 const RELEASED_ID = 'failed-1f16db10fdda-e20c781883f4'

@@ -1,14 +1,14 @@
 /** A workflow that runs on with a task whose error no code has seen is a problem, for as long as that is so. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { retrySummary } from '#actors/contract/retry-summary.js'
-import { activity, createRuntime, defineWorkflow } from '#runtime/index.js'
-import { directoryFindings } from '#runtime/tools/cli/doctor/directory-findings.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertReplays, retryFailed } from '#test/support/engine-fixture.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { testLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { retrySummary } from '#actors/contract/retry-summary.ts'
+import { activity, createRuntime, defineWorkflow } from '#runtime/index.ts'
+import { directoryFindings } from '#runtime/tools/cli/doctor/directory-findings.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { assertReplays, retryFailed } from '#test/support/engine-fixture.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { testLimits } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 const logger = { warn() {}, error() {} }
 

@@ -3,11 +3,11 @@ import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeEach, suite, test } from 'node:test'
-import type { ProblemMember, ProblemView } from '#actors/contract/problems.js'
-import { causeOf } from '#actors/model/problem.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { sendUnawaited } from '#test/support/engine-fixture.js'
-import { delivery, order, refund, shop, shopActors } from '#test/support/failing-shop.js'
+import type { ProblemMember, ProblemView } from '#actors/contract/problems.ts'
+import { causeOf } from '#actors/model/problem.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { sendUnawaited } from '#test/support/engine-fixture.ts'
+import { delivery, order, refund, shop, shopActors } from '#test/support/failing-shop.ts'
 
 const silent = { debug() {}, info() {}, warn() {}, error() {} }
 const T0 = Date.UTC(2026, 0, 1)

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { defineMachine } from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { alarmMachine } from '#test/support/engine-alarm.js'
-import { type CounterEvent, counterMachine } from '#test/support/engine-counter.js'
-import { engineFixture, historyOf, listeningLogger } from '#test/support/engine-fixture.js'
+import { defineMachine } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { alarmMachine } from '#test/support/engine-alarm.ts'
+import { type CounterEvent, counterMachine } from '#test/support/engine-counter.ts'
+import { engineFixture, historyOf, listeningLogger } from '#test/support/engine-fixture.ts'
 
 const counter = defineMachine({
   machine: counterMachine,

@@ -9,12 +9,12 @@ import {
   PerdureError,
   TooLargeError,
   UnknownTypeError,
-} from '#actors/errors/errors.js'
-import { TIMEOUT_MS_MAX } from '#actors/limits/limits.js'
-import { type ActorHandle, defineMachine } from '#runtime/index.js'
-import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { type CounterEvent, counterMachine } from '#test/support/engine-counter.js'
-import { deadLetters, engineFixture, historyOf } from '#test/support/engine-fixture.js'
+} from '#actors/errors/errors.ts'
+import { TIMEOUT_MS_MAX } from '#actors/limits/limits.ts'
+import { type ActorHandle, defineMachine } from '#runtime/index.ts'
+import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { type CounterEvent, counterMachine } from '#test/support/engine-counter.ts'
+import { deadLetters, engineFixture, historyOf } from '#test/support/engine-fixture.ts'
 
 const counter = defineMachine({ machine: counterMachine, version: '1', selectors: { n: s => s.context.n } })
 const strict = defineMachine({ machine: counterMachine, version: '1', type: 'strict', unhandled: 'refuse' })

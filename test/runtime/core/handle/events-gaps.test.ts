@@ -1,10 +1,10 @@
 /** A reader of one actor's events is told when it misses some. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { limits } from '#actors/limits/limits.js'
-import { defineWorkflow } from '#runtime/index.js'
-import { engineFixture } from '#test/support/engine-fixture.js'
-import { noteTakerWith } from '#test/support/note-taker.js'
+import { limits } from '#actors/limits/limits.ts'
+import { defineWorkflow } from '#runtime/index.ts'
+import { engineFixture } from '#test/support/engine-fixture.ts'
+import { noteTakerWith } from '#test/support/note-taker.ts'
 
 const person = noteTakerWith({ keep: { entries: 2 } })
 const note = { type: 'NOTE', text: 'hello' } as const

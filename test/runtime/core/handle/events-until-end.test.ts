@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { limits } from '#actors/limits/limits.js'
-import { defineWorkflow, step } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { ALL, eventsUntilEndContract, importing, pagesIn } from '#test/contracts/events-until-end.contract.js'
-import { engineFixture, historyOf, listeningLogger } from '#test/support/engine-fixture.js'
+import { limits } from '#actors/limits/limits.ts'
+import { defineWorkflow, step } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { ALL, eventsUntilEndContract, importing, pagesIn } from '#test/contracts/events-until-end.contract.ts'
+import { engineFixture, historyOf, listeningLogger } from '#test/support/engine-fixture.ts'
 
 const PAST_RETENTION_MS = 3_600_000 + 2 * limits.retentionSweepMs
 

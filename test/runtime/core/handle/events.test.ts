@@ -1,9 +1,9 @@
 /** How a reader of events tells its actor from another one, in the cases that a test cannot provoke in a cluster. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type EventOrigin, resumedEvents } from '#runtime/core/handle/events.js'
-import { engineFixture } from '#test/support/engine-fixture.js'
-import { person } from '#test/support/note-taker.js'
+import { type EventOrigin, resumedEvents } from '#runtime/core/handle/events.ts'
+import { engineFixture } from '#test/support/engine-fixture.ts'
+import { person } from '#test/support/note-taker.ts'
 
 const REPLACED = { code: 'NotFound', message: /another actor has its key/ }
 

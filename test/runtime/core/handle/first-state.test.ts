@@ -1,13 +1,13 @@
 /** Simulates a remote runtime: reads are slow, while its actors keep changing. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import type { Address } from '#actors/model/address.js'
-import { BaseClient } from '#runtime/api/client/base-client.js'
-import type { ActorService } from '#runtime/core/handle/service.js'
-import { defineMachine } from '#runtime/index.js'
-import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { counterMachine } from '#test/support/engine-counter.js'
-import { engineFixture, gate } from '#test/support/engine-fixture.js'
+import type { Address } from '#actors/model/address.ts'
+import { BaseClient } from '#runtime/api/client/base-client.ts'
+import type { ActorService } from '#runtime/core/handle/service.ts'
+import { defineMachine } from '#runtime/index.ts'
+import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { counterMachine } from '#test/support/engine-counter.ts'
+import { engineFixture, gate } from '#test/support/engine-fixture.ts'
 
 const counter = defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 

@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Api } from '#actors/contract/contract.js'
-import { listAddresses } from '#runtime/core/handle/list-addresses.js'
-import { defineMachine } from '#runtime/index.js'
-import { counterMachine } from '#test/support/engine-counter.js'
-import { engineFixture } from '#test/support/engine-fixture.js'
+import type { Api } from '#actors/contract/contract.ts'
+import { listAddresses } from '#runtime/core/handle/list-addresses.ts'
+import { defineMachine } from '#runtime/index.ts'
+import { counterMachine } from '#test/support/engine-counter.ts'
+import { engineFixture } from '#test/support/engine-fixture.ts'
 
 const counter = defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 const KEYS = ['a', 'b', 'c', 'd', 'e']

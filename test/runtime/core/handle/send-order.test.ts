@@ -4,10 +4,10 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { connect, createRuntime } from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { person } from '#test/support/note-taker.js'
-import { assertSendOrder, basket, hold } from '#test/support/send-order.js'
+import { connect, createRuntime } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { person } from '#test/support/note-taker.ts'
+import { assertSendOrder, basket, hold } from '#test/support/send-order.ts'
 
 test('in the test runtime', async () => {
   await using runtime = await createTestRuntime({ actors: [basket] })

@@ -1,10 +1,10 @@
 /** Lists of several pages. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ListedView } from '#actors/contract/views.js'
-import { pageReader } from '#runtime/core/handle/service.js'
-import { engineFixture } from '#test/support/engine-fixture.js'
-import { person } from '#test/support/note-taker.js'
+import type { ListedView } from '#actors/contract/views.ts'
+import { pageReader } from '#runtime/core/handle/service.ts'
+import { engineFixture } from '#test/support/engine-fixture.ts'
+import { person } from '#test/support/note-taker.ts'
 
 test('a list by age is complete although outages hold up its requests', async () => {
   await using rt = await engineFixture([person])

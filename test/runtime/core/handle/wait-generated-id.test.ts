@@ -1,9 +1,9 @@
 /** What a `Timeout` says of the id that it names. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createRuntime, defineMachine } from '#runtime/index.js'
-import { counterMachine } from '#test/support/engine-counter.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
+import { createRuntime, defineMachine } from '#runtime/index.ts'
+import { counterMachine } from '#test/support/engine-counter.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
 
 const counter = defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 

@@ -8,12 +8,12 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { register } from 'prom-client'
-import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
-import { defineWorkflow, PerdureError } from '#runtime/index.js'
-import { sendUnawaited } from '#test/support/engine-fixture.js'
-import { failFirst, ledger, watchedOrder } from '#test/support/engine-watched.js'
-import { Scrape } from '#test/support/prometheus-text.js'
-import { createRuntime } from '#test/support/runtime-here.js'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
+import { defineWorkflow, PerdureError } from '#runtime/index.ts'
+import { sendUnawaited } from '#test/support/engine-fixture.ts'
+import { failFirst, ledger, watchedOrder } from '#test/support/engine-watched.ts'
+import { Scrape } from '#test/support/prometheus-text.ts'
+import { createRuntime } from '#test/support/runtime-here.ts'
 
 const order = watchedOrder(failFirst)
 const keys = ['k-one', 'k-two', 'k-three']

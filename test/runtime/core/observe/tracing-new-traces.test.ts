@@ -9,13 +9,13 @@ import {
   SimpleSpanProcessor,
   TracerProvider,
 } from '@opentelemetry/sdk-trace'
-import { limits } from '#actors/limits/limits.js'
-import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
-import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
-import { type AnyDefinition, calls, defineStore, defineWorkflow, ref, sleep, step } from '#runtime/index.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { createRuntime } from '#test/support/runtime-here.js'
-import { until } from '#test/support/until.js'
+import { limits } from '#actors/limits/limits.ts'
+import { verifyJournal } from '#runtime/core/engine/verify/verify.ts'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
+import { type AnyDefinition, calls, defineStore, defineWorkflow, ref, sleep, step } from '#runtime/index.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { createRuntime } from '#test/support/runtime-here.ts'
+import { until } from '#test/support/until.ts'
 
 const exporter = new InMemorySpanExporter()
 const tracer = new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] }).getTracer(

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import { formatTrace, parseTrace } from '#runtime/core/observe/tracing.js'
+import { formatTrace, parseTrace } from '#runtime/core/observe/tracing.ts'
 
 const hex = (length: number) =>
   fc

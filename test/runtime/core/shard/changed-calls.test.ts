@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { defineWorkflow } from '#runtime/index.js'
-import { Outside, retryAll, runtimeFor } from '#test/support/retry-fixture.js'
+import { defineWorkflow } from '#runtime/index.ts'
+import { Outside, retryAll, runtimeFor } from '#test/support/retry-fixture.ts'
 
 /** Has paid bob, and failed at cy. Then the list in its code is changed. */
 async function payoutWithList(t: TestContext, changed: string[], { continuesAsNew = false } = {}) {

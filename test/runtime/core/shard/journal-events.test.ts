@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createMachine, emit } from 'xstate'
-import { SKIPPED_MAX } from '#actors/ports/event-log.js'
-import { journalEvents } from '#runtime/core/shard/journal-events.js'
-import { defineMachine } from '#runtime/index.js'
-import { engineFixture } from '#test/support/engine-fixture.js'
+import { SKIPPED_MAX } from '#actors/ports/event-log.ts'
+import { journalEvents } from '#runtime/core/shard/journal-events.ts'
+import { defineMachine } from '#runtime/index.ts'
+import { engineFixture } from '#test/support/engine-fixture.ts'
 
 const defineBell = (id: string) =>
   defineMachine({

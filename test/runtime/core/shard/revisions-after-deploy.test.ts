@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign } from 'xstate'
-import { limits } from '#actors/limits/limits.js'
-import { coversState } from '#runtime/core/engine/step/entry.js'
-import { defineStore } from '#runtime/index.js'
-import { Deploys, LARGE, orderWith } from '#test/support/edited-code.js'
+import { limits } from '#actors/limits/limits.ts'
+import { coversState } from '#runtime/core/engine/step/entry.ts'
+import { defineStore } from '#runtime/index.ts'
+import { Deploys, LARGE, orderWith } from '#test/support/edited-code.ts'
 
 const RARELY = 1000
 const reason = 'the bug is fixed'

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { defineMachine } from '#runtime/index.js'
-import { counterMachine } from '#test/support/engine-counter.js'
-import { engineFixture } from '#test/support/engine-fixture.js'
+import { defineMachine } from '#runtime/index.ts'
+import { counterMachine } from '#test/support/engine-counter.ts'
+import { engineFixture } from '#test/support/engine-fixture.ts'
 
 const counter = defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 const ENTRIES = 200

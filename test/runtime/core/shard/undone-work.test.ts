@@ -11,9 +11,9 @@ import {
   sleep,
   step,
   undo,
-} from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { listeningLogger } from '#test/support/engine-fixture.js'
+} from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { listeningLogger } from '#test/support/engine-fixture.ts'
 
 interface Order {
   readonly isPaid?: boolean

@@ -15,9 +15,9 @@ import {
   createWorker,
   defineMachine,
   defineWorkflow,
-} from '#runtime/index.js'
-import { testLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+} from '#runtime/index.ts'
+import { testLimits } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 const tenant = new AsyncLocalStorage<string>()
 const TENANTS = ['acme', 'globex', 'initech']
@@ -144,7 +144,7 @@ test('the context is empty also if Perdure is loaded within a request', async ()
     import { readFileSync } from 'node:fs'
     import { createRequire } from 'node:module'
     import { transformSync } from '${import.meta.resolve('esbuild')}'
-    const file = new URL('${import.meta.resolve('../../../../runtime/core/util/async-context.js')}')
+    const file = new URL('${import.meta.resolve('../../../../runtime/core/util/async-context.ts')}')
     const { code } = transformSync(readFileSync(file, 'utf8'), { format: 'cjs' })
     const [tenant, module] = [new AsyncLocalStorage(), {}]
     tenant.run('acme', () => new Function('module', 'require', code)(module, createRequire(file)))

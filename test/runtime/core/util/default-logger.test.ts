@@ -7,7 +7,7 @@ import { promisify } from 'node:util'
 
 const PRELUDE = `
 import { createRequire } from 'node:module'
-const url = ${JSON.stringify(new URL('../../../../runtime/core/util/default-logger.js', import.meta.url))}
+const url = ${JSON.stringify(new URL('../../../../runtime/core/util/default-logger.ts', import.meta.url))}
 const logger = (await import(url)).quietLogger()
 const hasPino = () => createRequire(url).resolve('pino') in createRequire(url).cache
 `

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
-import { temporaryDirectory } from '#test/support/journal-files.js'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
 
 /** It fakes what Vitest does by default. The timer of the second run shows that the runtime follows the fake clock. */
 const WITH_FAKE_TIMERS = `

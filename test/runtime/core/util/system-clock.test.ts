@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { mock, test } from 'node:test'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
 
 /** Not by `mock.method`, which leaves the inherited method behind as an own property. */
 function elapseWithDate(): () => void {

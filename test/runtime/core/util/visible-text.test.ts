@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import { visible, visibleLines } from '#runtime/core/util/visible-text.js'
+import { visible, visibleLines } from '#runtime/core/util/visible-text.ts'
 
 test('control and invisible characters are escaped', () => {
   const escapes: Record<string, string> = {

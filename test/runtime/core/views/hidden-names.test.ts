@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Description } from '#actors/contract/views.js'
-import { HiddenNames } from '#runtime/core/views/hidden-names.js'
-import { VirtualClock } from '#runtime/tools/testing/virtual-clock.js'
+import type { Description } from '#actors/contract/views.ts'
+import { HiddenNames } from '#runtime/core/views/hidden-names.ts'
+import { VirtualClock } from '#runtime/tools/testing/virtual-clock.ts'
 
 const away = { describe: () => Promise.reject(new Error('shard 0 has no owner')) }
 

@@ -5,10 +5,10 @@ import { type TestContext, test } from 'node:test'
 import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace'
 import { pino } from 'pino'
 import { WebSocket } from 'ws'
-import { verbOf } from '#actors/contract/contract.js'
-import { createClient } from '#runtime/addons/web/client.js'
-import { createWorker } from '#runtime/addons/worker/create-worker.js'
-import type { BaseClient } from '#runtime/api/client/base-client.js'
+import { verbOf } from '#actors/contract/contract.ts'
+import { createClient } from '#runtime/addons/web/client.ts'
+import { createWorker } from '#runtime/addons/worker/create-worker.ts'
+import type { BaseClient } from '#runtime/api/client/base-client.ts'
 import {
   type ActivityArguments,
   activity,
@@ -17,12 +17,12 @@ import {
   defineWorkflow,
   NonRetryableError,
   type RuntimeOptions,
-} from '#runtime/index.js'
-import { perdure, Running } from '#test/scenarios/cli/terminal.js'
-import { requestFor, SECRET, sampleInput, servedVerbs } from '#test/support/contract-requests.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { testLimits } from '#test/support/timeouts.js'
-import { untilTrue } from '#test/support/until.js'
+} from '#runtime/index.ts'
+import { perdure, Running } from '#test/scenarios/cli/terminal.ts'
+import { requestFor, SECRET, sampleInput, servedVerbs } from '#test/support/contract-requests.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { testLimits } from '#test/support/timeouts.ts'
+import { untilTrue } from '#test/support/until.ts'
 
 interface Purchase {
   readonly card: string

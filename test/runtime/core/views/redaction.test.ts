@@ -4,15 +4,15 @@ import { test } from 'node:test'
 import { tool } from 'ai'
 import { pino } from 'pino'
 import { z } from 'zod'
-import { type VerbName, verbOf } from '#actors/contract/contract.js'
-import { PerdureError } from '#actors/errors/errors.js'
-import { callsTools, modelAt, startModelServer } from '#examples/agents/model-server.js'
-import { defineAgent } from '#machines/agent/index.js'
-import { inStack, inText } from '#runtime/core/util/redacted-value.js'
-import { forwardingApi } from '#runtime/core/views/forwarding-api.js'
-import { redactingApi } from '#runtime/core/views/redaction.js'
-import { activity, defineWorkflow } from '#runtime/index.js'
-import { perdure } from '#test/scenarios/cli/terminal.js'
+import { type VerbName, verbOf } from '#actors/contract/contract.ts'
+import { PerdureError } from '#actors/errors/errors.ts'
+import { callsTools, modelAt, startModelServer } from '#examples/agents/model-server.ts'
+import { defineAgent } from '#machines/agent/index.ts'
+import { inStack, inText } from '#runtime/core/util/redacted-value.ts'
+import { forwardingApi } from '#runtime/core/views/forwarding-api.ts'
+import { redactingApi } from '#runtime/core/views/redaction.ts'
+import { activity, defineWorkflow } from '#runtime/index.ts'
+import { perdure } from '#test/scenarios/cli/terminal.ts'
 import {
   declined,
   payment,
@@ -22,7 +22,7 @@ import {
   SECRET,
   sampleInput,
   servedVerbs,
-} from '#test/support/contract-requests.js'
+} from '#test/support/contract-requests.ts'
 
 /** The whole body; of a stream, the events up to the first with a user's value. */
 async function textOf(response: Response, isPacked: boolean): Promise<string> {

@@ -6,16 +6,16 @@ import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { pino } from 'pino'
 import { createMachine, setup } from 'xstate'
-import type { Api } from '#actors/contract/contract.js'
-import type { TimelineRow } from '#actors/contract/timeline.js'
-import { limits, limitsWith } from '#actors/limits/limits.js'
-import type { Journal } from '#actors/ports/journal.js'
-import { controlApi } from '#runtime/api/control/control-api.js'
-import { offlineApi } from '#runtime/api/verbs/offline-api.js'
-import { Bindings } from '#runtime/core/engine/step/bindings.js'
-import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
-import { redactingApi } from '#runtime/core/views/redaction.js'
+import type { Api } from '#actors/contract/contract.ts'
+import type { TimelineRow } from '#actors/contract/timeline.ts'
+import { limits, limitsWith } from '#actors/limits/limits.ts'
+import type { Journal } from '#actors/ports/journal.ts'
+import { controlApi } from '#runtime/api/control/control-api.ts'
+import { offlineApi } from '#runtime/api/verbs/offline-api.ts'
+import { Bindings } from '#runtime/core/engine/step/bindings.ts'
+import { verifyJournal } from '#runtime/core/engine/verify/verify.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import { redactingApi } from '#runtime/core/views/redaction.ts'
 import {
   type AnyDefinition,
   activity,
@@ -25,11 +25,11 @@ import {
   defineWorkflow,
   each,
   starts,
-} from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { isSoak } from '#test/support/effort.js'
-import { createRuntime } from '#test/support/runtime-here.js'
-import { until } from '#test/support/until.js'
+} from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { isSoak } from '#test/support/effort.ts'
+import { createRuntime } from '#test/support/runtime-here.ts'
+import { until } from '#test/support/until.ts'
 
 const retry = { attempts: 5, initialMs: 60_000, factor: 1 }
 const charge = activity(

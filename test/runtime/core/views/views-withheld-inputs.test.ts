@@ -5,11 +5,11 @@ import { type TestContext, test } from 'node:test'
 import { inspect } from 'node:util'
 import Database from 'better-sqlite3'
 import { setup } from 'xstate'
-import { verbNames, verbOf } from '#actors/contract/contract.js'
-import { markerOf } from '#actors/model/unstored-result.js'
-import { currentStateMessages } from '#runtime/addons/inspector/messages.js'
-import { letterView } from '#runtime/core/views/views.js'
-import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
+import { verbNames, verbOf } from '#actors/contract/contract.ts'
+import { markerOf } from '#actors/model/unstored-result.ts'
+import { currentStateMessages } from '#runtime/addons/inspector/messages.ts'
+import { letterView } from '#runtime/core/views/views.ts'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
 import {
   type ActivityArguments,
   type ActivityOptions,
@@ -21,10 +21,10 @@ import {
   each,
   NonRetryableError,
   step,
-} from '#runtime/index.js'
-import { perdure } from '#test/scenarios/cli/in-process.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { until } from '#test/support/until.js'
+} from '#runtime/index.ts'
+import { perdure } from '#test/scenarios/cli/in-process.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { until } from '#test/support/until.ts'
 
 const password = 'correct-horse-battery'
 const input = { password }

@@ -1,8 +1,8 @@
 /** The sentence about a suspension blames a bug only if its error shows one. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { missingVersion } from '#runtime/core/engine/step/outdated-actors.js'
-import { sentenceOf } from '#runtime/core/views/wait-sentence.js'
+import { missingVersion } from '#runtime/core/engine/step/outdated-actors.ts'
+import { sentenceOf } from '#runtime/core/views/wait-sentence.ts'
 
 for (const [name, sentence] of [
   ['TypeError', 'is suspended by a bug (TypeError) until then'],

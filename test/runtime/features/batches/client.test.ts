@@ -4,8 +4,8 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { suite, test } from 'node:test'
 import { setup } from 'xstate'
-import { activity, defineMachine, defineWorkflow } from '#machines/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
+import { activity, defineMachine, defineWorkflow } from '#machines/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
 
 const account = defineMachine({
   version: '1',

@@ -1,12 +1,12 @@
 /** The attempts that a local consumer makes before its group knows of their events. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { DeliveryDeps } from '#runtime/features/consumer-groups/delivery.js'
-import { DirectAttempts } from '#runtime/features/consumer-groups/direct-attempts.js'
-import type { UnreportedLog } from '#runtime/features/consumer-groups/event-buffer.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { newsroom } from '#test/support/newsroom.js'
-import { untilEqual } from '#test/support/until.js'
+import type { DeliveryDeps } from '#runtime/features/consumer-groups/delivery.ts'
+import { DirectAttempts } from '#runtime/features/consumer-groups/direct-attempts.ts'
+import type { UnreportedLog } from '#runtime/features/consumer-groups/event-buffer.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { newsroom } from '#test/support/newsroom.ts'
+import { untilEqual } from '#test/support/until.ts'
 
 test('the attempts of a shard are given up only once none of its handlers is running', async t => {
   const runtime = new VirtualTimeRuntime({ actors: [newsroom] })

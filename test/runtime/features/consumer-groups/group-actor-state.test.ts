@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { applySync, leasesOf } from '#runtime/features/consumer-groups/group-actor.js'
-import { acknowledgedOffsets, PENDING_MAX } from '#runtime/features/consumer-groups/group-offsets.js'
-import type { GroupState, Sync } from '#runtime/features/consumer-groups/group-state.js'
+import { applySync, leasesOf } from '#runtime/features/consumer-groups/group-actor.ts'
+import { acknowledgedOffsets, PENDING_MAX } from '#runtime/features/consumer-groups/group-offsets.ts'
+import type { GroupState, Sync } from '#runtime/features/consumer-groups/group-state.ts'
 
 const empty: GroupState = {
   source: { type: 't' },

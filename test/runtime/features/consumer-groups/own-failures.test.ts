@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { GroupState } from '#runtime/features/consumer-groups/group-state.js'
-import { OwnFailures } from '#runtime/features/consumer-groups/own-failures.js'
+import type { GroupState } from '#runtime/features/consumer-groups/group-state.ts'
+import { OwnFailures } from '#runtime/features/consumer-groups/own-failures.ts'
 
 test('a consumer gives others a head start only while the last failure of a pending event is its own', () => {
   const failures = new OwnFailures()

@@ -1,9 +1,9 @@
 /** Which role a request to a consumer group needs, and which requests the audit log records. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createRuntime, defineWorkflow } from '#runtime/index.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { untilEqual } from '#test/support/until.js'
+import { createRuntime, defineWorkflow } from '#runtime/index.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { untilEqual } from '#test/support/until.ts'
 
 const payment = defineWorkflow({
   type: 'payment',

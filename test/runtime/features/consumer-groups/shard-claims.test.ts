@@ -1,9 +1,9 @@
 /** The rules by which a group grants claims, and by which claims limit its other consumers. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { applySync, leasesOf } from '#runtime/features/consumer-groups/group-actor.js'
-import { PENDING_MAX } from '#runtime/features/consumer-groups/group-offsets.js'
-import type { ClaimRequest, GroupState, Sync } from '#runtime/features/consumer-groups/group-state.js'
+import { applySync, leasesOf } from '#runtime/features/consumer-groups/group-actor.ts'
+import { PENDING_MAX } from '#runtime/features/consumer-groups/group-offsets.ts'
+import type { ClaimRequest, GroupState, Sync } from '#runtime/features/consumer-groups/group-state.ts'
 
 const LEASE_MS = 10
 const empty: GroupState = {

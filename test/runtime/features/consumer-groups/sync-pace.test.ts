@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ConsumerOptions } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { newsroom, publish } from '#test/support/newsroom.js'
+import type { ConsumerOptions } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { newsroom, publish } from '#test/support/newsroom.ts'
 
 async function open() {
   const runtime = new VirtualTimeRuntime({ actors: [newsroom], logger: { warn() {}, error() {} } })

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { defineWorkflow } from '#runtime/index.js'
-import { getJson, runtimeFor } from '#test/support/retry-fixture.js'
+import { defineWorkflow } from '#runtime/index.ts'
+import { getJson, runtimeFor } from '#test/support/retry-fixture.ts'
 
 const DAY_MS = 86_400_000
 

@@ -1,8 +1,8 @@
 /** Schedules that were stored in format 4 go on under the present rules, and their histories replay. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { defineWorkflow } from '#machines/index.js'
-import { assertReplays, deadLetters, releasedFixture } from '#test/support/engine-fixture.js'
+import { defineWorkflow } from '#machines/index.ts'
+import { assertReplays, deadLetters, releasedFixture } from '#test/support/engine-fixture.ts'
 
 const HOUR = 3_600_000
 const job = defineWorkflow({

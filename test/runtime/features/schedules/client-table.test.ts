@@ -1,11 +1,11 @@
 /** Generated sequences of pause, downtime, trigger, backfill and change give the ticks of a reference table. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { defineWorkflow } from '#machines/index.js'
-import { Random } from '#test/simulation/random.js'
-import { isSoak } from '#test/support/effort.js'
-import { assertReplays, crashFor, deadLetters, engineFixture } from '#test/support/engine-fixture.js'
-import { type TablePlan, TickTable } from '#test/support/tick-table.js'
+import { defineWorkflow } from '#machines/index.ts'
+import { Random } from '#test/simulation/random.ts'
+import { isSoak } from '#test/support/effort.ts'
+import { assertReplays, crashFor, deadLetters, engineFixture } from '#test/support/engine-fixture.ts'
+import { type TablePlan, TickTable } from '#test/support/tick-table.ts'
 
 const job = defineWorkflow({
   type: 'job',

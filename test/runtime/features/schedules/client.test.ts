@@ -6,10 +6,10 @@ import type { AddressInfo } from 'node:net'
 import { suite, test } from 'node:test'
 import { setup } from 'xstate'
 import { z } from 'zod'
-import { activity, defineMachine, defineStore, defineWorkflow } from '#machines/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { assertReplays, crashFor, engineFixture, listeningLogger } from '#test/support/engine-fixture.js'
-import { until } from '#test/support/until.js'
+import { activity, defineMachine, defineStore, defineWorkflow } from '#machines/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { assertReplays, crashFor, engineFixture, listeningLogger } from '#test/support/engine-fixture.ts'
+import { until } from '#test/support/until.ts'
 
 const HOUR = 3_600_000
 const report = defineMachine({

@@ -1,10 +1,10 @@
 /** The ticks of patterns: generated ones against a walk over every minute of a year, and the forms that people type. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { assertPattern, nextTickOf } from '#runtime/features/schedules/ticks.js'
-import { Random } from '#test/simulation/random.js'
-import { isSoak } from '#test/support/effort.js'
-import { MINUTE, type ModelPattern, walk, wallClock } from '#test/support/minute-walk.js'
+import { assertPattern, nextTickOf } from '#runtime/features/schedules/ticks.ts'
+import { Random } from '#test/simulation/random.ts'
+import { isSoak } from '#test/support/effort.ts'
+import { MINUTE, type ModelPattern, walk, wallClock } from '#test/support/minute-walk.ts'
 
 const ZONES = [
   'Europe/Berlin',

@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { type TestContext, test } from 'node:test'
-import { journalFiles } from '#journal/index.js'
-import type { SavedCommand } from '#runtime/hosts/backup/backup-format.js'
-import { applyRestoredCommands } from '#runtime/hosts/backup/restored-commands.js'
-import { writeValues } from '#runtime/hosts/backup/value-file.js'
-import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
-import { createRuntime } from '#runtime/index.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { add, itemsOf, list, OWNER } from '#test/support/outbox-actors.js'
+import { journalFiles } from '#journal/index.ts'
+import type { SavedCommand } from '#runtime/hosts/backup/backup-format.ts'
+import { applyRestoredCommands } from '#runtime/hosts/backup/restored-commands.ts'
+import { writeValues } from '#runtime/hosts/backup/value-file.ts'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
+import { createRuntime } from '#runtime/index.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { add, itemsOf, list, OWNER } from '#test/support/outbox-actors.ts'
 
 async function setUp(t: TestContext) {
   const { path, remove } = temporaryDirectory()

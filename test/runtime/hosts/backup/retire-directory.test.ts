@@ -3,12 +3,12 @@ import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { limits } from '#actors/limits/limits.js'
-import { lockSession } from '#journal/index.js'
-import { readRetiredBy } from '#runtime/core/shard/retired-file.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
-import { retireDirectory } from '#runtime/hosts/backup/retire-directory.js'
-import { openForTest, temporaryDirectory, testHolder } from '#test/support/journal-files.js'
+import { limits } from '#actors/limits/limits.ts'
+import { lockSession } from '#journal/index.ts'
+import { readRetiredBy } from '#runtime/core/shard/retired-file.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import { retireDirectory } from '#runtime/hosts/backup/retire-directory.ts'
+import { openForTest, temporaryDirectory, testHolder } from '#test/support/journal-files.ts'
 
 test('a directory is not retired while a former runtime runs attempts, whose results the backup would lack', async t => {
   const directory = temporaryDirectory()

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { type Original, retire } from '#runtime/hosts/backup/retire.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
+import { type Original, retire } from '#runtime/hosts/backup/retire.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
 
 /** Runs a retirement whose backup fails. `lastRun` returns the id of the run that has closed the original by then. */
 async function isReopenedAfterFailure(t: TestContext, lastRun: (ownId: string) => string): Promise<boolean> {

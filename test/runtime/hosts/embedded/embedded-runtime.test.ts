@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { type AnyDefinition, defineMachine } from '#runtime/index.js'
-import { createRuntime } from '#test/support/runtime-here.js'
+import { type AnyDefinition, defineMachine } from '#runtime/index.ts'
+import { createRuntime } from '#test/support/runtime-here.ts'
 
 suite('versions', () => {
   let path: string

@@ -1,11 +1,11 @@
 /** Deadlines of external workers run in real time, because the actor's own time stands still. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import type { Command } from '#actors/model/command.js'
-import { RealWaits } from '#runtime/hosts/embedded/event-time.js'
-import { VirtualClock } from '#runtime/tools/testing/virtual-clock.js'
-import { engineFixture } from '#test/support/engine-fixture.js'
-import { workerOf } from '#test/support/engine-worker.js'
+import type { Command } from '#actors/model/command.ts'
+import { RealWaits } from '#runtime/hosts/embedded/event-time.ts'
+import { VirtualClock } from '#runtime/tools/testing/virtual-clock.ts'
+import { engineFixture } from '#test/support/engine-fixture.ts'
+import { workerOf } from '#test/support/engine-worker.ts'
 
 /** An actor whose attempt was handed to an external worker, and a separate clock for its deadlines. */
 async function waiting(t: TestContext) {

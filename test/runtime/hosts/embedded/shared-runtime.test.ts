@@ -19,10 +19,10 @@ import {
   defineWorkflow,
   type Runtime,
   type RuntimeOptions,
-} from '#runtime/index.js'
-import { counterMachine } from '#test/support/engine-counter.js'
-import { TIMEOUT_MS, testLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+} from '#runtime/index.ts'
+import { counterMachine } from '#test/support/engine-counter.ts'
+import { TIMEOUT_MS, testLimits } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 const counter = defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import type { Load } from '#runtime/core/observe/load.js'
-import { MemberLoad } from '#runtime/hosts/member/member-metrics.js'
+import type { Load } from '#runtime/core/observe/load.ts'
+import { MemberLoad } from '#runtime/hosts/member/member-metrics.ts'
 
 const load = (n: number): Load => ({
   inboxCommands: n,

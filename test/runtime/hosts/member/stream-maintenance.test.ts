@@ -1,8 +1,8 @@
 /** A member's limits on small servers. test/integration/cluster/server-limits.test.ts runs members on such servers. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { limits } from '#actors/limits/limits.js'
-import { fitLimitsToServers } from '#runtime/hosts/member/stream-maintenance.js'
+import { limits } from '#actors/limits/limits.ts'
+import { fitLimitsToServers } from '#runtime/hosts/member/stream-maintenance.ts'
 
 test('the largest commit that the fitted limits allow fits one atomic publish', () => {
   for (const publishMessagesMax of [30, 120, 1_000]) {

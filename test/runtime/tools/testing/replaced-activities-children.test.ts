@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { defineWorkflow, step } from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { listeningLogger } from '#test/support/engine-fixture.js'
+import { defineWorkflow, step } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { listeningLogger } from '#test/support/engine-fixture.ts'
 
 test('a child that is named in activities is warned of before it can run, and only then', async () => {
   const pay = defineWorkflow({

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { defineWorkflow } from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
+import { defineWorkflow } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
 
 const future = z.number().refine(at => at > Date.now(), 'it is in the past')
 // biome-ignore lint/nursery/noJsRestrictedProperties: the runtime seeds it

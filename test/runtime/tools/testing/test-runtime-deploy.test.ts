@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { queryObjects } from 'node:v8'
 import { setup } from 'xstate'
-import { ShardHost } from '#runtime/core/engine/index.js'
-import { activity, defineMachine, defineStore, defineWorkflow, sleep } from '#runtime/index.js'
-import { createTestRuntime, explore } from '#runtime/tools/testing/index.js'
+import { ShardHost } from '#runtime/core/engine/index.ts'
+import { activity, defineMachine, defineStore, defineWorkflow, sleep } from '#runtime/index.ts'
+import { createTestRuntime, explore } from '#runtime/tools/testing/index.ts'
 
 const DAY = 86_400_000
 const logger = { warn() {}, error() {} }

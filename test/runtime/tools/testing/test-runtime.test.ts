@@ -1,9 +1,9 @@
 /** How long `advance` waits for activities. The tests control the real time that the runtime reads. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { activity, defineWorkflow } from '#runtime/index.js'
-import { createTestRuntime, type TestRuntimeOptions } from '#runtime/tools/testing/index.js'
-import { realTime } from '#runtime/tools/testing/virtual-clock.js'
+import { activity, defineWorkflow } from '#runtime/index.ts'
+import { createTestRuntime, type TestRuntimeOptions } from '#runtime/tools/testing/index.ts'
+import { realTime } from '#runtime/tools/testing/virtual-clock.ts'
 
 const logger = { warn() {}, error() {} }
 

@@ -7,9 +7,9 @@ import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { createMachine } from 'xstate'
-import { activity, createWorker, defineMachine, defineWorkflow } from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { TIMEOUT_MS } from '#test/support/timeouts.js'
+import { activity, createWorker, defineMachine, defineWorkflow } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { TIMEOUT_MS } from '#test/support/timeouts.ts'
 
 const DAY = 86_400_000
 const logger = { warn() {}, error() {} }

@@ -13,7 +13,7 @@
  *   for that change, so it sends none.
  */
 import type Stripe from 'stripe'
-import type { Reply } from '#test/support/stripe-stand-in.js'
+import type { Reply } from '#test/support/stripe-stand-in.ts'
 
 type Common = 'id' | 'object' | 'amount' | 'currency' | 'status'
 export type Intent = Pick<

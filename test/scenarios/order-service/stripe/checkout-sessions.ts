@@ -10,7 +10,7 @@
  */
 import assert from 'node:assert/strict'
 import type Stripe from 'stripe'
-import type { Account, Intent } from './account.js'
+import type { Account, Intent } from './account.ts'
 
 export type Method = 'card' | 'ideal' | 'sepa_debit'
 type Line = Pick<Stripe.LineItem, 'id' | 'description' | 'quantity' | 'amount_total' | 'amount_discount'>

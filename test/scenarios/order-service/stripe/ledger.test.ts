@@ -6,11 +6,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import { mapInChunks } from '#apps/orders/service/staff/marks.js'
-import { isSoak } from '#test/support/effort.js'
-import { untilCostly } from '#test/support/until.js'
-import { Checkout, LARGE, Shop } from './shop.js'
-import type { StandIn } from './stand-in.js'
+import { mapInChunks } from '#apps/orders/service/staff/marks.ts'
+import { isSoak } from '#test/support/effort.ts'
+import { untilCostly } from '#test/support/until.ts'
+import { Checkout, LARGE, Shop } from './shop.ts'
+import type { StandIn } from './stand-in.ts'
 
 const [STORIES, seed] = isSoak ? [400, 317_411] : [40, 1]
 

@@ -4,9 +4,9 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { after, before, describe, test } from 'node:test'
-import { untilCostly } from '#test/support/until.js'
-import { type Intent, refusal } from './account.js'
-import { type Cart, Checkout, hoursAgo, LARGE, Shop } from './shop.js'
+import { untilCostly } from '#test/support/until.ts'
+import { type Intent, refusal } from './account.ts'
+import { type Cart, Checkout, hoursAgo, LARGE, Shop } from './shop.ts'
 
 const shop = new Shop()
 const { stripe, service } = shop

@@ -12,8 +12,8 @@ import {
   SERVER_ERROR,
   signedWebhook,
   WEBHOOK_SECRET,
-} from '#test/support/stripe-stand-in.js'
-import { Account, type Intent, refusal } from './account.js'
+} from '#test/support/stripe-stand-in.ts'
+import { Account, type Intent, refusal } from './account.ts'
 
 export const SECRET_KEY = 'sk_test_ofTheStandIn'
 

@@ -7,12 +7,12 @@ import { createHmac } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, test } from 'node:test'
-import { WEBHOOK_SECRET } from '#test/support/stripe-stand-in.js'
-import { until } from '#test/support/until.js'
-import { Providers } from '../providers.js'
-import type { Intent } from './account.js'
-import { type Cart, Checkout, LARGE, Shop } from './shop.js'
-import { EVENTS_OF_1_1, SECRET_KEY } from './stand-in.js'
+import { WEBHOOK_SECRET } from '#test/support/stripe-stand-in.ts'
+import { until } from '#test/support/until.ts'
+import { Providers } from '../providers.ts'
+import type { Intent } from './account.ts'
+import { type Cart, Checkout, LARGE, Shop } from './shop.ts'
+import { EVENTS_OF_1_1, SECRET_KEY } from './stand-in.ts'
 
 const shop = new Shop()
 const giftCards = new Providers()

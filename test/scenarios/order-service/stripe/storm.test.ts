@@ -7,11 +7,11 @@ import assert from 'node:assert/strict'
 import { EventEmitter, once } from 'node:events'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import { isSoak } from '#test/support/effort.js'
-import type { Fault } from '#test/support/stripe-stand-in.js'
-import { until, untilCostly } from '#test/support/until.js'
-import { Checkout, hoursAgo, LARGE, Shop } from './shop.js'
-import type { StandIn } from './stand-in.js'
+import { isSoak } from '#test/support/effort.ts'
+import type { Fault } from '#test/support/stripe-stand-in.ts'
+import { until, untilCostly } from '#test/support/until.ts'
+import { Checkout, hoursAgo, LARGE, Shop } from './shop.ts'
+import type { StandIn } from './stand-in.ts'
 
 const [ORDERS, seed] = isSoak ? [400, 942_090] : [50, 1]
 

@@ -8,11 +8,11 @@ import { pathToFileURL } from 'node:url'
 import { tool } from 'ai'
 import type * as XState from 'xstate'
 import { z } from 'zod'
-import { modelAt } from '#examples/agents/model-server.js'
-import type * as Agents from '#machines/agent/index.js'
-import type * as Nats from '#runtime/addons/source/index.js'
-import type * as Perdure from '#runtime/index.js'
-import type { Build } from './build.js'
+import { modelAt } from '#examples/agents/model-server.ts'
+import type * as Agents from '#machines/agent/index.ts'
+import type * as Nats from '#runtime/addons/source/index.ts'
+import type * as Perdure from '#runtime/index.ts'
+import type { Build } from './build.ts'
 
 export const KEPT_ENTRIES = 32
 

@@ -1,7 +1,7 @@
 /** A build that a rollback's scenarios deploy, and the commands that they run on their data directories. */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
-import { perdure, THIS_DIST, writtenFormat } from '../command-line.js'
+import { perdure, THIS_DIST, writtenFormat } from '../command-line.ts'
 
 export interface Build {
   readonly name: string

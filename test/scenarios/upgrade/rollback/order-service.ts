@@ -5,12 +5,12 @@
  */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
-import { sumAmounts } from '#apps/orders/actors/common/money.js'
-import { OrderService } from '#test/support/order-service.js'
-import { until, untilCostly } from '#test/support/until.js'
-import { Providers } from '../../order-service/providers.js'
-import { TOO_NEW } from '../command-line.js'
-import { type Build, type Deploy, operate, verify } from './build.js'
+import { sumAmounts } from '#apps/orders/actors/common/money.ts'
+import { OrderService } from '#test/support/order-service.ts'
+import { until, untilCostly } from '#test/support/until.ts'
+import { Providers } from '../../order-service/providers.ts'
+import { TOO_NEW } from '../command-line.ts'
+import { type Build, type Deploy, operate, verify } from './build.ts'
 
 const AMOUNT = 7_200
 const REFUND = { type: 'REFUND', id: 'r', amount: 1_000 }

@@ -14,14 +14,14 @@ import {
   callsTools,
   says,
   startModelServer,
-} from '#examples/agents/model-server.js'
-import { startNatsServer } from '#runtime/tools/testing/index.js'
-import { FILTERED } from '#test/support/provider-rules.js'
-import { until } from '#test/support/until.js'
-import { TOO_NEW } from '../command-line.js'
-import type { Reading } from './actors.js'
-import { type Build, type Deploy, operate } from './build.js'
-import type { Report, Setup } from './program.js'
+} from '#examples/agents/model-server.ts'
+import { startNatsServer } from '#runtime/tools/testing/index.ts'
+import { FILTERED } from '#test/support/provider-rules.ts'
+import { until } from '#test/support/until.ts'
+import { TOO_NEW } from '../command-line.ts'
+import type { Reading } from './actors.ts'
+import { type Build, type Deploy, operate } from './build.ts'
+import type { Report, Setup } from './program.ts'
 
 /** What each process must get done before it is killed. */
 const GOALS = { tickets: 80, plain: 4, filtered: 4, readings: 60 }
@@ -104,7 +104,7 @@ export async function rollBackProgram(path: string, builds: readonly Deploy[]): 
   function start(build: Build, readings?: Setup['readings']) {
     const { acknowledged } = world
     const setup: Setup = { build, path, servers: server.url, modelUrl: model.url, acknowledged, readings }
-    const child = fork(new URL('./program.js', import.meta.url), [JSON.stringify(setup)], { silent: true })
+    const child = fork(new URL('./program.ts', import.meta.url), [JSON.stringify(setup)], { silent: true })
     // The log has a warning for each refused request, so it is shown only after a failure.
     log = ''
     for (const output of [child.stdout!, child.stderr!]) output.on('data', text => (log += text))

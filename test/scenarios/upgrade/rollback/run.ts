@@ -5,12 +5,12 @@
  */
 import assert from 'node:assert/strict'
 import { resolve } from 'node:path'
-import { CURRENT_FORMAT, OLDEST_WRITTEN_FORMAT } from '#actors/model/formats.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { THIS_DIST } from '../command-line.js'
-import type { Deploy } from './build.js'
-import { rollBackOrderService } from './order-service.js'
-import { rollBackProgram } from './outside-world.js'
+import { CURRENT_FORMAT, OLDEST_WRITTEN_FORMAT } from '#actors/model/formats.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { THIS_DIST } from '../command-line.ts'
+import type { Deploy } from './build.ts'
+import { rollBackOrderService } from './order-service.ts'
+import { rollBackProgram } from './outside-world.ts'
 
 assert.ok(process.argv[2], 'expected the directory of a built release')
 const release: Deploy = {

@@ -3,23 +3,31 @@
 import diff, { type Difference } from 'microdiff'
 import type { ComponentChildren } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { commandAsEvent } from '#actors/contract/command-as-event.js'
-import type { TimelineAttempt, TimelineRow } from '#actors/contract/timeline.js'
-import type { ActorView } from '#actors/contract/views.js'
-import { parentOf } from '#actors/model/address.js'
-import { call } from '../../api/client.js'
-import { serverTime } from '../../api/clock.js'
-import { type Query, usePastOf } from '../../api/queries.js'
-import { statePaths } from '../../chart/chart.js'
-import { setParameters } from '../../links.js'
-import { Badge, Button } from '../../ui/controls.js'
-import { Icon } from '../../ui/icon.js'
-import { Loaded } from '../../ui/states.js'
-import { ActorLink, formatCount, formatDuration, formatTime, plural, stateText, Text } from '../../ui/text.js'
-import { ErrorDetails, hasRedacted, Json, valueText } from '../../ui/values.js'
-import { Card } from '../../ui/view.js'
-import { RevisionDialog } from './revision.js'
-import { callerText, inputOf, KINDS, kindLabel, nameOf, OUTCOMES, outcomeOf } from './rows.js'
+import { commandAsEvent } from '#actors/contract/command-as-event.ts'
+import type { TimelineAttempt, TimelineRow } from '#actors/contract/timeline.ts'
+import type { ActorView } from '#actors/contract/views.ts'
+import { parentOf } from '#actors/model/address.ts'
+import { call } from '../../api/client.ts'
+import { serverTime } from '../../api/clock.ts'
+import { type Query, usePastOf } from '../../api/queries.ts'
+import { statePaths } from '../../chart/chart.tsx'
+import { setParameters } from '../../links.ts'
+import { Badge, Button } from '../../ui/controls.tsx'
+import { Icon } from '../../ui/icon.tsx'
+import { Loaded } from '../../ui/states.tsx'
+import {
+  ActorLink,
+  formatCount,
+  formatDuration,
+  formatTime,
+  plural,
+  stateText,
+  Text,
+} from '../../ui/text.tsx'
+import { ErrorDetails, hasRedacted, Json, valueText } from '../../ui/values.tsx'
+import { Card } from '../../ui/view.tsx'
+import { RevisionDialog } from './revision.tsx'
+import { callerText, inputOf, KINDS, kindLabel, nameOf, OUTCOMES, outcomeOf } from './rows.ts'
 
 const ATTEMPTS_SHOWN = 5
 const CHANGES_SHOWN = 50

@@ -1,7 +1,7 @@
 /** The way from an actor to Stately's inspector. */
-import { rootOf } from '#actors/model/address.js'
-import { useDescription } from '../../api/runtime.js'
-import { Icon } from '../../ui/icon.js'
+import { rootOf } from '#actors/model/address.ts'
+import { useDescription } from '../../api/runtime.ts'
+import { Icon } from '../../ui/icon.tsx'
 
 const LOOPBACK = ['localhost', '127.0.0.1', '[::1]']
 const ANY_ADDRESS = ['0.0.0.0', '[::]']

@@ -1,9 +1,9 @@
 /** How rows of a timeline are named and colored, which entry a row stands for, and where a time is on the axis. */
-import type { TimelineAttempt, TimelineRow } from '#actors/contract/timeline.js'
-import type { Tone } from '../../ui/controls.js'
-import type { IconName } from '../../ui/icon.js'
-import { formatDuration } from '../../ui/text.js'
-import { valueText } from '../../ui/values.js'
+import type { TimelineAttempt, TimelineRow } from '#actors/contract/timeline.ts'
+import type { Tone } from '../../ui/controls.tsx'
+import type { IconName } from '../../ui/icon.tsx'
+import { formatDuration } from '../../ui/text.tsx'
+import { valueText } from '../../ui/values.tsx'
 
 export const KINDS: Readonly<Record<TimelineRow['kind'], { label: string; icon: IconName }>> = {
   state: { label: 'State', icon: 'state' },

@@ -1,13 +1,13 @@
 /** Which events an actor takes now, and the form that sends one. */
 import { useId, useState } from 'preact/hooks'
-import type { ChartState, DefinitionView } from '#actors/contract/definition.js'
-import type { ActorView } from '#actors/contract/views.js'
-import { sendEvent } from '../../api/commands.js'
-import { statePaths } from '../../chart/chart.js'
-import { SchemaForm } from '../../form/schema-form.js'
-import { Dialog, toast } from '../../ui/dialog.js'
-import { addressText } from '../../ui/text.js'
-import { useDecision } from '../decision.js'
+import type { ChartState, DefinitionView } from '#actors/contract/definition.ts'
+import type { ActorView } from '#actors/contract/views.ts'
+import { sendEvent } from '../../api/commands.ts'
+import { statePaths } from '../../chart/chart.tsx'
+import { SchemaForm } from '../../form/schema-form.tsx'
+import { Dialog, toast } from '../../ui/dialog.tsx'
+import { addressText } from '../../ui/text.tsx'
+import { useDecision } from '../decision.tsx'
 
 /**
  * Returns the types of the events that the actor accepts now. For a workflow these are the events that it is waiting

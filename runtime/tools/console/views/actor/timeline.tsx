@@ -3,14 +3,14 @@ import './timeline.css'
 import { elementScroll, observeElementOffset, observeElementRect, Virtualizer } from '@tanstack/virtual-core'
 import type { RefObject } from 'preact'
 import { useId, useLayoutEffect, useReducer, useRef, useState } from 'preact/hooks'
-import type { TimelineAttempt, TimelineRow } from '#actors/contract/timeline.js'
-import { visible } from '#runtime/core/util/visible-text.js'
-import { serverTime } from '../../api/clock.js'
-import { Button } from '../../ui/controls.js'
-import { Icon } from '../../ui/icon.js'
-import { Empty, Failed, Loading, Notice } from '../../ui/states.js'
-import { Countdown, formatClock, formatCount, formatDuration, formatTime, now, Text } from '../../ui/text.js'
-import { Card } from '../../ui/view.js'
+import type { TimelineAttempt, TimelineRow } from '#actors/contract/timeline.ts'
+import { visible } from '#runtime/core/util/visible-text.ts'
+import { serverTime } from '../../api/clock.ts'
+import { Button } from '../../ui/controls.tsx'
+import { Icon } from '../../ui/icon.tsx'
+import { Empty, Failed, Loading, Notice } from '../../ui/states.tsx'
+import { Countdown, formatClock, formatCount, formatDuration, formatTime, now, Text } from '../../ui/text.tsx'
+import { Card } from '../../ui/view.tsx'
 import {
   entryOf,
   KINDS,
@@ -21,8 +21,8 @@ import {
   type Scale,
   scaleOf,
   summaryOf,
-} from './rows.js'
-import { isOpen, type LoadedTimeline } from './use-timeline.js'
+} from './rows.ts'
+import { isOpen, type LoadedTimeline } from './use-timeline.ts'
 
 const ROW_PIXELS = 36
 /** The newest attempts of a row that get a bar. */

@@ -3,9 +3,9 @@
  * the actor changes, and at its beginning when the user asks for earlier entries.
  */
 import { useEffect, useRef, useState } from 'preact/hooks'
-import type { Input } from '#actors/contract/contract.js'
-import type { Timeline, TimelineAttempt, TimelineRow } from '#actors/contract/timeline.js'
-import { call } from '../../api/client.js'
+import type { Input } from '#actors/contract/contract.ts'
+import type { Timeline, TimelineAttempt, TimelineRow } from '#actors/contract/timeline.ts'
+import { call } from '../../api/client.ts'
 
 const WINDOW_ENTRIES = 500
 /** If the loaded part has fallen too far behind the actor, or has too many rows, only its end is loaded anew. */

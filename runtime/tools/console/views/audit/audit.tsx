@@ -1,13 +1,13 @@
 /** The view Audit: who asked for which operation, when and why. */
 import './audit.css'
-import type { AuditView as AuditRecord } from '#actors/contract/audit.js'
-import { WHOLE_RUNTIME } from '#actors/contract/audit.js'
-import { useQuery } from '../../api/queries.js'
-import { href, parameters, setParameters } from '../../links.js'
-import { Badge, Button, type Tone } from '../../ui/controls.js'
-import { Empty, Loaded } from '../../ui/states.js'
-import { Ago, addressText, decoded, Text } from '../../ui/text.js'
-import { Card, type Column, Table, View } from '../../ui/view.js'
+import type { AuditView as AuditRecord } from '#actors/contract/audit.ts'
+import { WHOLE_RUNTIME } from '#actors/contract/audit.ts'
+import { useQuery } from '../../api/queries.ts'
+import { href, parameters, setParameters } from '../../links.ts'
+import { Badge, Button, type Tone } from '../../ui/controls.tsx'
+import { Empty, Loaded } from '../../ui/states.tsx'
+import { Ago, addressText, decoded, Text } from '../../ui/text.tsx'
+import { Card, type Column, Table, View } from '../../ui/view.tsx'
 
 const PAGE_RECORDS = 50
 

@@ -1,12 +1,12 @@
 /** Says so if a search finds nothing because no actor has one of its attributes, and offers the name that was probably meant. */
-import { nearMiss } from '#actors/util/similar-names.js'
-import { call } from '../../api/client.js'
-import { useLoaded } from '../../api/queries.js'
-import { href, parameters } from '../../links.js'
-import { useTypeNames } from '../../ui/select.js'
-import { Notice } from '../../ui/states.js'
-import { Text } from '../../ui/text.js'
-import { wordsOf } from './search.js'
+import { nearMiss } from '#actors/util/similar-names.ts'
+import { call } from '../../api/client.ts'
+import { useLoaded } from '../../api/queries.ts'
+import { href, parameters } from '../../links.ts'
+import { useTypeNames } from '../../ui/select.tsx'
+import { Notice } from '../../ui/states.tsx'
+import { Text } from '../../ui/text.tsx'
+import { wordsOf } from './search.ts'
 
 const NAMES_MAX = 100
 

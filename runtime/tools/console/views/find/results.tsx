@@ -1,16 +1,16 @@
 /** The table of found actors, with why each waits, and the error of each that is retrying or has failed. */
 
 import type { ComponentChildren } from 'preact'
-import type { ListedView } from '#actors/contract/views.js'
-import { isStuck, type WhyView } from '#actors/contract/waits.js'
-import { isBuiltIn, typeOf } from '#actors/model/address.js'
-import { useQuery } from '../../api/queries.js'
-import { Badge, StatusBadge } from '../../ui/controls.js'
-import { ActorLink, Ago, formatDuration, now, stateText, Text } from '../../ui/text.js'
-import { valueText } from '../../ui/values.js'
-import { type Column, Table } from '../../ui/view.js'
-import { useWhyEach, whyText } from '../why.js'
-import type { Selection } from './selection.js'
+import type { ListedView } from '#actors/contract/views.ts'
+import { isStuck, type WhyView } from '#actors/contract/waits.ts'
+import { isBuiltIn, typeOf } from '#actors/model/address.ts'
+import { useQuery } from '../../api/queries.ts'
+import { Badge, StatusBadge } from '../../ui/controls.tsx'
+import { ActorLink, Ago, formatDuration, now, stateText, Text } from '../../ui/text.tsx'
+import { valueText } from '../../ui/values.tsx'
+import { type Column, Table } from '../../ui/view.tsx'
+import { useWhyEach, whyText } from '../why.tsx'
+import type { Selection } from './selection.tsx'
 
 /** At most this many rows show their error, because each error takes a request. */
 const ERRORS_MAX = 12

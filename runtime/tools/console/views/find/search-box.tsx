@@ -1,12 +1,12 @@
 /** The box for a key's beginning and conditions on attributes. It completes the word that is being typed. */
 import { useEffect, useId, useLayoutEffect, useRef, useState } from 'preact/hooks'
-import { addressOf } from '#actors/model/address.js'
-import { call } from '../../api/client.js'
-import { useLoaded } from '../../api/queries.js'
-import { href, navigate, parameters, setParameters } from '../../links.js'
-import { Icon } from '../../ui/icon.js'
-import { Text } from '../../ui/text.js'
-import { quoted, type Word, wordsOf } from './search.js'
+import { addressOf } from '#actors/model/address.ts'
+import { call } from '../../api/client.ts'
+import { useLoaded } from '../../api/queries.ts'
+import { href, navigate, parameters, setParameters } from '../../links.ts'
+import { Icon } from '../../ui/icon.tsx'
+import { Text } from '../../ui/text.tsx'
+import { quoted, type Word, wordsOf } from './search.ts'
 
 const TYPING_MS = 200
 /** Bounds of the requests for one word. */

@@ -1,7 +1,7 @@
 /** Turns the link of the view Find, with the text of its box, into the filter of a list. */
-import type { Input } from '#actors/contract/contract.js'
-import type { AttributeValue, Where } from '#actors/model/attributes.js'
-import { withCondition } from '#runtime/core/util/conditions.js'
+import type { Input } from '#actors/contract/contract.ts'
+import type { AttributeValue, Where } from '#actors/model/attributes.ts'
+import { withCondition } from '#runtime/core/util/conditions.ts'
 
 export type Filter = Omit<Input<'count'>, 'upTo'>
 

@@ -1,15 +1,15 @@
 /** Calls in doubt: what is known about one, and the dialogs that close one or all of a problem. */
-import { callsOf } from '#actors/contract/decide-each.js'
-import type { ProblemMember } from '#actors/contract/problems.js'
-import { typeOf } from '#actors/model/address.js'
-import { call } from '../../api/client.js'
-import { useLoaded } from '../../api/queries.js'
-import { useProblems } from '../../api/runtime.js'
-import { Button } from '../../ui/controls.js'
-import { ActionButton, confirm } from '../../ui/dialog.js'
-import { addressText, plural, Text } from '../../ui/text.js'
-import { Json } from '../../ui/values.js'
-import { KEEP_OPEN, oneByOne, type ProblemScope, readMembers, Targets } from '../bulk.js'
+import { callsOf } from '#actors/contract/decide-each.ts'
+import type { ProblemMember } from '#actors/contract/problems.ts'
+import { typeOf } from '#actors/model/address.ts'
+import { call } from '../../api/client.ts'
+import { useLoaded } from '../../api/queries.ts'
+import { useProblems } from '../../api/runtime.ts'
+import { Button } from '../../ui/controls.tsx'
+import { ActionButton, confirm } from '../../ui/dialog.tsx'
+import { addressText, plural, Text } from '../../ui/text.tsx'
+import { Json } from '../../ui/values.tsx'
+import { KEEP_OPEN, oneByOne, type ProblemScope, readMembers, Targets } from '../bulk.tsx'
 
 /** The page of an actor shows at most this many calls of one activity. */
 const OWN_CALLS_MAX = 3

@@ -1,5 +1,5 @@
 /** The words for each kind of problem. */
-import type { ProblemView } from '#actors/contract/problems.js'
+import type { ProblemView } from '#actors/contract/problems.ts'
 
 export const KINDS = {
   retrying: {

@@ -1,12 +1,12 @@
 /** The bar in the view Find that names the problem whose actors are listed. */
 import './problems.css'
-import { useQuery } from '../../api/queries.js'
-import { href, setParameters } from '../../links.js'
-import { Button } from '../../ui/controls.js'
-import { plural, Text } from '../../ui/text.js'
-import type { Search } from '../find/search.js'
-import { KINDS } from './kinds.js'
-import { ActOnAll } from './retry-all.js'
+import { useQuery } from '../../api/queries.ts'
+import { href, setParameters } from '../../links.ts'
+import { Button } from '../../ui/controls.tsx'
+import { plural, Text } from '../../ui/text.tsx'
+import type { Search } from '../find/search.ts'
+import { KINDS } from './kinds.ts'
+import { ActOnAll } from './retry-all.tsx'
 
 export function ProblemFilter({ id, search }: { id: string; search: Search }) {
   const { type, ...others } = search.filter

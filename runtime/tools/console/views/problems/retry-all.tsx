@@ -1,14 +1,14 @@
 /** The button that acts on all members of a problem, and what "Retry all" would do. */
 import { signal } from '@preact/signals'
-import type { ProblemView } from '#actors/contract/problems.js'
-import { DOUBLE_CLICK, RETRY_ONE_BY_ONE } from '#actors/errors/double-click.js'
-import { ActionButton, confirm } from '../../ui/dialog.js'
-import { plural, Text } from '../../ui/text.js'
-import { bulkRunner, KEEP_OPEN, type ProblemScope, readMembers, Targets, useMayBatch } from '../bulk.js'
-import { SettleAll } from '../settle.js'
-import { CloseAll } from './in-doubt.js'
-import { hasFailedTasks, isOfSchedules, KINDS, lacksWork } from './kinds.js'
-import { type Harmless, type PreviewProps, RetryPreview, retryOperation } from './retry-preview.js'
+import type { ProblemView } from '#actors/contract/problems.ts'
+import { DOUBLE_CLICK, RETRY_ONE_BY_ONE } from '#actors/errors/double-click.ts'
+import { ActionButton, confirm } from '../../ui/dialog.tsx'
+import { plural, Text } from '../../ui/text.tsx'
+import { bulkRunner, KEEP_OPEN, type ProblemScope, readMembers, Targets, useMayBatch } from '../bulk.tsx'
+import { SettleAll } from '../settle.tsx'
+import { CloseAll } from './in-doubt.tsx'
+import { hasFailedTasks, isOfSchedules, KINDS, lacksWork } from './kinds.ts'
+import { type Harmless, type PreviewProps, RetryPreview, retryOperation } from './retry-preview.tsx'
 
 const TASK_EFFECT =
   'These workflows still run, and a failed background task cannot be resumed, so each is left as it is. Reset it to an entry before the failure, or cancel it.'

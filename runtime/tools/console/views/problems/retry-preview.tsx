@@ -2,14 +2,14 @@
 
 import type { Signal } from '@preact/signals'
 import { useState } from 'preact/hooks'
-import type { Target } from '#actors/contract/decide-each.js'
-import type { ProblemView } from '#actors/contract/problems.js'
-import { retrySummary } from '#actors/contract/retry-summary.js'
-import type { BatchOperation } from '#actors/model/command.js'
-import { call, newId } from '../../api/client.js'
-import { useLoaded } from '../../api/queries.js'
-import { Loaded } from '../../ui/states.js'
-import { ActorLink, formatCount, plural, Text } from '../../ui/text.js'
+import type { Target } from '#actors/contract/decide-each.ts'
+import type { ProblemView } from '#actors/contract/problems.ts'
+import { retrySummary } from '#actors/contract/retry-summary.ts'
+import type { BatchOperation } from '#actors/model/command.ts'
+import { call, newId } from '../../api/client.ts'
+import { useLoaded } from '../../api/queries.ts'
+import { Loaded } from '../../ui/states.tsx'
+import { ActorLink, formatCount, plural, Text } from '../../ui/text.tsx'
 
 /** At most this many actors are previewed, because each takes a request. An open group has a smaller sample. */
 const ACTORS_MAX = 1_000

@@ -1,15 +1,15 @@
 /** The buttons of a schedule, and their dialogs. */
 import { useState } from 'preact/hooks'
-import type { Target } from '#actors/contract/decide-each.js'
-import type { JsonSchema } from '#actors/contract/definition.js'
-import type { ActorView } from '#actors/contract/views.js'
-import { idOf } from '#actors/model/address.js'
-import type { ScheduleEvent, SchedulePlan } from '#runtime/features/schedules/types.js'
-import { command, sendEvent } from '../../api/commands.js'
-import { SchemaForm } from '../../form/schema-form.js'
-import { Button } from '../../ui/controls.js'
-import { type Confirmation, Dialog } from '../../ui/dialog.js'
-import { confirmOn, useDecision } from '../decision.js'
+import type { Target } from '#actors/contract/decide-each.ts'
+import type { JsonSchema } from '#actors/contract/definition.ts'
+import type { ActorView } from '#actors/contract/views.ts'
+import { idOf } from '#actors/model/address.ts'
+import type { ScheduleEvent, SchedulePlan } from '#runtime/features/schedules/types.ts'
+import { command, sendEvent } from '../../api/commands.ts'
+import { SchemaForm } from '../../form/schema-form.tsx'
+import { Button } from '../../ui/controls.tsx'
+import { type Confirmation, Dialog } from '../../ui/dialog.tsx'
+import { confirmOn, useDecision } from '../decision.tsx'
 
 const CONFIRMATIONS = {
   TRIGGER: {

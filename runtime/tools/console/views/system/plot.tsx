@@ -2,10 +2,10 @@
 import 'uplot/dist/uPlot.min.css'
 import { useEffect, useRef } from 'preact/hooks'
 import type UPlot from 'uplot'
-import { useLoaded } from '../../api/queries.js'
-import { isUtc } from '../../ui/preferences.js'
-import { Failed } from '../../ui/states.js'
-import { formatClock } from '../../ui/text.js'
+import { useLoaded } from '../../api/queries.ts'
+import { isUtc } from '../../ui/preferences.ts'
+import { Failed } from '../../ui/states.tsx'
+import { formatClock } from '../../ui/text.tsx'
 
 export interface Series {
   readonly label: string

@@ -1,19 +1,19 @@
 /** The view System: load over time, the findings of `doctor`, and the tables of tables.tsx. */
 
-import { STORED_NAME } from '#actors/model/stored-names.js'
-import { serverTime } from '../../api/clock.js'
+import { STORED_NAME } from '#actors/model/stored-names.ts'
+import { serverTime } from '../../api/clock.ts'
 import './system.css'
 import { useState } from 'preact/hooks'
-import type { Finding, LoadView, SystemView as System } from '#actors/contract/system.js'
-import { call } from '../../api/client.js'
-import { useLoaded, useQuery } from '../../api/queries.js'
-import { Badge, Button } from '../../ui/controls.js'
-import { Figures } from '../../ui/figures.js'
-import { Loaded, Notice } from '../../ui/states.js'
-import { Ago, formatCount, formatDuration, plural, Text } from '../../ui/text.js'
-import { Card, View } from '../../ui/view.js'
-import { Plot } from './plot.js'
-import { Cluster, Groups, Queues, Schedules, Sources } from './tables.js'
+import type { Finding, LoadView, SystemView as System } from '#actors/contract/system.ts'
+import { call } from '../../api/client.ts'
+import { useLoaded, useQuery } from '../../api/queries.ts'
+import { Badge, Button } from '../../ui/controls.tsx'
+import { Figures } from '../../ui/figures.tsx'
+import { Loaded, Notice } from '../../ui/states.tsx'
+import { Ago, formatCount, formatDuration, plural, Text } from '../../ui/text.tsx'
+import { Card, View } from '../../ui/view.tsx'
+import { Plot } from './plot.tsx'
+import { Cluster, Groups, Queues, Schedules, Sources } from './tables.tsx'
 
 export function SystemView() {
   const query = useQuery('system', {}, { everyMs: 3_000 })

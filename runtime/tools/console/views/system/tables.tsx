@@ -8,11 +8,11 @@ import type {
   ScheduleView,
   ShardView,
   SourceView,
-} from '#actors/contract/system.js'
-import { visible } from '#runtime/core/util/visible-text.js'
-import { href } from '../../links.js'
-import { Badge } from '../../ui/controls.js'
-import { isUtc } from '../../ui/preferences.js'
+} from '#actors/contract/system.ts'
+import { visible } from '#runtime/core/util/visible-text.ts'
+import { href } from '../../links.ts'
+import { Badge } from '../../ui/controls.tsx'
+import { isUtc } from '../../ui/preferences.ts'
 import {
   ActorLink,
   Ago,
@@ -23,9 +23,9 @@ import {
   now,
   plural,
   Text,
-} from '../../ui/text.js'
-import { Card, type Column, Table } from '../../ui/view.js'
-import { versionText } from '../types/types.js'
+} from '../../ui/text.tsx'
+import { Card, type Column, Table } from '../../ui/view.tsx'
+import { versionText } from '../types/types.tsx'
 
 interface SectionProps<Row> {
   readonly title: string

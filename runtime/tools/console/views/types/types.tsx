@@ -1,12 +1,12 @@
 /** The overview of types, with their numbers of actors. */
-import type { Stats } from '#actors/contract/views.js'
-import { useQuery } from '../../api/queries.js'
-import { useDescription, useOwnTypes } from '../../api/runtime.js'
-import { href } from '../../links.js'
-import { Badge, STATUSES } from '../../ui/controls.js'
-import { Empty, Loaded } from '../../ui/states.js'
-import { formatCount, Text } from '../../ui/text.js'
-import { Card, type Column, Table, View } from '../../ui/view.js'
+import type { Stats } from '#actors/contract/views.ts'
+import { useQuery } from '../../api/queries.ts'
+import { useDescription, useOwnTypes } from '../../api/runtime.ts'
+import { href } from '../../links.ts'
+import { Badge, STATUSES } from '../../ui/controls.tsx'
+import { Empty, Loaded } from '../../ui/states.tsx'
+import { formatCount, Text } from '../../ui/text.tsx'
+import { Card, type Column, Table, View } from '../../ui/view.tsx'
 
 export type Counts = Stats['actors']
 export type Status = keyof typeof STATUSES

@@ -1,13 +1,13 @@
 /** The after-sale actor goes on when a read of its order, or an ask, fails. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { defineMachine } from 'perdure'
-import { currentOrder } from '#apps/orders/actors/definitions.js'
-import { lookUpsIn } from '#apps/orders/actors/look-ups.js'
-import { actors, afterSale, order } from '#apps/orders/service/definitions.js'
-import { sendFollowUp } from '#apps/orders/service/delivery/follow-up.js'
-import { cancel, delivered, handedOver } from '../order-life.js'
-import { bought, chargeback, openShop, refund } from '../shop-fixture.js'
+import { currentOrder } from '#apps/orders/actors/definitions.ts'
+import { lookUpsIn } from '#apps/orders/actors/look-ups.ts'
+import { actors, afterSale, order } from '#apps/orders/service/definitions.ts'
+import { sendFollowUp } from '#apps/orders/service/delivery/follow-up.ts'
+import { defineMachine } from '#runtime/index.ts'
+import { cancel, delivered, handedOver } from '../order-life.ts'
+import { bought, chargeback, openShop, refund } from '../shop-fixture.ts'
 
 /** A shop in which the named look-up is down until an operator has settled its call as failed. */
 async function openWithOutage(name: 'hasOrder' | 'findEnding') {

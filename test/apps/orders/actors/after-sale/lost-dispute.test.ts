@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { balanceOf } from '../balance.js'
-import { delivered, handedOver } from '../order-life.js'
-import { bought, chargeback, openShop, refund } from '../shop-fixture.js'
+import { balanceOf } from '../balance.ts'
+import { delivered, handedOver } from '../order-life.ts'
+import { bought, chargeback, openShop, refund } from '../shop-fixture.ts'
 
 const lost = (returned?: number) =>
   ({ type: 'CHARGEBACK_LOST', id: 'cb', ...(returned && { returned }) }) as const

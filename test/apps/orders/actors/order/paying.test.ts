@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { approved, cancel, delivered, handedOver, OrderLife, purchased } from '../order-life.js'
+import { approved, cancel, delivered, handedOver, OrderLife, purchased } from '../order-life.ts'
 
 const payments = { voucher: 30, debit_card: 20, credit_card: 50 }
 

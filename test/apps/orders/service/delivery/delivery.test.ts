@@ -1,13 +1,13 @@
 /** A purchase's verdict comes from the reply to its check. An order that cannot take the check must still keep it. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, type Client, defineMachine, NonRetryableError } from 'perdure'
 import { createMachine } from 'xstate'
-import { actors, order } from '#apps/orders/service/definitions.js'
-import { deliver } from '#apps/orders/service/delivery/delivery.js'
-import { readMessage } from '#apps/orders/service/intake/intake.js'
-import { noon } from '../../actors/order-life.js'
-import { bought, openShop } from '../../actors/shop-fixture.js'
+import { actors, order } from '#apps/orders/service/definitions.ts'
+import { deliver } from '#apps/orders/service/delivery/delivery.ts'
+import { readMessage } from '#apps/orders/service/intake/intake.ts'
+import { activity, type Client, defineMachine, NonRetryableError } from '#runtime/index.ts'
+import { noon } from '../../actors/order-life.ts'
+import { bought, openShop } from '../../actors/shop-fixture.ts'
 
 function purchase(amount = 40) {
   const body = { orderId: 'o', customer: 'ann', ts: noon, amount, items: [{ sku: 'a', price: amount }] }

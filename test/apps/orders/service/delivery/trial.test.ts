@@ -1,17 +1,17 @@
 /** GATEWAY=off and SHADOW=on, on virtual time. test/scenarios/order-service has the switches between them. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { NonRetryableError } from 'perdure'
-import { actors, order } from '#apps/orders/service/definitions.js'
-import { sendFollowUp } from '#apps/orders/service/delivery/follow-up.js'
-import { trialModeIn } from '#apps/orders/service/delivery/trial.js'
-import { eraseCustomer } from '#apps/orders/service/erasure.js'
-import { startFeeds } from '#apps/orders/service/feeds/feeds.js'
-import { openProviders } from '#apps/orders/service/providers.js'
-import { routesOf } from '#apps/orders/service/routes/routes.js'
-import { readSettings } from '#apps/orders/service/settings.js'
-import { approved, noon } from '../../actors/order-life.js'
-import { bought, chargeback, openShop, refund, reversed } from '../../actors/shop-fixture.js'
+import { actors, order } from '#apps/orders/service/definitions.ts'
+import { sendFollowUp } from '#apps/orders/service/delivery/follow-up.ts'
+import { trialModeIn } from '#apps/orders/service/delivery/trial.ts'
+import { eraseCustomer } from '#apps/orders/service/erasure.ts'
+import { startFeeds } from '#apps/orders/service/feeds/feeds.ts'
+import { openProviders } from '#apps/orders/service/providers.ts'
+import { routesOf } from '#apps/orders/service/routes/routes.ts'
+import { readSettings } from '#apps/orders/service/settings.ts'
+import { NonRetryableError } from '#runtime/index.ts'
+import { approved, noon } from '../../actors/order-life.ts'
+import { bought, chargeback, openShop, refund, reversed } from '../../actors/shop-fixture.ts'
 
 const off = { GATEWAY: 'off', MAIL: 'off', CARRIER: 'off', REVIEW_FROM_AMOUNT: '500' }
 const underpaid = { customer: 'ann', amount: 50, items: [{ sku: 'a', price: 90 }] }

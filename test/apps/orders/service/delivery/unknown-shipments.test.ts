@@ -1,11 +1,11 @@
 /** A carrier's report that names no seller of its order, such as one with a tracking number. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { sendFollowUp } from '#apps/orders/service/delivery/follow-up.js'
-import { readMessage } from '#apps/orders/service/intake/intake.js'
-import { cancel, noon } from '../../actors/order-life.js'
-import { bought, type Message, openShop } from '../../actors/shop-fixture.js'
-import { connect } from '../marked-shop.js'
+import { sendFollowUp } from '#apps/orders/service/delivery/follow-up.ts'
+import { readMessage } from '#apps/orders/service/intake/intake.ts'
+import { cancel, noon } from '../../actors/order-life.ts'
+import { bought, type Message, openShop } from '../../actors/shop-fixture.ts'
+import { connect } from '../marked-shop.ts'
 
 /** The event that the stream's route sends, without waiting for an answer. */
 function report(shipment: string, type = 'DELIVERED'): Message {

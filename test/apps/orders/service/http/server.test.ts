@@ -4,11 +4,11 @@ import { connect } from 'node:net'
 import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { Hono } from 'hono'
-import { listen } from '#apps/orders/service/http/server.js'
-import { readSettings } from '#apps/orders/service/settings.js'
-import { freePort } from '#runtime/tools/testing/nats-server/start-server.js'
-import { ChildProgram } from '#test/support/child-program.js'
-import { until } from '#test/support/until.js'
+import { listen } from '#apps/orders/service/http/server.ts'
+import { readSettings } from '#apps/orders/service/settings.ts'
+import { freePort } from '#runtime/tools/testing/nats-server/start-server.ts'
+import { ChildProgram } from '#test/support/child-program.ts'
+import { until } from '#test/support/until.ts'
 
 const listenOn = (port: number) => listen(new Hono(), readSettings({ PORT: String(port) }))
 const hasReusePort = process.platform === 'linux'
@@ -24,7 +24,7 @@ test('a second service cannot share the port', async t => {
 
 test('workers of node:cluster share the port, as under PM2', async t => {
   const port = await freePort()
-  const primary = await ChildProgram.start(new URL('../workers-program.js', import.meta.url), [String(port)])
+  const primary = await ChildProgram.start(new URL('../workers-program.ts', import.meta.url), [String(port)])
   t.after(() => primary.end())
   const workers = new Set<string>()
   await until(async () => {

@@ -1,14 +1,14 @@
 /** The scale that a purchase records for the bundled model. ../../training/agreement.test.ts compares the verdicts. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { featuresAt } from '#apps/orders/actors/fraud/risk-features.js'
-import { purchaseOf } from '#apps/orders/actors/order/facts.js'
-import { riskProfile } from '#apps/orders/service/definitions.js'
-import { checkLimitsHaveCurrency } from '#apps/orders/service/intake-options.js'
-import { readSettings } from '#apps/orders/service/settings.js'
-import { Examples } from '#apps/orders/training/examples.js'
-import { openMarkedShop } from '../marked-shop.js'
-import { readPurchase } from '../read-purchase.js'
+import { featuresAt } from '#apps/orders/actors/fraud/risk-features.ts'
+import { purchaseOf } from '#apps/orders/actors/order/facts.ts'
+import { riskProfile } from '#apps/orders/service/definitions.ts'
+import { checkLimitsHaveCurrency } from '#apps/orders/service/intake-options.ts'
+import { readSettings } from '#apps/orders/service/settings.ts'
+import { Examples } from '#apps/orders/training/examples.ts'
+import { openMarkedShop } from '../marked-shop.ts'
+import { readPurchase } from '../read-purchase.ts'
 
 const intakeOf = (currency: string | undefined, env = {}) =>
   readPurchase({ amount: 500, currency }, env).intake!

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { hash } from 'node:crypto'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import { readMessage } from '#apps/orders/service/intake/intake.js'
-import type { IntakeOptions } from '#apps/orders/service/intake/options.js'
-import { isSoak, runs } from '#test/support/effort.js'
-import { noon } from '../../actors/order-life.js'
+import { readMessage } from '#apps/orders/service/intake/intake.ts'
+import type { IntakeOptions } from '#apps/orders/service/intake/options.ts'
+import { isSoak, runs } from '#test/support/effort.ts'
+import { noon } from '../../actors/order-life.ts'
 
 const clean = { orderId: '7', customer: 'João', amount: 0.3, ts: noon }
 const readAny = (message: object, options?: IntakeOptions) =>

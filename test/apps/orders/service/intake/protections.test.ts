@@ -1,11 +1,11 @@
 /** What the service says when purchases lack the inputs of its protections. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { counters } from '#apps/orders/service/common/counters.js'
-import { readMessage } from '#apps/orders/service/intake/intake.js'
-import { describeCondition } from '#apps/orders/service/intake/protections.js'
-import { intakeOptions } from '#apps/orders/service/intake-options.js'
-import { readSettings } from '#apps/orders/service/settings.js'
+import { counters } from '#apps/orders/service/common/counters.ts'
+import { readMessage } from '#apps/orders/service/intake/intake.ts'
+import { describeCondition } from '#apps/orders/service/intake/protections.ts'
+import { intakeOptions } from '#apps/orders/service/intake-options.ts'
+import { readSettings } from '#apps/orders/service/settings.ts'
 
 const SIGNAL_KEY = 'a secret of the test'
 

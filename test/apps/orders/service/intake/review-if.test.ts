@@ -1,17 +1,17 @@
 /** The setting REVIEW_IF: how it is read, and what its conditions add to a verdict. marks.test.ts has its precedence. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { conditionHolds, formatCondition } from '#apps/orders/actors/fraud/conditions.js'
-import { inputsOf } from '#apps/orders/actors/fraud/curves.js'
-import { reasonInWords } from '#apps/orders/actors/fraud/reasons.js'
-import { featuresAt } from '#apps/orders/actors/fraud/risk-features.js'
-import { afterUse, emptySignal, signalFeatures } from '#apps/orders/actors/fraud/signal-features.js'
-import { purchaseOf } from '#apps/orders/actors/order/facts.js'
-import { order } from '#apps/orders/service/definitions.js'
-import { readSettings } from '#apps/orders/service/settings.js'
-import { noon } from '../../actors/order-life.js'
-import { connect, openMarkedShop } from '../marked-shop.js'
-import { readPurchase } from '../read-purchase.js'
+import { conditionHolds, formatCondition } from '#apps/orders/actors/fraud/conditions.ts'
+import { inputsOf } from '#apps/orders/actors/fraud/curves.ts'
+import { reasonInWords } from '#apps/orders/actors/fraud/reasons.ts'
+import { featuresAt } from '#apps/orders/actors/fraud/risk-features.ts'
+import { afterUse, emptySignal, signalFeatures } from '#apps/orders/actors/fraud/signal-features.ts'
+import { purchaseOf } from '#apps/orders/actors/order/facts.ts'
+import { order } from '#apps/orders/service/definitions.ts'
+import { readSettings } from '#apps/orders/service/settings.ts'
+import { noon } from '../../actors/order-life.ts'
+import { connect, openMarkedShop } from '../marked-shop.ts'
+import { readPurchase } from '../read-purchase.ts'
 
 const read = (REVIEW_IF: string) => readSettings({ REVIEW_IF, SIGNAL_KEY: 'a secret of the test' }).REVIEW_IF!
 

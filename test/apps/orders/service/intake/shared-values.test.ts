@@ -1,12 +1,12 @@
 /** The warnings of values that strangers share, and the setting that ignores such values. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { readMessage } from '#apps/orders/service/intake/intake.js'
-import { intakeOptions } from '#apps/orders/service/intake-options.js'
-import { readSettings } from '#apps/orders/service/settings.js'
-import { importPage } from '#test/support/import-page.js'
-import { openMarkedShop } from '../marked-shop.js'
-import { readPurchase } from '../read-purchase.js'
+import { readMessage } from '#apps/orders/service/intake/intake.ts'
+import { intakeOptions } from '#apps/orders/service/intake-options.ts'
+import { readSettings } from '#apps/orders/service/settings.ts'
+import { importPage } from '#test/support/import-page.ts'
+import { openMarkedShop } from '../marked-shop.ts'
+import { readPurchase } from '../read-purchase.ts'
 
 const SIGNAL_KEY = 'a secret of the test'
 const hourMs = 3_600_000

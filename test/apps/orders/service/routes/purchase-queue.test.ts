@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { createTestRuntime } from 'perdure/testing'
-import { instantServices } from '#apps/demo/instant-services.js'
-import { unstoredPurchases } from '#apps/orders/service/common/counters.js'
-import { actors } from '#apps/orders/service/definitions.js'
-import { PurchaseQueue } from '#apps/orders/service/routes/purchase-queue.js'
-import { routesOf } from '#apps/orders/service/routes/routes.js'
-import { readSettings } from '#apps/orders/service/settings.js'
+import { instantServices } from '#apps/demo/instant-services.ts'
+import { unstoredPurchases } from '#apps/orders/service/common/counters.ts'
+import { actors } from '#apps/orders/service/definitions.ts'
+import { PurchaseQueue } from '#apps/orders/service/routes/purchase-queue.ts'
+import { routesOf } from '#apps/orders/service/routes/routes.ts'
+import { readSettings } from '#apps/orders/service/settings.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
 
 const PLACES = 16
 

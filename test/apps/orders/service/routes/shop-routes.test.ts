@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createTestRuntime } from 'perdure/testing'
-import { instantServices } from '#apps/demo/instant-services.js'
-import { order, riskProfile } from '#apps/orders/service/definitions.js'
-import { routesOf } from '#apps/orders/service/routes/routes.js'
-import { readSettings } from '#apps/orders/service/settings.js'
+import { instantServices } from '#apps/demo/instant-services.ts'
+import { order, riskProfile } from '#apps/orders/service/definitions.ts'
+import { routesOf } from '#apps/orders/service/routes/routes.ts'
+import { readSettings } from '#apps/orders/service/settings.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
 
 test('a CANCEL that names one of several shipments is refused, and one that names the only one cancels', async t => {
   const runtime = await createTestRuntime({ actors: [order, riskProfile], services: instantServices })

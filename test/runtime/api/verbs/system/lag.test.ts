@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
-import { LagCounter } from '#runtime/api/verbs/system/lag.js'
+import { LagCounter } from '#runtime/api/verbs/system/lag.ts'
 
 test('slow pages give partial lags, and the next request continues', async () => {
   let elapsed = 0

@@ -1,13 +1,13 @@
 /** The verbs `system` and `doctor` on an embedded runtime in virtual time, and on its journal alone. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { limits } from '#actors/limits/limits.js'
-import { openJournal } from '#journal/index.js'
-import { offlineApi } from '#runtime/api/verbs/offline-api.js'
-import { groupFindingsOf } from '#runtime/api/verbs/system/findings.js'
-import { LoadHistory, mergeLoads } from '#runtime/core/engine/maintenance/load-history.js'
-import { activity, defineStore, defineWorkflow } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { limits } from '#actors/limits/limits.ts'
+import { openJournal } from '#journal/index.ts'
+import { offlineApi } from '#runtime/api/verbs/offline-api.ts'
+import { groupFindingsOf } from '#runtime/api/verbs/system/findings.ts'
+import { LoadHistory, mergeLoads } from '#runtime/core/engine/maintenance/load-history.ts'
+import { activity, defineStore, defineWorkflow } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
 
 const START = Date.parse('2026-01-01T00:00:00Z')
 const letter = defineWorkflow({

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, emit, setup } from 'xstate'
-import { defineAgent } from '#machines/agent/index.js'
+import { defineAgent } from '#machines/agent/index.ts'
 import {
   type ChangedEvent,
   defineMachine,
@@ -11,11 +11,11 @@ import {
   NonRetryableError,
   type Runtime,
   step,
-} from '#runtime/index.js'
-import { perdure } from '#test/scenarios/cli/in-process.js'
-import { BackupFixture } from '#test/support/bank.js'
-import { getJson } from '#test/support/retry-fixture.js'
-import { untilEqual } from '#test/support/until.js'
+} from '#runtime/index.ts'
+import { perdure } from '#test/scenarios/cli/in-process.ts'
+import { BackupFixture } from '#test/support/bank.ts'
+import { getJson } from '#test/support/retry-fixture.ts'
+import { untilEqual } from '#test/support/until.ts'
 
 const machine = setup({
   types: { emitted: {} as { type: 'paid'; cents: number } },

@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { type AnyEventObject, forwardTo, setup } from 'xstate'
-import { limits } from '#actors/limits/limits.js'
-import { verifyJournal } from '#runtime/core/engine/index.js'
-import { Bindings } from '#runtime/core/engine/step/bindings.js'
-import { type AnyDefinition, defineMachine, defineStore, defineWorkflow } from '#runtime/index.js'
-import { bookingWith } from '#test/support/early-booking.js'
-import { assertReplays, deadLetters, sendUnawaited } from '#test/support/engine-fixture.js'
-import { withWallets } from '#test/support/wallets.js'
+import { limits } from '#actors/limits/limits.ts'
+import { verifyJournal } from '#runtime/core/engine/index.ts'
+import { Bindings } from '#runtime/core/engine/step/bindings.ts'
+import { type AnyDefinition, defineMachine, defineStore, defineWorkflow } from '#runtime/index.ts'
+import { bookingWith } from '#test/support/early-booking.ts'
+import { assertReplays, deadLetters, sendUnawaited } from '#test/support/engine-fixture.ts'
+import { withWallets } from '#test/support/wallets.ts'
 
 const CONFIRM = { type: 'CONFIRM' }
 const REFUND = { type: 'REFUND', cents: 5 }

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setup } from 'xstate'
-import { type AnyDefinition, activity, defineMachine, defineWorkflow } from '#runtime/index.js'
-import { assertReplays, engineFixture, entriesAt } from '#test/support/engine-fixture.js'
+import { type AnyDefinition, activity, defineMachine, defineWorkflow } from '#runtime/index.ts'
+import { assertReplays, engineFixture, entriesAt } from '#test/support/engine-fixture.ts'
 
 const ENDED = 'an actor ended with an error'
 const FAILED = 'an activity failed'

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { deadLetters } from '#test/support/engine-fixture.js'
-import { fragileBooking } from '#test/support/fragile-booking.js'
-import { withWallets } from '#test/support/wallets.js'
+import { deadLetters } from '#test/support/engine-fixture.ts'
+import { fragileBooking } from '#test/support/fragile-booking.ts'
+import { withWallets } from '#test/support/wallets.ts'
 
 for (const [options, letters] of [
   [{}, ['late', 'paid']],

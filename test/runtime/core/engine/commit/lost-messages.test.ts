@@ -14,11 +14,11 @@ import {
   sleep,
   step,
   undo,
-} from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertReplays, deadLetters, listeningLogger, sendUnawaited } from '#test/support/engine-fixture.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { creditOf, wallet, withWallets } from '#test/support/wallets.js'
+} from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { assertReplays, deadLetters, listeningLogger, sendUnawaited } from '#test/support/engine-fixture.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { creditOf, wallet, withWallets } from '#test/support/wallets.ts'
 
 /** Sends events to the actors of that type by `sends`, or else by `sendTo`. */
 const senderTo = (type: string, isStep = true) =>

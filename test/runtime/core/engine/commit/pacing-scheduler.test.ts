@@ -2,17 +2,17 @@
 
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { limits } from '#actors/limits/limits.js'
-import { CommitScheduler } from '#runtime/core/engine/commit/pacing.js'
-import { Followers } from '#runtime/core/engine/dispatch/followers.js'
-import { MemoryInbox } from '#runtime/core/engine/inbox/command-sources.js'
-import { ShardHost } from '#runtime/core/engine/shard-host.js'
-import { Bindings } from '#runtime/core/engine/step/bindings.js'
-import { shardFeatures } from '#runtime/features/built-in.js'
-import { defineMachine } from '#runtime/index.js'
-import { VirtualClock } from '#runtime/tools/testing/virtual-clock.js'
-import { counterMachine } from '#test/support/engine-counter.js'
-import { MemoryJournal } from '#test/support/memory-journal.js'
+import { limits } from '#actors/limits/limits.ts'
+import { CommitScheduler } from '#runtime/core/engine/commit/pacing.ts'
+import { Followers } from '#runtime/core/engine/dispatch/followers.ts'
+import { MemoryInbox } from '#runtime/core/engine/inbox/command-sources.ts'
+import { ShardHost } from '#runtime/core/engine/shard-host.ts'
+import { Bindings } from '#runtime/core/engine/step/bindings.ts'
+import { shardFeatures } from '#runtime/features/built-in.ts'
+import { defineMachine } from '#runtime/index.ts'
+import { VirtualClock } from '#runtime/tools/testing/virtual-clock.ts'
+import { counterMachine } from '#test/support/engine-counter.ts'
+import { MemoryJournal } from '#test/support/memory-journal.ts'
 
 const counter = defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 

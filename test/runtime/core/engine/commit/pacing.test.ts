@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Clock } from '#actors/ports/clock.js'
-import { CommitOverlap } from '#runtime/core/engine/commit/pacing.js'
+import type { Clock } from '#actors/ports/clock.ts'
+import { CommitOverlap } from '#runtime/core/engine/commit/pacing.ts'
 
 const STEP_MS = 0.01
 

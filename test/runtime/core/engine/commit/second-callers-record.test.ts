@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createMachine } from 'xstate'
-import { defineMachine, defineWorkflow } from '#runtime/index.js'
-import { assertReplays, deadLetters, engineFixture, entriesAt } from '#test/support/engine-fixture.js'
+import { defineMachine, defineWorkflow } from '#runtime/index.ts'
+import { assertReplays, deadLetters, engineFixture, entriesAt } from '#test/support/engine-fixture.ts'
 
 const machine = createMachine({
   id: 'order',

@@ -1,11 +1,11 @@
 /** What counts as a change of an actor or a call, for a decision that carries `seen`. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { callsOf, membersOf, seenList } from '#actors/contract/decide-each.js'
-import { seenOf } from '#actors/model/seen.js'
-import { type ActivityArguments, activity, defineStore, defineWorkflow } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertReplays } from '#test/support/engine-fixture.js'
+import { callsOf, membersOf, seenList } from '#actors/contract/decide-each.ts'
+import { seenOf } from '#actors/model/seen.ts'
+import { type ActivityArguments, activity, defineStore, defineWorkflow } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { assertReplays } from '#test/support/engine-fixture.ts'
 
 const CHANGED = { code: 'NotHandled', details: { hasChanged: true } }
 const [HOUR_MS, DAY_MS] = [3_600_000, 86_400_000]

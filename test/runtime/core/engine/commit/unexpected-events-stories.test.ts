@@ -6,11 +6,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createMachine, enqueueActions } from 'xstate'
-import { activity, defineMachine, ref } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { Random } from '#test/simulation/random.js'
-import { runs } from '#test/support/effort.js'
-import { assertReplays, deadLetters, listeningLogger } from '#test/support/engine-fixture.js'
+import { activity, defineMachine, ref } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { Random } from '#test/simulation/random.ts'
+import { runs } from '#test/support/effort.ts'
+import { assertReplays, deadLetters, listeningLogger } from '#test/support/engine-fixture.ts'
 import {
   drawStory,
   endingOf,
@@ -18,7 +18,7 @@ import {
   type Story,
   type StoryEvent,
   storyMachines,
-} from '#test/support/troubled-stories.js'
+} from '#test/support/troubled-stories.ts'
 
 const TROUBLES = ['calm', 'outage', 'backlog', 'bug', 'deploy'] as const
 const STORIES = 30

@@ -3,17 +3,17 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { type AnyStateMachine, assign, createMachine, forwardTo, raise, sendParent, setup } from 'xstate'
 import { z } from 'zod'
-import type { Limits } from '#actors/limits/limits.js'
-import { openJournal } from '#journal/index.js'
-import { activity, asks, defineMachine, defineStore } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import type { Limits } from '#actors/limits/limits.ts'
+import { openJournal } from '#journal/index.ts'
+import { activity, asks, defineMachine, defineStore } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
 import {
   assertReplays,
   deadLetters,
   engineFixture,
   listeningLogger,
   sendUnawaited,
-} from '#test/support/engine-fixture.js'
+} from '#test/support/engine-fixture.ts'
 
 /** A booking whose deposit is being retried, or with `isDown: false` takes its first attempt until `world.answer`. */
 async function charging(

@@ -5,12 +5,12 @@ import { test } from 'node:test'
 import { tool } from 'ai'
 import { fromPromise, setup } from 'xstate'
 import { z } from 'zod'
-import type { Limits } from '#actors/limits/limits.js'
-import { callsTools, modelAt, startModelServer } from '#examples/agents/model-server.js'
-import { defineAgent } from '#machines/agent/index.js'
-import { activity, defineMachine, defineWorkflow, saga, undo } from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { gate } from '#test/support/engine-fixture.js'
+import type { Limits } from '#actors/limits/limits.ts'
+import { callsTools, modelAt, startModelServer } from '#examples/agents/model-server.ts'
+import { defineAgent } from '#machines/agent/index.ts'
+import { activity, defineMachine, defineWorkflow, saga, undo } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { gate } from '#test/support/engine-fixture.ts'
 
 type Work = () => Promise<void>
 

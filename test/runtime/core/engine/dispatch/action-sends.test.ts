@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { type AnyActorRef, assign, setup, spawnChild, stopChild } from 'xstate'
-import { behavior } from '#actors/model/definition.js'
-import { FORMAT_OF } from '#actors/model/formats.js'
-import { defineMachine, defineWorkflow, ref } from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertReplays } from '#test/support/engine-fixture.js'
-import { outside, senderWith, WAYS } from '#test/support/sending-actions.js'
+import { behavior } from '#actors/model/definition.ts'
+import { FORMAT_OF } from '#actors/model/formats.ts'
+import { defineMachine, defineWorkflow, ref } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { assertReplays } from '#test/support/engine-fixture.ts'
+import { outside, senderWith, WAYS } from '#test/support/sending-actions.ts'
 
 async function runtimeWith(...actors: Parameters<typeof createTestRuntime>[0]['actors']) {
   const errors: string[] = []

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { activity, defineMachine } from '#runtime/index.js'
-import { assertReplays, engineFixture, gate, historyOf } from '#test/support/engine-fixture.js'
-import { workerOf } from '#test/support/engine-worker.js'
+import { activity, defineMachine } from '#runtime/index.ts'
+import { assertReplays, engineFixture, gate, historyOf } from '#test/support/engine-fixture.ts'
+import { workerOf } from '#test/support/engine-worker.ts'
 
 const hang = () => new Promise<never>(() => {})
 

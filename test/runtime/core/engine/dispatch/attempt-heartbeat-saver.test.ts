@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { HeartbeatSaver } from '#runtime/core/engine/dispatch/attempt.js'
-import { VirtualClock } from '#runtime/tools/testing/virtual-clock.js'
+import { HeartbeatSaver } from '#runtime/core/engine/dispatch/attempt.ts'
+import { VirtualClock } from '#runtime/tools/testing/virtual-clock.ts'
 
 const limits = { heartbeatStoreMs: 5_000, heartbeatStoreBytes: 1_000 }
 

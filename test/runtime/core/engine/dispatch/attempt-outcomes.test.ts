@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fromPromise, setup } from 'xstate'
-import { behavior } from '#actors/model/definition.js'
-import type { ActivitySource } from '#actors/model/logic.js'
-import { QueueWorker } from '#runtime/addons/worker/queue-worker.js'
+import { behavior } from '#actors/model/definition.ts'
+import type { ActivitySource } from '#actors/model/logic.ts'
+import { QueueWorker } from '#runtime/addons/worker/queue-worker.ts'
 import {
   activity,
   defineMachine,
@@ -13,10 +13,10 @@ import {
   type StepOptions,
   step,
   undo,
-} from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertReplays, engineFixture, listeningLogger } from '#test/support/engine-fixture.js'
-import { until } from '#test/support/until.js'
+} from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { assertReplays, engineFixture, listeningLogger } from '#test/support/engine-fixture.ts'
+import { until } from '#test/support/until.ts'
 
 /** Runs a step whose attempts take those times, and then none. Resolves with the times after which they were aborted. */
 async function timeoutsOf(

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { assertReplays, engineFixture, gate, historyOf, suspendedBy } from '#test/support/engine-fixture.js'
-import { workerOf } from '#test/support/engine-worker.js'
+import { assertReplays, engineFixture, gate, historyOf, suspendedBy } from '#test/support/engine-fixture.ts'
+import { workerOf } from '#test/support/engine-worker.ts'
 
 type Worker = ReturnType<typeof workerOf>
 

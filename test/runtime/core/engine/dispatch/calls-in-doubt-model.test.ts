@@ -1,8 +1,8 @@
 /** Set `PERDURE_WALKS_SEED` to begin at another seed, and `PERDURE_TEST_EFFORT=soak` for 2,000 of them. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { playOrder } from '#test/support/doubtful-orders.js'
-import { runs } from '#test/support/effort.js'
+import { playOrder } from '#test/support/doubtful-orders.ts'
+import { runs } from '#test/support/effort.ts'
 
 /** The runner takes a file for hanging if no test ends for ten minutes, which a soak on a busy machine exceeds. */
 const SEEDS_PER_TEST = 50

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
 import { fromPromise, setup } from 'xstate'
-import { stuckCounts } from '#runtime/api/verbs/system/stuck-counts.js'
-import { redactingApi } from '#runtime/core/views/redaction.js'
+import { stuckCounts } from '#runtime/api/verbs/system/stuck-counts.ts'
+import { redactingApi } from '#runtime/core/views/redaction.ts'
 import {
   type ActivityArguments,
   type ActivityOptions,
@@ -19,10 +19,10 @@ import {
   sleep,
   step,
   undo,
-} from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { callsInDoubt, cancelableOrder } from '#test/support/calls-in-doubt.js'
-import { assertReplays, deadLetters, gate } from '#test/support/engine-fixture.js'
+} from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { callsInDoubt, cancelableOrder } from '#test/support/calls-in-doubt.ts'
+import { assertReplays, deadLetters, gate } from '#test/support/engine-fixture.ts'
 
 type Charge = (call: ActivityArguments<unknown>) => Promise<unknown>
 

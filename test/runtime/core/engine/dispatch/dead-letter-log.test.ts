@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { createMachine, enqueueActions } from 'xstate'
-import { defineMachine, ref } from '#runtime/index.js'
-import { engineFixture } from '#test/support/engine-fixture.js'
+import { defineMachine, ref } from '#runtime/index.ts'
+import { engineFixture } from '#test/support/engine-fixture.ts'
 
 const meal = defineMachine({ version: '1', machine: createMachine({ id: 'meal' }) })
 const rider = defineMachine({

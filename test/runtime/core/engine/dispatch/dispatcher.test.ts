@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createMachine, log } from 'xstate'
-import { defineMachine, defineWorkflow } from '#runtime/index.js'
-import { assertReplays, engineFixture } from '#test/support/engine-fixture.js'
+import { defineMachine, defineWorkflow } from '#runtime/index.ts'
+import { assertReplays, engineFixture } from '#test/support/engine-fixture.ts'
 
 function collectingLogger() {
   const lines: unknown[] = []

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Followers } from '#runtime/core/engine/dispatch/followers.js'
+import { Followers } from '#runtime/core/engine/dispatch/followers.ts'
 
 test('a listener that throws or rejects is reported, and the others are still called', async () => {
   const errors: string[] = []

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type TestContext, test } from 'node:test'
-import type { ActivityOptions, StopOptions } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { gate, listeningLogger } from '#test/support/engine-fixture.js'
-import { queuedJob, startJobs } from '#test/support/queued-job.js'
+import type { ActivityOptions, StopOptions } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { gate, listeningLogger } from '#test/support/engine-fixture.ts'
+import { queuedJob, startJobs } from '#test/support/queued-job.ts'
 
 /** One running attempt, which ends when the gate opens or its signal is aborted. */
 async function running(t: TestContext, options: ActivityOptions) {

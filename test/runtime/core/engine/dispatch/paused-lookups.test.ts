@@ -1,7 +1,7 @@
 /** Long outages with default options: the pause after 23 hours, `lookup`, the backoff after a bug, and the reports. */
 import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
-import { detachCommand, memberGoneCommand } from '#runtime/core/engine/step/attempt-commands.js'
+import { detachCommand, memberGoneCommand } from '#runtime/core/engine/step/attempt-commands.ts'
 import {
   type ActivityArguments,
   type ActivityOptions,
@@ -12,9 +12,9 @@ import {
   type LookupAnswer,
   type LookupArguments,
   NonRetryableError,
-} from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertReplays, gate, listeningLogger } from '#test/support/engine-fixture.js'
+} from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { assertReplays, gate, listeningLogger } from '#test/support/engine-fixture.ts'
 
 const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import { setup } from 'xstate'
-import type { LimitOptions } from '#actors/limits/limits.js'
-import { behavior } from '#actors/model/definition.js'
-import { stuckCounts } from '#runtime/api/verbs/system/stuck-counts.js'
-import { redactingApi } from '#runtime/core/views/redaction.js'
+import type { LimitOptions } from '#actors/limits/limits.ts'
+import { behavior } from '#actors/model/definition.ts'
+import { stuckCounts } from '#runtime/api/verbs/system/stuck-counts.ts'
+import { redactingApi } from '#runtime/core/views/redaction.ts'
 import {
   type ActivityArguments,
   type ActivityOptions,
@@ -21,11 +21,11 @@ import {
   type RetryOptions,
   step,
   undo,
-} from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertReplays, crashFor, deadLetters, listeningLogger } from '#test/support/engine-fixture.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { until } from '#test/support/until.js'
+} from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { assertReplays, crashFor, deadLetters, listeningLogger } from '#test/support/engine-fixture.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { until } from '#test/support/until.ts'
 
 const HOUR_MS = 3_600_000
 const KEYED = { retry: { pauseAfterMs: '1h' } } as const

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { createMachine, fromPromise } from 'xstate'
-import { activity, defineMachine, defineWorkflow } from '#runtime/index.js'
-import { assertReplays, engineFixture, gate } from '#test/support/engine-fixture.js'
+import { activity, defineMachine, defineWorkflow } from '#runtime/index.ts'
+import { assertReplays, engineFixture, gate } from '#test/support/engine-fixture.ts'
 
 const hang = activity(() => new Promise<never>(() => {}))
 /** Its addresses come before those of built-in actors, so that a scan in address order finds its backlog first. */

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertReplays, engineFixture, suspendedBy } from '#test/support/engine-fixture.js'
-import { workerOf } from '#test/support/engine-worker.js'
+import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { assertReplays, engineFixture, suspendedBy } from '#test/support/engine-fixture.ts'
+import { workerOf } from '#test/support/engine-worker.ts'
 
 const hang = () => new Promise<never>(() => {})
 

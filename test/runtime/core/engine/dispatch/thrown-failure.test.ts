@@ -7,10 +7,10 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { inspect } from 'node:util'
 import { setup } from 'xstate'
-import { joined } from '#actors/codec/split-bytes.js'
-import { activity, defineMachine } from '#runtime/index.js'
-import { assertReplays, engineFixture, historyOf } from '#test/support/engine-fixture.js'
-import { workerOf } from '#test/support/engine-worker.js'
+import { joined } from '#actors/codec/split-bytes.ts'
+import { activity, defineMachine } from '#runtime/index.ts'
+import { assertReplays, engineFixture, historyOf } from '#test/support/engine-fixture.ts'
+import { workerOf } from '#test/support/engine-worker.ts'
 
 /** Like the errors of the `openai` package: a subclass whose `name` is still `Error`. */
 class ApiError extends Error {

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { UnavailableError } from '#actors/errors/errors.js'
-import { limitsWith } from '#actors/limits/limits.js'
-import type { JournalEntry } from '#actors/model/commit.js'
-import type { AppliedCommand, CommandOutcome } from '#actors/ports/inbox.js'
-import { Followers } from '#runtime/core/engine/dispatch/followers.js'
-import { WaitingReplies } from '#runtime/core/engine/dispatch/waiting-replies.js'
-import type { ActorInstance } from '#runtime/core/engine/step/actor-instance.js'
-import { VirtualClock } from '#runtime/tools/testing/virtual-clock.js'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import { limitsWith } from '#actors/limits/limits.ts'
+import type { JournalEntry } from '#actors/model/commit.ts'
+import type { AppliedCommand, CommandOutcome } from '#actors/ports/inbox.ts'
+import { Followers } from '#runtime/core/engine/dispatch/followers.ts'
+import { WaitingReplies } from '#runtime/core/engine/dispatch/waiting-replies.ts'
+import type { ActorInstance } from '#runtime/core/engine/step/actor-instance.ts'
+import { VirtualClock } from '#runtime/tools/testing/virtual-clock.ts'
 
 /** Held replies for commands to `job/j`, which by default wait until the state `late`. */
 function fixture(bounds: Parameters<typeof limitsWith>[0] = {}) {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { AuditView } from '#actors/contract/audit.js'
-import type { VerbName } from '#actors/contract/contract.js'
-import { debtText } from '#actors/model/debt.js'
-import { note, payment, plantedRuntime, requestFor, sampleInput } from '#test/support/contract-requests.js'
-import { filesWith } from '#test/support/stored-text.js'
+import type { AuditView } from '#actors/contract/audit.ts'
+import type { VerbName } from '#actors/contract/contract.ts'
+import { debtText } from '#actors/model/debt.ts'
+import { note, payment, plantedRuntime, requestFor, sampleInput } from '#test/support/contract-requests.ts'
+import { filesWith } from '#test/support/stored-text.ts'
 
 test('the audit log', async t => {
   const { runtime, path, plant } = await plantedRuntime(t, {

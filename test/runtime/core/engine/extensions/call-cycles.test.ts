@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setup } from 'xstate'
-import { calls, defineMachine, defineWorkflow, sleep, starts } from '#runtime/index.js'
-import { engineFixture } from '#test/support/engine-fixture.js'
-import { account } from '#test/support/paying-accounts.js'
+import { calls, defineMachine, defineWorkflow, sleep, starts } from '#runtime/index.ts'
+import { engineFixture } from '#test/support/engine-fixture.ts'
+import { account } from '#test/support/paying-accounts.ts'
 
 /** A clerk asks its office for a turn, or with `{ naps: true }` only sleeps for an hour. */
 const clerk = defineWorkflow({

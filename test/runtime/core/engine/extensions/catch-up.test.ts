@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { createMachine, raise, sendTo, setup } from 'xstate'
-import type { Delivery } from '#actors/ports/inbox.js'
-import { Arrivals } from '#cluster/inbox/stream-inbox.js'
-import { MemoryInbox } from '#runtime/core/engine/index.js'
-import { MemberInbox } from '#runtime/hosts/member/shards/inbox.js'
-import { type AnyDefinition, activity, defineMachine, defineWorkflow, ref } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertReplays, crashFor, listeningLogger } from '#test/support/engine-fixture.js'
+import type { Delivery } from '#actors/ports/inbox.ts'
+import { Arrivals } from '#cluster/inbox/stream-inbox.ts'
+import { MemoryInbox } from '#runtime/core/engine/index.ts'
+import { MemberInbox } from '#runtime/hosts/member/shards/inbox.ts'
+import { type AnyDefinition, activity, defineMachine, defineWorkflow, ref } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { assertReplays, crashFor, listeningLogger } from '#test/support/engine-fixture.ts'
 
 const HOUR_MS = 3_600_000
 const types = { events: {} as { type: 'PAID' } }

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { activity, defineMachine } from '#machines/index.js'
-import { assertNoFailedSteps, assertReplays, engineFixture, historyOf } from '#test/support/engine-fixture.js'
+import { activity, defineMachine } from '#machines/index.ts'
+import { assertNoFailedSteps, assertReplays, engineFixture, historyOf } from '#test/support/engine-fixture.ts'
 
 const HOUR = 3_600_000
 const charge = activity(() => Promise.reject(new Error('the service is down')), {

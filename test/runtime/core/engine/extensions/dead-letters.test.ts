@@ -2,17 +2,17 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, sendTo, setup } from 'xstate'
-import { DeadLetterNotFoundError, NotStartedError, StepFailedError } from '#actors/errors/errors.js'
-import type { DeadLetterOperation } from '#actors/model/command.js'
-import { asks, defineMachine, ref } from '#runtime/index.js'
-import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { DeadLetterNotFoundError, NotStartedError, StepFailedError } from '#actors/errors/errors.ts'
+import type { DeadLetterOperation } from '#actors/model/command.ts'
+import { asks, defineMachine, ref } from '#runtime/index.ts'
+import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
 import {
   assertReplays,
   crashFor,
   deadLetters,
   engineFixture,
   entriesAt,
-} from '#test/support/engine-fixture.js'
+} from '#test/support/engine-fixture.ts'
 
 /** Simulates a bug: `work` throws until this is set, as if a fix had been deployed. */
 let fixed = false

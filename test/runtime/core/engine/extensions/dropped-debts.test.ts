@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { type AnyEventObject, setup } from 'xstate'
-import type { AuditView } from '#actors/contract/audit.js'
-import { DROPPED } from '#actors/model/debt.js'
+import type { AuditView } from '#actors/contract/audit.ts'
+import { DROPPED } from '#actors/model/debt.ts'
 import {
   activity,
   type Debt,
@@ -16,10 +16,10 @@ import {
   starts,
   step,
   undo,
-} from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { callsInDoubt } from '#test/support/calls-in-doubt.js'
-import { inShort, keptLines, refusedRefund, requestsTo } from '#test/support/debtors.js'
+} from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { callsInDoubt } from '#test/support/calls-in-doubt.ts'
+import { inShort, keptLines, refusedRefund, requestsTo } from '#test/support/debtors.ts'
 
 const retry = { pauseAfterMs: '1h' } as const
 const gatewayTimeout = (): never => {

@@ -9,9 +9,9 @@ import {
   defineWorkflow,
   each,
   ref,
-} from '#runtime/index.js'
-import { assertReplays, crashFor } from '#test/support/engine-fixture.js'
-import { creditOf, wallet, withWallets } from '#test/support/wallets.js'
+} from '#runtime/index.ts'
+import { assertReplays, crashFor } from '#test/support/engine-fixture.ts'
+import { creditOf, wallet, withWallets } from '#test/support/wallets.ts'
 
 const TAKE = { type: 'TAKE' }
 

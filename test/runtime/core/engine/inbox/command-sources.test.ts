@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { enqueueActions, setup } from 'xstate'
-import { OverloadedError, StepFailedError } from '#actors/errors/errors.js'
-import { defineMachine, ref } from '#runtime/index.js'
-import { counterMachine } from '#test/support/engine-counter.js'
+import { OverloadedError, StepFailedError } from '#actors/errors/errors.ts'
+import { defineMachine, ref } from '#runtime/index.ts'
+import { counterMachine } from '#test/support/engine-counter.ts'
 import {
   assertNoFailedSteps,
   assertReplays,
   deadLetters,
   engineFixture,
-} from '#test/support/engine-fixture.js'
+} from '#test/support/engine-fixture.ts'
 
 const counter = defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 

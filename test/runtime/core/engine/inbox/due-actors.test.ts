@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, cancel, raise, sendTo, setup } from 'xstate'
-import { defineMachine, ref } from '#runtime/index.js'
-import { counterMachine } from '#test/support/engine-counter.js'
+import { defineMachine, ref } from '#runtime/index.ts'
+import { counterMachine } from '#test/support/engine-counter.ts'
 import {
   assertReplays,
   crashFor,
@@ -10,7 +10,7 @@ import {
   engineFixture,
   historyOf,
   suspendedBy,
-} from '#test/support/engine-fixture.js'
+} from '#test/support/engine-fixture.ts'
 
 type Rung = { type: 'RING'; what: string }
 type BellEvent =

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setup } from 'xstate'
-import { type AnyDefinition, activity, defineMachine, defineWorkflow } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertReplays, listeningLogger } from '#test/support/engine-fixture.js'
+import { type AnyDefinition, activity, defineMachine, defineWorkflow } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { assertReplays, listeningLogger } from '#test/support/engine-fixture.ts'
 
 const actors = { charge: activity(async () => {}), check: activity(async () => {}) }
 const charging = { invoke: { src: 'charge' } }

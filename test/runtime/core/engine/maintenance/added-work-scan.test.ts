@@ -4,10 +4,10 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import Database from 'better-sqlite3'
 import { type AnyStateMachine, createMachine, fromPromise } from 'xstate'
-import type { Journal } from '#actors/ports/journal.js'
-import { packOutline, unpackOutline } from '#runtime/core/engine/verify/version-history.js'
-import { type AnyDefinition, activity, defineMachine, defineWorkflow } from '#runtime/index.js'
-import { Deploys, HOUR_MS } from '#test/support/edited-code.js'
+import type { Journal } from '#actors/ports/journal.ts'
+import { packOutline, unpackOutline } from '#runtime/core/engine/verify/version-history.ts'
+import { type AnyDefinition, activity, defineMachine, defineWorkflow } from '#runtime/index.ts'
+import { Deploys, HOUR_MS } from '#test/support/edited-code.ts'
 
 const EXPIRY = { after: { [HOUR_MS]: 'expired' } }
 const HOUR = { timeoutMs: HOUR_MS }

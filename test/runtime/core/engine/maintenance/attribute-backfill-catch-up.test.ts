@@ -4,19 +4,19 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import Database from 'better-sqlite3'
 import { createMachine } from 'xstate'
-import { SqliteJournal } from '#journal/sqlite/sqlite-journal.js'
-import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
+import { SqliteJournal } from '#journal/sqlite/sqlite-journal.ts'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
 import {
   type AnyDefinition,
   createRuntime as createThreadedRuntime,
   defineMachine,
   type PerdureError,
   type Runtime,
-} from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { createRuntime } from '#test/support/runtime-here.js'
-import { until } from '#test/support/until.js'
+} from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { createRuntime } from '#test/support/runtime-here.ts'
+import { until } from '#test/support/until.ts'
 
 type Context = Record<string, string>
 const logger = { warn() {}, error() {} }

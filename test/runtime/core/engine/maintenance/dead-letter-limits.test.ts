@@ -5,19 +5,19 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import Database from 'better-sqlite3'
 import { assign, createMachine } from 'xstate'
-import type { Limits } from '#actors/limits/limits.js'
-import { IS_RARE_LETTER } from '#journal/sqlite/tables/schema.js'
-import { lettersExpireAt } from '#runtime/core/engine/maintenance/dead-letter-ages.js'
-import { defineMachine } from '#runtime/index.js'
+import type { Limits } from '#actors/limits/limits.ts'
+import { IS_RARE_LETTER } from '#journal/sqlite/tables/schema.ts'
+import { lettersExpireAt } from '#runtime/core/engine/maintenance/dead-letter-ages.ts'
+import { defineMachine } from '#runtime/index.ts'
 
-import { isSoak, slowTest } from '#test/support/effort.js'
+import { isSoak, slowTest } from '#test/support/effort.ts'
 import {
   assertReplays,
   crashFor,
   deadLetters,
   engineFixture,
   sendUnawaited,
-} from '#test/support/engine-fixture.js'
+} from '#test/support/engine-fixture.ts'
 
 const DAY_MS = 86_400_000
 const fail = {

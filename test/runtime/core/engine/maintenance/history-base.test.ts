@@ -1,9 +1,9 @@
 /** `keep` prunes a history whatever has been deployed, and stores no state that the actor never had. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { defineStore } from '#machines/index.js'
-import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertReplays, engineFixture, entriesAt, listeningLogger } from '#test/support/engine-fixture.js'
+import { defineStore } from '#machines/index.ts'
+import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { assertReplays, engineFixture, entriesAt, listeningLogger } from '#test/support/engine-fixture.ts'
 
 const DAY = 86_400_000
 const address = 'points/ann'

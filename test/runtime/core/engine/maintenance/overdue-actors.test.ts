@@ -1,9 +1,9 @@
 /** Ended actors that a removed version or a dead letter keeps beyond the `retainMs` of their type. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { keptActorsText } from '#runtime/core/views/kept-actors.js'
-import { defineWorkflow } from '#runtime/index.js'
-import { deadLetters, engineFixture, sendUnawaited } from '#test/support/engine-fixture.js'
+import { keptActorsText } from '#runtime/core/views/kept-actors.ts'
+import { defineWorkflow } from '#runtime/index.ts'
+import { deadLetters, engineFixture, sendUnawaited } from '#test/support/engine-fixture.ts'
 
 /** With a sweep each minute, these months would take minutes. */
 const FEW_SWEEPS = { retentionSweepMs: 12 * 3_600_000 }

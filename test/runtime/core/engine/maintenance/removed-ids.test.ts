@@ -1,11 +1,11 @@
 /** The ids that callers have chosen outlive their actor. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { defineStore, defineWorkflow } from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { deadLetters, engineFixture } from '#test/support/engine-fixture.js'
-import { filesWith } from '#test/support/stored-text.js'
+import { defineStore, defineWorkflow } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { deadLetters, engineFixture } from '#test/support/engine-fixture.ts'
+import { filesWith } from '#test/support/stored-text.ts'
 
 const order = defineWorkflow({ type: 'order', version: '1', retainMs: '1d', *run(_, _cents: number) {} })
 const wallet = defineStore({

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { createMachine, setup, spawnChild } from 'xstate'
-import { type AnyDefinition, defineMachine } from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
+import { type AnyDefinition, defineMachine } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
 
 const RETAINED = { retainMs: '1d', rememberIdsMs: '1d' } as const
 

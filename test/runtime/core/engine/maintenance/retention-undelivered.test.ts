@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { defineWorkflow } from '#runtime/index.js'
-import { engineFixture, listeningLogger } from '#test/support/engine-fixture.js'
+import { defineWorkflow } from '#runtime/index.ts'
+import { engineFixture, listeningLogger } from '#test/support/engine-fixture.ts'
 
 const failing = defineWorkflow({
   type: 'failing',

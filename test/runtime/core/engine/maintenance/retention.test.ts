@@ -5,12 +5,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { setup } from 'xstate'
-import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
-import { createRuntime, defineMachine } from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { engineFixture } from '#test/support/engine-fixture.js'
-import { filesWith } from '#test/support/stored-text.js'
-import { until } from '#test/support/until.js'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
+import { createRuntime, defineMachine } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { engineFixture } from '#test/support/engine-fixture.ts'
+import { filesWith } from '#test/support/stored-text.ts'
+import { until } from '#test/support/until.ts'
 
 const machine = setup({ types: { events: {} as { type: 'END' } } }).createMachine({
   id: 'task',

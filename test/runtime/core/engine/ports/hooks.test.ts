@@ -11,11 +11,11 @@ import {
   defineWorkflow,
   type RuntimeOptions,
   ref,
-} from '#runtime/index.js'
-import { type VirtualTimeOptions, VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertReplays, gate, listeningLogger } from '#test/support/engine-fixture.js'
-import { ownServices } from '#test/support/own-services.js'
-import { queuedJob, startJobs } from '#test/support/queued-job.js'
+} from '#runtime/index.ts'
+import { type VirtualTimeOptions, VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { assertReplays, gate, listeningLogger } from '#test/support/engine-fixture.ts'
+import { ownServices } from '#test/support/own-services.ts'
+import { queuedJob, startJobs } from '#test/support/queued-job.ts'
 
 function fixture(t: TestContext, options: VirtualTimeOptions) {
   const rt = new VirtualTimeRuntime({ activityWaitMs: 0, logger: listeningLogger(), ...options })

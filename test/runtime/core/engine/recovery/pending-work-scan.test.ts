@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { activity, asks, defineMachine, each } from '#runtime/index.js'
-import { counterMachine } from '#test/support/engine-counter.js'
-import { assertReplays, engineFixture, historyOf } from '#test/support/engine-fixture.js'
-import { workerOf } from '#test/support/engine-worker.js'
+import { activity, asks, defineMachine, each } from '#runtime/index.ts'
+import { counterMachine } from '#test/support/engine-counter.ts'
+import { assertReplays, engineFixture, historyOf } from '#test/support/engine-fixture.ts'
+import { workerOf } from '#test/support/engine-worker.ts'
 
 const hang = () => new Promise<never>(() => {})
 

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { emit, setup } from 'xstate'
-import { defineMachine } from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { callsOf, payments } from '#test/support/payments.js'
-import { ended, until } from '#test/support/until.js'
+import { defineMachine } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { callsOf, payments } from '#test/support/payments.ts'
+import { ended, until } from '#test/support/until.ts'
 
 const logger = { warn() {}, error() {} }
 

@@ -15,8 +15,8 @@ import {
   defineWorkflow,
   each,
   type RuntimeOptions,
-} from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
+} from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
 
 const nothing = async () => {}
 const chargeCard = activity(nothing, { queue: 'payments' })

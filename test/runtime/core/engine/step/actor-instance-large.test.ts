@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, createMachine } from 'xstate'
-import { encode } from '#actors/codec/codec.js'
-import { joined } from '#actors/codec/split-bytes.js'
-import { defineMachine } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertReplays } from '#test/support/engine-fixture.js'
+import { encode } from '#actors/codec/codec.ts'
+import { joined } from '#actors/codec/split-bytes.ts'
+import { defineMachine } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { assertReplays } from '#test/support/engine-fixture.ts'
 
 const initial = () => ({ rows: Array.from({ length: 300 }, (_, id) => ({ id, n: -1, at: new Date(id) })) })
 type Context = ReturnType<typeof initial>

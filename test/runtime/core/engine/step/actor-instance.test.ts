@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type AnyStateMachine, assign, emit, enqueueActions, setup } from 'xstate'
-import { defineMachine } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { defineMachine } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
 
 interface Context {
   readonly items: { n: number }[]

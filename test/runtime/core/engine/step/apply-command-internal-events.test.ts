@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createMachine, raise, sendParent, sendTo, setup } from 'xstate'
-import { limits } from '#actors/limits/limits.js'
-import { verifyJournal } from '#runtime/core/engine/index.js'
-import { Bindings } from '#runtime/core/engine/step/bindings.js'
-import { defineMachine, defineWorkflow } from '#runtime/index.js'
-import { deadLetters } from '#test/support/engine-fixture.js'
-import { withWallets } from '#test/support/wallets.js'
+import { limits } from '#actors/limits/limits.ts'
+import { verifyJournal } from '#runtime/core/engine/index.ts'
+import { Bindings } from '#runtime/core/engine/step/bindings.ts'
+import { defineMachine, defineWorkflow } from '#runtime/index.ts'
+import { deadLetters } from '#test/support/engine-fixture.ts'
+import { withWallets } from '#test/support/wallets.ts'
 
 const machine = setup({
   types: {

@@ -3,12 +3,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
 import { type AnyStateMachine, createMachine, enqueueActions, setup } from 'xstate'
-import { digest } from '#actors/codec/digest.js'
-import { behavior } from '#actors/model/definition.js'
-import type { ActorLogic, StepContext, Stimulus } from '#actors/model/logic.js'
-import { machineLogic, referenceLogic } from '#machines/statechart/machine-logic.js'
-import { activity, defineWorkflow } from '#runtime/index.js'
-import { isSoak, runs } from '#test/support/effort.js'
+import { digest } from '#actors/codec/digest.ts'
+import { behavior } from '#actors/model/definition.ts'
+import type { ActorLogic, StepContext, Stimulus } from '#actors/model/logic.ts'
+import { machineLogic, referenceLogic } from '#machines/statechart/machine-logic.ts'
+import { activity, defineWorkflow } from '#runtime/index.ts'
+import { isSoak, runs } from '#test/support/effort.ts'
 
 const range = (length: number) => Array.from({ length }, (_, index) => index)
 const formats = { mayUse: () => true, adoptsChange: () => true }

@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { asks, defineMachine } from '#runtime/index.js'
-import { counterMachine } from '#test/support/engine-counter.js'
+import { asks, defineMachine } from '#runtime/index.ts'
+import { counterMachine } from '#test/support/engine-counter.ts'
 import {
   assertReplays,
   crashFor,
   deadLetters,
   engineFixture,
   historyOf,
-} from '#test/support/engine-fixture.js'
-import type { RecordedError } from '#test/support/engine-worker.js'
+} from '#test/support/engine-fixture.ts'
+import type { RecordedError } from '#test/support/engine-worker.ts'
 
 const counter = defineMachine({
   machine: counterMachine,

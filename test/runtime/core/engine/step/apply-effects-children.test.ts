@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { type ActorRefFrom, assign, enqueueActions, sendParent, sendTo, setup, stopChild } from 'xstate'
-import { activity, defineMachine } from '#runtime/index.js'
-import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { activity, defineMachine } from '#runtime/index.ts'
+import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
 import {
   assertReplays,
   deadLetters,
@@ -11,8 +11,8 @@ import {
   gate,
   historyOf,
   suspendedBy,
-} from '#test/support/engine-fixture.js'
-import type { RecordedError } from '#test/support/engine-worker.js'
+} from '#test/support/engine-fixture.ts'
+import type { RecordedError } from '#test/support/engine-worker.ts'
 
 type KidEvent =
   { type: 'TELL'; what: string } | { type: 'END' } | { type: 'BREAK' } | { type: 'FAIL' } | { type: 'WAIT' }

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { createMachine, fromPromise } from 'xstate'
-import { defineMachine, defineStore, defineWorkflow, starts } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertReplays, engineFixture } from '#test/support/engine-fixture.js'
+import { defineMachine, defineStore, defineWorkflow, starts } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { assertReplays, engineFixture } from '#test/support/engine-fixture.ts'
 
 const order = defineMachine({
   version: '1',

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { assign, createMachine } from 'xstate'
 import { z } from 'zod'
-import { activity, defineMachine, defineWorkflow, each, type PerdureError, starts } from '#runtime/index.js'
-import { runtimeFor } from '#test/support/retry-fixture.js'
+import { activity, defineMachine, defineWorkflow, each, type PerdureError, starts } from '#runtime/index.ts'
+import { runtimeFor } from '#test/support/retry-fixture.ts'
 
 function tree(t: TestContext) {
   const notes: Record<string, string | undefined> = {}

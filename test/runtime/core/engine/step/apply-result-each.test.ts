@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, type PromiseActorLogic, setup } from 'xstate'
-import { type ActivityArguments, type ActivityOptions, activity, asks, each } from '#machines/index.js'
-import { defineMachine } from '#runtime/index.js'
-import { counterMachine } from '#test/support/engine-counter.js'
-import { assertReplays, engineFixture, historyOf } from '#test/support/engine-fixture.js'
+import { type ActivityArguments, type ActivityOptions, activity, asks, each } from '#machines/index.ts'
+import { defineMachine } from '#runtime/index.ts'
+import { counterMachine } from '#test/support/engine-counter.ts'
+import { assertReplays, engineFixture, historyOf } from '#test/support/engine-fixture.ts'
 
 type Run = (call: ActivityArguments<unknown, { type: string }>) => Promise<unknown>
 type Results = PromiseSettledResult<unknown>[]

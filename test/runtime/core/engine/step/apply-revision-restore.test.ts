@@ -2,15 +2,15 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { type ActorRefFrom, assign, sendTo, setup } from 'xstate'
-import { activity, defineMachine, defineWorkflow, each } from '#runtime/index.js'
+import { activity, defineMachine, defineWorkflow, each } from '#runtime/index.ts'
 import {
   assertNoFailedSteps,
   assertReplays,
   engineFixture,
   gate,
   historyOf,
-} from '#test/support/engine-fixture.js'
-import { HOUR, orderV1 as order } from '#test/support/versioned-orders.js'
+} from '#test/support/engine-fixture.ts'
+import { HOUR, orderV1 as order } from '#test/support/versioned-orders.ts'
 
 const reason = 'by mistake'
 

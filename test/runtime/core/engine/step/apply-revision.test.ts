@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { createMachine, setup } from 'xstate'
-import { Bindings } from '#runtime/core/engine/step/bindings.js'
-import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
-import { activity, defineMachine, defineStore, defineWorkflow } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertReplays, deadLetters, engineFixture, gate } from '#test/support/engine-fixture.js'
-import { HOUR, machineV2, orderV2 as order, startOld } from '#test/support/versioned-orders.js'
+import { Bindings } from '#runtime/core/engine/step/bindings.ts'
+import { verifyJournal } from '#runtime/core/engine/verify/verify.ts'
+import { activity, defineMachine, defineStore, defineWorkflow } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { assertReplays, deadLetters, engineFixture, gate } from '#test/support/engine-fixture.ts'
+import { HOUR, machineV2, orderV2 as order, startOld } from '#test/support/versioned-orders.ts'
 
 suite('upgrade', () => {
   test('a timer keeps its due time in a renamed state, new timers start, reset undoes it', async () => {

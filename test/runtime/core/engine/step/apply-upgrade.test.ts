@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { z } from 'zod'
-import { limits } from '#actors/limits/limits.js'
-import type { Command } from '#actors/model/command.js'
-import type { ActorInstance } from '#runtime/core/engine/step/actor-instance.js'
-import { applyCommand } from '#runtime/core/engine/step/apply-command.js'
-import { Bindings } from '#runtime/core/engine/step/bindings.js'
-import { type ActivityArguments, activity, defineStore, defineWorkflow } from '#runtime/index.js'
-import { assertReplays, engineFixture, gate } from '#test/support/engine-fixture.js'
-import { HOUR, startOld } from '#test/support/versioned-orders.js'
+import { limits } from '#actors/limits/limits.ts'
+import type { Command } from '#actors/model/command.ts'
+import type { ActorInstance } from '#runtime/core/engine/step/actor-instance.ts'
+import { applyCommand } from '#runtime/core/engine/step/apply-command.ts'
+import { Bindings } from '#runtime/core/engine/step/bindings.ts'
+import { type ActivityArguments, activity, defineStore, defineWorkflow } from '#runtime/index.ts'
+import { assertReplays, engineFixture, gate } from '#test/support/engine-fixture.ts'
+import { HOUR, startOld } from '#test/support/versioned-orders.ts'
 
 suite('an upgrade without migrate', () => {
   function orders(shipped: Promise<void> = Promise.resolve()) {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
-import type { Limits } from '#actors/limits/limits.js'
-import { type ActivityOptions, activity, defineMachine } from '#machines/index.js'
-import { assertReplays, crashFor, engineFixture, suspendedBy } from '#test/support/engine-fixture.js'
-import { workerOf } from '#test/support/engine-worker.js'
+import type { Limits } from '#actors/limits/limits.ts'
+import { type ActivityOptions, activity, defineMachine } from '#machines/index.ts'
+import { assertReplays, crashFor, engineFixture, suspendedBy } from '#test/support/engine-fixture.ts'
+import { workerOf } from '#test/support/engine-worker.ts'
 
 /** A worker that hands every attempt to an external party, and records its token and `lastHeartbeat`. */
 async function fixture(options: ActivityOptions = {}, limits: Partial<Limits> = {}) {

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { type AnyStateMachine, createMachine, fromPromise, raise } from 'xstate'
-import { defineMachine } from '#runtime/index.js'
-import { Deploys, HOUR_MS, orderWith } from '#test/support/edited-code.js'
+import { defineMachine } from '#runtime/index.ts'
+import { Deploys, HOUR_MS, orderWith } from '#test/support/edited-code.ts'
 
 const MAIL = { invoke: { src: 'mail', input: 'mail' } }
 

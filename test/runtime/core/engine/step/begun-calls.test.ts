@@ -5,9 +5,9 @@ import { tool } from 'ai'
 import Database from 'better-sqlite3'
 import { setup } from 'xstate'
 import { z } from 'zod'
-import type { Timeline } from '#actors/contract/timeline.js'
-import { behavior } from '#actors/model/definition.js'
-import { callsTools, says } from '#examples/agents/model-server.js'
+import type { Timeline } from '#actors/contract/timeline.ts'
+import { behavior } from '#actors/model/definition.ts'
+import { callsTools, says } from '#examples/agents/model-server.ts'
 import {
   type AnyDefinition,
   activity,
@@ -19,12 +19,12 @@ import {
   saga,
   step,
   undo,
-} from '#runtime/index.js'
-import { perdure } from '#test/scenarios/cli/in-process.js'
-import { agentFixture } from '#test/support/agent-fixture.js'
-import { all, BackupFixture } from '#test/support/bank.js'
-import { filesWith } from '#test/support/stored-text.js'
-import { until, untilEqual } from '#test/support/until.js'
+} from '#runtime/index.ts'
+import { perdure } from '#test/scenarios/cli/in-process.ts'
+import { agentFixture } from '#test/support/agent-fixture.ts'
+import { all, BackupFixture } from '#test/support/bank.ts'
+import { filesWith } from '#test/support/stored-text.ts'
+import { until, untilEqual } from '#test/support/until.ts'
 
 const echo = activity(async ({ input }: { input: unknown }) => (input === undefined ? 'nothing' : 'ok'))
 

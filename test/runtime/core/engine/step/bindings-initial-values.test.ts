@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, createMachine } from 'xstate'
-import { defineMachine } from '#runtime/index.js'
-import { engineFixture } from '#test/support/engine-fixture.js'
+import { defineMachine } from '#runtime/index.ts'
+import { engineFixture } from '#test/support/engine-fixture.ts'
 
 const roomMachine = (createdAt: number, more = {}) =>
   createMachine({

@@ -1,13 +1,13 @@
 /** What a command's origin decides: whether its refusal is kept as a dead letter, and whether it may wait for room. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Command } from '#actors/model/command.js'
-import { CURRENT_FORMAT } from '#actors/model/formats.js'
-import type { Delivery } from '#actors/ports/inbox.js'
-import type { OpenCommit } from '#runtime/core/engine/commit/open-commit.js'
-import { mayQueue } from '#runtime/core/engine/waiting/admission.js'
-import { defineStore } from '#runtime/index.js'
-import { deadLetters, engineFixture } from '#test/support/engine-fixture.js'
+import type { Command } from '#actors/model/command.ts'
+import { CURRENT_FORMAT } from '#actors/model/formats.ts'
+import type { Delivery } from '#actors/ports/inbox.ts'
+import type { OpenCommit } from '#runtime/core/engine/commit/open-commit.ts'
+import { mayQueue } from '#runtime/core/engine/waiting/admission.ts'
+import { defineStore } from '#runtime/index.ts'
+import { deadLetters, engineFixture } from '#test/support/engine-fixture.ts'
 
 /** A batch is a built-in actor, so only its origin decides whether its message may wait. */
 const BATCH = 'perdure:batch/b'

@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import type { AnyEventObject } from 'xstate'
-import { connect, createRuntime, defineWorkflow, NonRetryableError, step, undo } from '#runtime/index.js'
-import { DEBTORS, debtsContract } from '#test/contracts/debts.contract.js'
-import { inShort, keptLines, owingWithdrawal, refusedRefund, withdrawal } from '#test/support/debtors.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { filesWith } from '#test/support/stored-text.js'
-import { testLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { connect, createRuntime, defineWorkflow, NonRetryableError, step, undo } from '#runtime/index.ts'
+import { DEBTORS, debtsContract } from '#test/contracts/debts.contract.ts'
+import { inShort, keptLines, owingWithdrawal, refusedRefund, withdrawal } from '#test/support/debtors.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { filesWith } from '#test/support/stored-text.ts'
+import { testLimits } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 function optionsFor(t: TestContext) {
   const { path, remove } = temporaryDirectory()

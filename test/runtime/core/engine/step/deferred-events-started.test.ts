@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setup } from 'xstate'
-import { activity, defineMachine, NonRetryableError, starts } from '#runtime/index.js'
-import { bookingWith } from '#test/support/early-booking.js'
-import { assertReplays, deadLetters } from '#test/support/engine-fixture.js'
-import { withWallets } from '#test/support/wallets.js'
+import { activity, defineMachine, NonRetryableError, starts } from '#runtime/index.ts'
+import { bookingWith } from '#test/support/early-booking.ts'
+import { assertReplays, deadLetters } from '#test/support/engine-fixture.ts'
+import { withWallets } from '#test/support/wallets.ts'
 
 test('a retry of the starter undoes the cancellation, keeps an earlier event, and does not charge again', async t => {
   const { world, booking } = bookingWith({ cancelEvent: { type: 'CANCEL' } })

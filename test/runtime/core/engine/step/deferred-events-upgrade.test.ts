@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { z } from 'zod'
-import { type AnyDefinition, defineStore } from '#runtime/index.js'
-import { bookingWith } from '#test/support/early-booking.js'
-import { assertReplays, deadLetters } from '#test/support/engine-fixture.js'
-import { startOld } from '#test/support/versioned-orders.js'
-import { withWallets } from '#test/support/wallets.js'
+import { type AnyDefinition, defineStore } from '#runtime/index.ts'
+import { bookingWith } from '#test/support/early-booking.ts'
+import { assertReplays, deadLetters } from '#test/support/engine-fixture.ts'
+import { startOld } from '#test/support/versioned-orders.ts'
+import { withWallets } from '#test/support/wallets.ts'
 
 /** A booking on version 1 that holds its confirmation and two refunds. */
 async function startHolding(t: TestContext, defineNext: (first: AnyDefinition) => AnyDefinition) {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Committed, countCommitted } from '#test/support/committed.js'
-import { engineFixture } from '#test/support/engine-fixture.js'
-import { limitsFor, parent } from '#test/support/parent-machine.js'
+import { type Committed, countCommitted } from '#test/support/committed.ts'
+import { engineFixture } from '#test/support/engine-fixture.ts'
+import { limitsFor, parent } from '#test/support/parent-machine.ts'
 
 /** The amounts committed when one event starts `children` children and another stops them. */
 async function written(children: number): Promise<readonly Committed[]> {

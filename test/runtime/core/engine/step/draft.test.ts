@@ -1,10 +1,10 @@
 /** What a draft takes over from the record before it, and its limit on all that one step sends and emits. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { recordFields } from '#journal/segment/fields.js'
-import { Draft } from '#runtime/core/engine/step/draft.js'
-import { assertReplays, engineFixture } from '#test/support/engine-fixture.js'
-import { talker } from '#test/support/talker.js'
+import { recordFields } from '#journal/segment/fields.ts'
+import { Draft } from '#runtime/core/engine/step/draft.ts'
+import { assertReplays, engineFixture } from '#test/support/engine-fixture.ts'
+import { talker } from '#test/support/talker.ts'
 
 test('a draft begins with every field that a record can have', () => {
   const record = { ...Object.fromEntries(recordFields.map(name => [name, true])), seq: 1 }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { type AnyActorLogic, fromPromise, sendTo, setup } from 'xstate'
-import { CURRENT_FORMAT } from '#actors/model/formats.js'
+import { CURRENT_FORMAT } from '#actors/model/formats.ts'
 import {
   type AnyDefinition,
   activity,
@@ -11,8 +11,8 @@ import {
   starts,
   step,
   undo,
-} from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+} from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
 
 function invoking(id: string, work: AnyActorLogic) {
   return setup({ actors: { work } }).createMachine({

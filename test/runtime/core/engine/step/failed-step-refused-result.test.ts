@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { activity, asks, defineMachine, defineWorkflow, each } from '#runtime/index.js'
+import { activity, asks, defineMachine, defineWorkflow, each } from '#runtime/index.ts'
 import {
   assertReplays,
   crashFor,
@@ -10,7 +10,7 @@ import {
   engineFixture,
   historyOf,
   suspendedBy,
-} from '#test/support/engine-fixture.js'
+} from '#test/support/engine-fixture.ts'
 
 const counter = defineMachine({
   type: 'counter',

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, emit, raise, setup } from 'xstate'
-import { PerdureError, StepFailedError } from '#actors/errors/errors.js'
-import { activity, defineMachine } from '#runtime/index.js'
-import { assertReplays, deadLetters, engineFixture, historyOf } from '#test/support/engine-fixture.js'
+import { PerdureError, StepFailedError } from '#actors/errors/errors.ts'
+import { activity, defineMachine } from '#runtime/index.ts'
+import { assertReplays, deadLetters, engineFixture, historyOf } from '#test/support/engine-fixture.ts'
 
 type Bad =
   | { type: 'THROW_ASSIGN' }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, defineWorkflow, each, step, undo } from '#runtime/index.js'
-import { assertReplays, deadLetters, engineFixture, listeningLogger } from '#test/support/engine-fixture.js'
+import { activity, defineWorkflow, each, step, undo } from '#runtime/index.ts'
+import { assertReplays, deadLetters, engineFixture, listeningLogger } from '#test/support/engine-fixture.ts'
 
 const BYTES_MAX = 1_000_000
 const PAGES = Array.from({ length: 14 }, (_, page) => page)

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { activity, defineWorkflow, ref, type Step } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { activity, defineWorkflow, ref, type Step } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
 import {
   assertReplays,
   deadLetters,
@@ -9,7 +9,7 @@ import {
   listeningLogger,
   retryFailed,
   suspendedBy,
-} from '#test/support/engine-fixture.js'
+} from '#test/support/engine-fixture.ts'
 
 const LIMIT = 20_000
 const PAGE = 'x'.repeat(3_000)

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { z } from 'zod'
-import { defineWorkflow, starts } from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import { Outside, retryAll, runtimeFor } from '#test/support/retry-fixture.js'
+import { defineWorkflow, starts } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { Outside, retryAll, runtimeFor } from '#test/support/retry-fixture.ts'
 
 const note = { type: 'NOTE', text: 'held' } as const
 

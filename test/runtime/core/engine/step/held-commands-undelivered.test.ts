@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { defineWorkflow, ref } from '#runtime/index.js'
-import { Outside, retryAll, runtimeFor } from '#test/support/retry-fixture.js'
+import { defineWorkflow, ref } from '#runtime/index.ts'
+import { Outside, retryAll, runtimeFor } from '#test/support/retry-fixture.ts'
 
 /** A subscription that has failed, and returns the first two events that it gets when it continues. */
 async function failedSubscription(t: TestContext, options: { reopen?: 'failed' } = {}, limits = {}) {

@@ -4,18 +4,18 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { findingsOf } from '#runtime/api/verbs/system/findings.js'
-import { asks, calls, defineStore, defineWorkflow, ref, sleep } from '#runtime/index.js'
-import { directoryFindings } from '#runtime/tools/cli/doctor/directory-findings.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
-import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { findingsOf } from '#runtime/api/verbs/system/findings.ts'
+import { asks, calls, defineStore, defineWorkflow, ref, sleep } from '#runtime/index.ts'
+import { directoryFindings } from '#runtime/tools/cli/doctor/directory-findings.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
 import {
   assertReplays,
   crashFor,
   deadLetters,
   engineFixture,
   listeningLogger,
-} from '#test/support/engine-fixture.js'
+} from '#test/support/engine-fixture.ts'
 
 const range = (length: number) => Array.from({ length }, (_, n) => n)
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setup } from 'xstate'
-import { markedId } from '#actors/model/command-id.js'
-import { openJournal } from '#journal/index.js'
-import { ensureStoreId } from '#runtime/core/shard/store-id.js'
+import { markedId } from '#actors/model/command-id.ts'
+import { openJournal } from '#journal/index.ts'
+import { ensureStoreId } from '#runtime/core/shard/store-id.ts'
 import {
   activity,
   type Client,
@@ -14,10 +14,10 @@ import {
   each,
   starts,
   step,
-} from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertReplays, listeningLogger } from '#test/support/engine-fixture.js'
-import { temporaryDirectory, testHolder } from '#test/support/journal-files.js'
+} from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { assertReplays, listeningLogger } from '#test/support/engine-fixture.ts'
+import { temporaryDirectory, testHolder } from '#test/support/journal-files.ts'
 
 let keys: string[] = []
 let results = 0

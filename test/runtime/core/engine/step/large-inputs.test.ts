@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { type AnyActorLogic, createMachine, fromPromise, setup } from 'xstate'
-import { type Limits, limits } from '#actors/limits/limits.js'
-import { activity, asks, defineMachine, defineWorkflow, each, sends, starts } from '#runtime/index.js'
-import { assertNoFailedSteps, assertReplays, suspendedBy } from '#test/support/engine-fixture.js'
-import { wallet, withWallets } from '#test/support/wallets.js'
+import { type Limits, limits } from '#actors/limits/limits.ts'
+import { activity, asks, defineMachine, defineWorkflow, each, sends, starts } from '#runtime/index.ts'
+import { assertNoFailedSteps, assertReplays, suspendedBy } from '#test/support/engine-fixture.ts'
+import { wallet, withWallets } from '#test/support/wallets.ts'
 
 const text = 'x'.repeat(600_000)
 const credit = { key: 'w', event: { type: 'CREDIT' as const, cents: 1, text } }

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setup } from 'xstate'
-import { limits } from '#actors/limits/limits.js'
-import { FORMAT_OF } from '#actors/model/formats.js'
-import { dueRetries } from '#runtime/core/engine/inbox/due-actors.js'
-import { applyCommand, Bindings } from '#runtime/core/engine/index.js'
+import { limits } from '#actors/limits/limits.ts'
+import { FORMAT_OF } from '#actors/model/formats.ts'
+import { dueRetries } from '#runtime/core/engine/inbox/due-actors.ts'
+import { applyCommand, Bindings } from '#runtime/core/engine/index.ts'
 import {
   asks,
   defineMachine,
@@ -16,9 +16,9 @@ import {
   sleep,
   step,
   undo,
-} from '#runtime/index.js'
-import { assertNoFailedSteps, assertReplays, suspendedBy } from '#test/support/engine-fixture.js'
-import { creditOf, wallet, withWallets } from '#test/support/wallets.js'
+} from '#runtime/index.ts'
+import { assertNoFailedSteps, assertReplays, suspendedBy } from '#test/support/engine-fixture.ts'
+import { creditOf, wallet, withWallets } from '#test/support/wallets.ts'
 
 const actors = { credit: sends(wallet) }
 

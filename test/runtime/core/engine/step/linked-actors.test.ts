@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { limits } from '#actors/limits/limits.js'
-import { behavior } from '#actors/model/definition.js'
-import { itemsOf } from '#actors/util/shared-list.js'
-import { applyCommand } from '#runtime/core/engine/step/apply-command.js'
-import { Bindings } from '#runtime/core/engine/step/bindings.js'
-import { activity, defineMachine, defineWorkflow, each, type Start, starts } from '#runtime/index.js'
-import { assertNoFailedSteps, assertReplays, crashFor, engineFixture } from '#test/support/engine-fixture.js'
+import { limits } from '#actors/limits/limits.ts'
+import { behavior } from '#actors/model/definition.ts'
+import { itemsOf } from '#actors/util/shared-list.ts'
+import { applyCommand } from '#runtime/core/engine/step/apply-command.ts'
+import { Bindings } from '#runtime/core/engine/step/bindings.ts'
+import { activity, defineMachine, defineWorkflow, each, type Start, starts } from '#runtime/index.ts'
+import { assertNoFailedSteps, assertReplays, crashFor, engineFixture } from '#test/support/engine-fixture.ts'
 
 const DAY = 86_400_000
 const undo = activity(async ({ input }: { input: string }) => `${input} undone`)

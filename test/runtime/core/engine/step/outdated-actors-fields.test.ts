@@ -6,10 +6,10 @@ import { randomUUID } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
 import { type AnyStateMachine, assign, createMachine } from 'xstate'
 import { z } from 'zod'
-import { behavior } from '#actors/model/definition.js'
-import { readHistory } from '#runtime/core/engine/verify/version-history.js'
-import { defineMachine, each } from '#runtime/index.js'
-import { Deploys } from '#test/support/edited-code.js'
+import { behavior } from '#actors/model/definition.ts'
+import { readHistory } from '#runtime/core/engine/verify/version-history.ts'
+import { defineMachine, each } from '#runtime/index.ts'
+import { Deploys } from '#test/support/edited-code.ts'
 
 type Input = { cents: number; currency: string; isVip: boolean; address: { city: string } }
 

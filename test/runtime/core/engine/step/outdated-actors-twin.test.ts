@@ -8,9 +8,9 @@ import { type TestContext, test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import { fromStore } from '@xstate/store'
 import { type AnyActorLogic, createActor, SimulatedClock } from 'xstate'
-import { type AnyDefinition, defineMachine, defineStore } from '#runtime/index.js'
-import { Deploys, HOUR_MS } from '#test/support/edited-code.js'
-import { fewRuns, isFull, runs } from '#test/support/effort.js'
+import { type AnyDefinition, defineMachine, defineStore } from '#runtime/index.ts'
+import { Deploys, HOUR_MS } from '#test/support/edited-code.ts'
+import { fewRuns, isFull, runs } from '#test/support/effort.ts'
 import {
   drawEdit,
   type Edit,
@@ -21,7 +21,7 @@ import {
   type Parts,
   REMINDER_MS,
   storeOf,
-} from '#test/support/generated-edits.js'
+} from '#test/support/generated-edits.ts'
 
 const END_MS = 20 * HOUR_MS
 

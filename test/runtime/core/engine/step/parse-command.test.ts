@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { limits } from '#actors/limits/limits.js'
-import { defineStore } from '#machines/index.js'
-import { applyCommand } from '#runtime/core/engine/step/apply-command.js'
-import { Bindings } from '#runtime/core/engine/step/bindings.js'
+import { limits } from '#actors/limits/limits.ts'
+import { defineStore } from '#machines/index.ts'
+import { applyCommand } from '#runtime/core/engine/step/apply-command.ts'
+import { Bindings } from '#runtime/core/engine/step/bindings.ts'
 
 test('before format 5 an entry has no new field, and a repeated command is still recognized', () => {
   const input = z.object({ name: z.string(), at: z.date().default(() => new Date()) })

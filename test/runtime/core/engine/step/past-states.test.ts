@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign } from 'xstate'
-import { Deploys, orderWith } from '#test/support/edited-code.js'
+import { Deploys, orderWith } from '#test/support/edited-code.ts'
 
 const adding = (total: (args: { context: { total: number } }) => number) =>
   orderWith({ on: { ADD: { actions: assign({ total }) } } })

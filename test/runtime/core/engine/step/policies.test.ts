@@ -1,12 +1,12 @@
 /** The policies with which an entry of edition 1 replays. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { limits } from '#actors/limits/limits.js'
-import { behavior } from '#actors/model/definition.js'
-import { itemsOf } from '#actors/util/shared-list.js'
-import { Bindings } from '#runtime/core/engine/step/bindings.js'
-import { replay } from '#runtime/core/engine/step/history.js'
-import { activity, defineWorkflow } from '#runtime/index.js'
+import { limits } from '#actors/limits/limits.ts'
+import { behavior } from '#actors/model/definition.ts'
+import { itemsOf } from '#actors/util/shared-list.ts'
+import { Bindings } from '#runtime/core/engine/step/bindings.ts'
+import { replay } from '#runtime/core/engine/step/history.ts'
+import { activity, defineWorkflow } from '#runtime/index.ts'
 
 const WEEK_MS = 7 * 24 * 3_600_000
 const order = defineWorkflow({

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { defineMachine } from '#runtime/index.js'
-import { createTestRuntime } from '#runtime/tools/testing/index.js'
+import { defineMachine } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
 
 interface Cart {
   prices: number[]

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { z } from 'zod'
-import { digest } from '#actors/codec/digest.js'
-import { IdConflictError } from '#actors/errors/errors.js'
-import type { ActorEvent } from '#actors/model/command.js'
-import { commandHash, isHashOf } from '#runtime/core/engine/step/recent-commands.js'
+import { digest } from '#actors/codec/digest.ts'
+import { IdConflictError } from '#actors/errors/errors.ts'
+import type { ActorEvent } from '#actors/model/command.ts'
+import { commandHash, isHashOf } from '#runtime/core/engine/step/recent-commands.ts'
 
-import { defineMachine, defineWorkflow } from '#runtime/index.js'
-import { counterMachine } from '#test/support/engine-counter.js'
-import { assertReplays, engineFixture, historyOf } from '#test/support/engine-fixture.js'
+import { defineMachine, defineWorkflow } from '#runtime/index.ts'
+import { counterMachine } from '#test/support/engine-counter.ts'
+import { assertReplays, engineFixture, historyOf } from '#test/support/engine-fixture.ts'
 
 const counter = defineMachine({
   machine: counterMachine,

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { assign, setup } from 'xstate'
-import type { AnyDefinition } from '#machines/index.js'
+import type { AnyDefinition } from '#machines/index.ts'
 import {
   activity,
   createRuntime,
@@ -14,9 +14,9 @@ import {
   each,
   sleep,
   step,
-} from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertReplays, listeningLogger } from '#test/support/engine-fixture.js'
+} from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { assertReplays, listeningLogger } from '#test/support/engine-fixture.ts'
 
 class Charge {
   id = 'ch_1'

@@ -3,15 +3,15 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, createMachine } from 'xstate'
 import { z } from 'zod'
-import { asks, defineMachine, defineStore, defineWorkflow, sends } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { asks, defineMachine, defineStore, defineWorkflow, sends } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
 import {
   assertReplays,
   deadLetters,
   engineFixture,
   listeningLogger,
   sendUnawaited,
-} from '#test/support/engine-fixture.js'
+} from '#test/support/engine-fixture.ts'
 
 const Entry = z.object({ n: z.number() })
 

@@ -4,20 +4,20 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { limits } from '#actors/limits/limits.js'
-import { timelineOf } from '#runtime/core/views/timeline.js'
-import { defineWorkflow } from '#runtime/index.js'
-import { entryLine, historyLine } from '#runtime/tools/cli/output/history.js'
+import { limits } from '#actors/limits/limits.ts'
+import { timelineOf } from '#runtime/core/views/timeline.ts'
+import { defineWorkflow } from '#runtime/index.ts'
+import { entryLine, historyLine } from '#runtime/tools/cli/output/history.ts'
 import {
   assertReplays,
   engineFixture,
   entriesAt,
   historyOf,
   listeningLogger,
-} from '#test/support/engine-fixture.js'
-import { Scrape } from '#test/support/prometheus-text.js'
-import { createRuntime } from '#test/support/runtime-here.js'
-import { startOld } from '#test/support/versioned-orders.js'
+} from '#test/support/engine-fixture.ts'
+import { Scrape } from '#test/support/prometheus-text.ts'
+import { createRuntime } from '#test/support/runtime-here.ts'
+import { startOld } from '#test/support/versioned-orders.ts'
 
 type Event = { type: 'EDIT'; text: string } | { type: 'CLOSE' } | { type: 'FAIL' }
 const types = { events: {} as Event }

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createMachine } from 'xstate'
-import { behavior } from '#actors/model/definition.js'
-import { defineMachine, defineStore } from '#machines/index.js'
-import { assertKnownState, unreachableError } from '#runtime/core/engine/step/until.js'
+import { behavior } from '#actors/model/definition.ts'
+import { defineMachine, defineStore } from '#machines/index.ts'
+import { assertKnownState, unreachableError } from '#runtime/core/engine/step/until.ts'
 
 const lamp = (
   version: string,

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { Bindings } from '#runtime/core/engine/step/bindings.js'
-import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
-import { type ActivityArguments, type AnyDefinition, activity, defineWorkflow } from '#runtime/index.js'
-import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertReplays, engineFixture, gate, listeningLogger } from '#test/support/engine-fixture.js'
-import { HOUR, startOld } from '#test/support/versioned-orders.js'
+import { Bindings } from '#runtime/core/engine/step/bindings.ts'
+import { verifyJournal } from '#runtime/core/engine/verify/verify.ts'
+import { type ActivityArguments, type AnyDefinition, activity, defineWorkflow } from '#runtime/index.ts'
+import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { assertReplays, engineFixture, gate, listeningLogger } from '#test/support/engine-fixture.ts'
+import { HOUR, startOld } from '#test/support/versioned-orders.ts'
 
 const charge = activity(async (_: ActivityArguments<string>) => {})
 const shared = { type: 'plan', actors: { charge } }

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createRuntime, defineWorkflow } from '#runtime/index.js'
-import { Deploys } from '#test/support/edited-code.js'
-import { until } from '#test/support/until.js'
+import { createRuntime, defineWorkflow } from '#runtime/index.ts'
+import { Deploys } from '#test/support/edited-code.ts'
+import { until } from '#test/support/until.ts'
 
 function orderWith({ timeoutMs = 1_000, note = 'a', first = 'opened', last = 'closed' }) {
   return defineWorkflow({

@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { setup } from 'xstate'
-import { Bindings } from '#runtime/core/engine/step/bindings.js'
-import { assertRunsReplay, type RunOwner } from '#runtime/core/engine/verify/code-trial.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
-import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
+import { Bindings } from '#runtime/core/engine/step/bindings.ts'
+import { assertRunsReplay, type RunOwner } from '#runtime/core/engine/verify/code-trial.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
 import {
   type AnyDefinition,
   activity,
@@ -17,10 +17,10 @@ import {
   each,
   type Runtime,
   type RuntimeOptions,
-} from '#runtime/index.js'
-import { parcelWith, shipped, startParcels } from '#test/support/parcels.js'
-import { createRuntime as createRuntimeHere } from '#test/support/runtime-here.js'
-import { until } from '#test/support/until.js'
+} from '#runtime/index.ts'
+import { parcelWith, shipped, startParcels } from '#test/support/parcels.ts'
+import { createRuntime as createRuntimeHere } from '#test/support/runtime-here.ts'
+import { until } from '#test/support/until.ts'
 
 /** Runtimes on one directory, and what they log. */
 function directory(t: TestContext) {

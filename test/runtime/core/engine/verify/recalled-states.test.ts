@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { assign, createMachine } from 'xstate'
-import { FORMAT_OF } from '#actors/model/formats.js'
-import { runToCompletion } from '#journal/index.js'
-import { recalled } from '#runtime/core/engine/index.js'
-import { offlineView } from '#runtime/core/views/offline-view.js'
-import { type AnyDefinition, defineMachine, defineStore, defineWorkflow, step } from '#runtime/index.js'
-import { Deploys, HOUR_MS, LARGE, type OrderEdit, orderWith } from '#test/support/edited-code.js'
+import { FORMAT_OF } from '#actors/model/formats.ts'
+import { runToCompletion } from '#journal/index.ts'
+import { recalled } from '#runtime/core/engine/index.ts'
+import { offlineView } from '#runtime/core/views/offline-view.ts'
+import { type AnyDefinition, defineMachine, defineStore, defineWorkflow, step } from '#runtime/index.ts'
+import { Deploys, HOUR_MS, LARGE, type OrderEdit, orderWith } from '#test/support/edited-code.ts'
 
 const address = 'order/o'
 const RARELY = 1000

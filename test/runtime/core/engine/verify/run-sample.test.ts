@@ -1,9 +1,9 @@
 /** The runs on which changed code is tried. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type SampledRun, sampleOf } from '#runtime/core/engine/verify/run-sample.js'
-import { engineFixture } from '#test/support/engine-fixture.js'
-import { person } from '#test/support/note-taker.js'
+import { type SampledRun, sampleOf } from '#runtime/core/engine/verify/run-sample.ts'
+import { engineFixture } from '#test/support/engine-fixture.ts'
+import { person } from '#test/support/note-taker.ts'
 
 const ACTORS = { type: 'person', version: '1', status: 'active', count: 20 } as const
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { limitsWith } from '#actors/limits/limits.js'
-import { Bindings } from '#runtime/core/engine/step/bindings.js'
-import { Sampler } from '#runtime/core/engine/verify/sampler.js'
-import { VirtualClock } from '#runtime/tools/testing/virtual-clock.js'
-import { order } from '#test/bench/order-machine.js'
-import { CommitMaker, T0 } from '#test/support/journal-commits.js'
-import { MemoryJournal } from '#test/support/memory-journal.js'
+import { limitsWith } from '#actors/limits/limits.ts'
+import { Bindings } from '#runtime/core/engine/step/bindings.ts'
+import { Sampler } from '#runtime/core/engine/verify/sampler.ts'
+import { VirtualClock } from '#runtime/tools/testing/virtual-clock.ts'
+import { order } from '#test/bench/order-machine.ts'
+import { CommitMaker, T0 } from '#test/support/journal-commits.ts'
+import { MemoryJournal } from '#test/support/memory-journal.ts'
 
 const SECONDS = 60
 

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { assign, createMachine } from 'xstate'
-import { limits } from '#actors/limits/limits.js'
-import { Deploys, HOUR_MS, LARGE, type OrderEdit, orderWith } from '#test/support/edited-code.js'
+import { limits } from '#actors/limits/limits.ts'
+import { Deploys, HOUR_MS, LARGE, type OrderEdit, orderWith } from '#test/support/edited-code.ts'
 
 const PROVEN = { differences: [], replayedDifferently: [], notReplayed: [] }
 const NEW_STATE = { on: { HOLD: 'held' }, states: { held: {} } }

@@ -6,12 +6,12 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, test } from 'node:test'
 import Database from 'better-sqlite3'
 import { fromPromise, setup } from 'xstate'
-import { limits } from '#actors/limits/limits.js'
-import { behavior } from '#actors/model/definition.js'
-import { openJournal } from '#journal/index.js'
-import { Bindings } from '#runtime/core/engine/step/bindings.js'
-import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
-import { checkDefinitions } from '#runtime/core/engine/verify/versions.js'
+import { limits } from '#actors/limits/limits.ts'
+import { behavior } from '#actors/model/definition.ts'
+import { openJournal } from '#journal/index.ts'
+import { Bindings } from '#runtime/core/engine/step/bindings.ts'
+import { verifyJournal } from '#runtime/core/engine/verify/verify.ts'
+import { checkDefinitions } from '#runtime/core/engine/verify/versions.ts'
 import {
   type AnyDefinition,
   activity,
@@ -23,8 +23,8 @@ import {
   defineWorkflow,
   each,
   type Runtime,
-} from '#runtime/index.js'
-import { attempts, doorEndingIn, paymentWith } from '#test/support/changing-code.js'
+} from '#runtime/index.ts'
+import { attempts, doorEndingIn, paymentWith } from '#test/support/changing-code.ts'
 
 let path: string
 const logger = { warn() {}, error() {} }

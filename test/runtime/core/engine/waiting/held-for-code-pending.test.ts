@@ -4,12 +4,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { setup } from 'xstate'
-import { limits } from '#actors/limits/limits.js'
-import { openJournal } from '#journal/index.js'
-import { SystemClock } from '#runtime/core/util/system-clock.js'
-import { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
-import { type AnyDefinition, defineMachine } from '#runtime/index.js'
-import { createRuntime } from '#test/support/runtime-here.js'
+import { limits } from '#actors/limits/limits.ts'
+import { openJournal } from '#journal/index.ts'
+import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
+import { type AnyDefinition, defineMachine } from '#runtime/index.ts'
+import { createRuntime } from '#test/support/runtime-here.ts'
 
 const child = setup({}).createMachine({
   id: 'child',

@@ -1,17 +1,17 @@
 /** The messages, asks and calls of other actors for a workflow whose mailbox is full. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { asks, calls, createRuntime, defineWorkflow, ref, sends, sleep, step } from '#runtime/index.js'
-import { perdure } from '#test/scenarios/cli/terminal.js'
+import { asks, calls, createRuntime, defineWorkflow, ref, sends, sleep, step } from '#runtime/index.ts'
+import { perdure } from '#test/scenarios/cli/terminal.ts'
 import {
   assertNoFailedSteps,
   assertReplays,
   deadLetters,
   listeningLogger,
-} from '#test/support/engine-fixture.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { ended, until } from '#test/support/until.js'
-import { withWallets } from '#test/support/wallets.js'
+} from '#test/support/engine-fixture.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { ended, until } from '#test/support/until.ts'
+import { withWallets } from '#test/support/wallets.ts'
 
 const range = (length: number) => Array.from({ length }, (_, n) => n)
 

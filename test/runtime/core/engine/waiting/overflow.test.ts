@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { z } from 'zod'
-import type { Limits } from '#actors/limits/limits.js'
-import type { ActorEvent } from '#actors/model/command.js'
+import type { Limits } from '#actors/limits/limits.ts'
+import type { ActorEvent } from '#actors/model/command.ts'
 import {
   type AnyDefinition,
   defineStore,
@@ -12,9 +12,9 @@ import {
   saga,
   step,
   undo,
-} from '#runtime/index.js'
-import { assertReplays, engineFixture } from '#test/support/engine-fixture.js'
-import { until } from '#test/support/until.js'
+} from '#runtime/index.ts'
+import { assertReplays, engineFixture } from '#test/support/engine-fixture.ts'
+import { until } from '#test/support/until.ts'
 
 type Event = { type: 'SALE'; n: number; text?: string } | { type: 'STOP'; n: number }
 const types = { events: {} as Event }

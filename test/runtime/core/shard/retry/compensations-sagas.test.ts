@@ -8,11 +8,11 @@ import {
   saga,
   sleep,
   undo,
-} from '#runtime/index.js'
-import { assertReplays, gate } from '#test/support/engine-fixture.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { retryAll } from '#test/support/retry-fixture.js'
-import { caught, type ShopTools, sagaShop } from '#test/support/saga-shop.js'
+} from '#runtime/index.ts'
+import { assertReplays, gate } from '#test/support/engine-fixture.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { retryAll } from '#test/support/retry-fixture.ts'
+import { caught, type ShopTools, sagaShop } from '#test/support/saga-shop.ts'
 
 const REFUND_FAILS = { refuses: ['undo money'] }
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { activity, defineWorkflow, each, NonRetryableError, starts, step, undo } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { assertReplays, gate } from '#test/support/engine-fixture.js'
-import { getJson, Outside, retryAll, runtimeFor } from '#test/support/retry-fixture.js'
+import { activity, defineWorkflow, each, NonRetryableError, starts, step, undo } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { assertReplays, gate } from '#test/support/engine-fixture.ts'
+import { getJson, Outside, retryAll, runtimeFor } from '#test/support/retry-fixture.ts'
 
 type Refund = 'steps' | 'parallel' | 'child'
 

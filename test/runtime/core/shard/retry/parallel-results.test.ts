@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, defineWorkflow, each } from '#runtime/index.js'
-import { Outside, runtimeFor } from '#test/support/retry-fixture.js'
+import { activity, defineWorkflow, each } from '#runtime/index.ts'
+import { Outside, runtimeFor } from '#test/support/retry-fixture.ts'
 
 for (const failing of [['ship'], ['ship', 'b']])
   test(`calls that began before the failure keep their later results: ${failing.join(' and ')} failed`, async t => {

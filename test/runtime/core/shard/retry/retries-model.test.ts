@@ -4,11 +4,11 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { defineStore, defineWorkflow, each, ref, starts } from '#runtime/index.js'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { Random } from '#test/simulation/random.js'
-import { fewRuns } from '#test/support/effort.js'
-import { Outside, retryAll } from '#test/support/retry-fixture.js'
+import { defineStore, defineWorkflow, each, ref, starts } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { Random } from '#test/simulation/random.ts'
+import { fewRuns } from '#test/support/effort.ts'
+import { Outside, retryAll } from '#test/support/retry-fixture.ts'
 
 const LEAVES = ['act', 'act', 'act', 'sleep', 'emit', 'send', 'bug', 'bug', 'each'] as const
 const HANDLERS = ['act', 'sleep', 'sleep', 'emit', 'send'] as const

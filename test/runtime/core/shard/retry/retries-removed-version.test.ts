@@ -1,8 +1,8 @@
 /** An upgraded actor can be retried after its earlier version has been removed. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { defineWorkflow, NonRetryableError, step } from '#runtime/index.js'
-import { engineFixture } from '#test/support/engine-fixture.js'
+import { defineWorkflow, NonRetryableError, step } from '#runtime/index.ts'
+import { engineFixture } from '#test/support/engine-fixture.ts'
 
 for (const keep of [undefined, { entries: 1_000 }])
   test(`a retry needs no removed version, long after the upgrade (keep: ${keep?.entries})`, async () => {

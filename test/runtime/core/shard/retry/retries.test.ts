@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setup } from 'xstate'
 import { z } from 'zod'
-import { defineMachine, defineStore, defineWorkflow, each, ref, starts } from '#runtime/index.js'
-import { getJson, Outside, retryAll, runtimeFor } from '#test/support/retry-fixture.js'
-import { until } from '#test/support/until.js'
+import { defineMachine, defineStore, defineWorkflow, each, ref, starts } from '#runtime/index.ts'
+import { getJson, Outside, retryAll, runtimeFor } from '#test/support/retry-fixture.ts'
+import { until } from '#test/support/until.ts'
 
 const RESUMED = { applied: 1, left: 0, reason: undefined }
 

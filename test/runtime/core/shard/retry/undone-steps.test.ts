@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { defineMachine, defineStore, defineWorkflow, each, ref, starts } from '#runtime/index.js'
-import { getJson, Outside, retryAll, runtimeFor } from '#test/support/retry-fixture.js'
-import { until } from '#test/support/until.js'
+import { defineMachine, defineStore, defineWorkflow, each, ref, starts } from '#runtime/index.ts'
+import { getJson, Outside, retryAll, runtimeFor } from '#test/support/retry-fixture.ts'
+import { until } from '#test/support/until.ts'
 
 const CHANGED = { isCodeChanged: true }
 

@@ -2,14 +2,14 @@
 
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { readFeedMessage, readFeedRequest } from '#runtime/api/nats/feeds.js'
-import type { FeedRequest } from '#runtime/api/remote/transport.js'
-import { EventFeed } from '#runtime/hosts/member/api/event-feed.js'
-import { Feed } from '#runtime/hosts/member/api/feed.js'
-import { defineMachine } from '#runtime/index.js'
-import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { counterMachine } from '#test/support/engine-counter.js'
-import { engineFixture } from '#test/support/engine-fixture.js'
+import { readFeedMessage, readFeedRequest } from '#runtime/api/nats/feeds.ts'
+import type { FeedRequest } from '#runtime/api/remote/transport.ts'
+import { EventFeed } from '#runtime/hosts/member/api/event-feed.ts'
+import { Feed } from '#runtime/hosts/member/api/feed.ts'
+import { defineMachine } from '#runtime/index.ts'
+import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { counterMachine } from '#test/support/engine-counter.ts'
+import { engineFixture } from '#test/support/engine-fixture.ts'
 
 const counter = defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 const ADDRESS = 'counter/c'

@@ -3,11 +3,11 @@ import assert from 'node:assert/strict'
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { encode } from '#actors/codec/codec.js'
-import { fetchJournal } from '#runtime/hosts/member/api/journal-transfer.js'
-import { flipByte } from '#test/support/journal-files.js'
-import { journalSender } from '#test/support/journal-sender.js'
-import { untilEqual } from '#test/support/until.js'
+import { encode } from '#actors/codec/codec.ts'
+import { fetchJournal } from '#runtime/hosts/member/api/journal-transfer.ts'
+import { flipByte } from '#test/support/journal-files.ts'
+import { journalSender } from '#test/support/journal-sender.ts'
+import { untilEqual } from '#test/support/until.ts'
 
 test('a member deletes its copy of a journal once the receiver has stopped asking for it', async t => {
   const { deps, transfers } = await journalSender(t)

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { FetchedJournals, type FetchedJournalsDeps } from '#runtime/hosts/member/history/fetched-journals.js'
-import { readExtent } from '#runtime/hosts/member/shards/shard-directory.js'
-import { testHolder } from '#test/support/journal-files.js'
-import { journalSender, writeShard } from '#test/support/journal-sender.js'
+import { FetchedJournals, type FetchedJournalsDeps } from '#runtime/hosts/member/history/fetched-journals.ts'
+import { readExtent } from '#runtime/hosts/member/shards/shard-directory.ts'
+import { testHolder } from '#test/support/journal-files.ts'
+import { journalSender, writeShard } from '#test/support/journal-sender.ts'
 
 /** A member that can fetch a journal with the positions 1 to 3. The log has no later commits. */
 async function receiverFor(t: TestContext) {

@@ -4,16 +4,16 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { encode } from '#actors/codec/codec.js'
-import { limits } from '#actors/limits/limits.js'
-import type { Journal } from '#actors/ports/journal.js'
-import { namesOf } from '#cluster/connection/names.js'
-import { MovedJournals } from '#runtime/hosts/member/history/moved-journals.js'
-import { extentOf } from '#runtime/hosts/member/shards/journal-extent.js'
-import { hasJournal } from '#runtime/hosts/member/shards/shard-directory.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { writeShard } from '#test/support/journal-sender.js'
-import { MemoryJournal } from '#test/support/memory-journal.js'
+import { encode } from '#actors/codec/codec.ts'
+import { limits } from '#actors/limits/limits.ts'
+import type { Journal } from '#actors/ports/journal.ts'
+import { namesOf } from '#cluster/connection/names.ts'
+import { MovedJournals } from '#runtime/hosts/member/history/moved-journals.ts'
+import { extentOf } from '#runtime/hosts/member/shards/journal-extent.ts'
+import { hasJournal } from '#runtime/hosts/member/shards/shard-directory.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { writeShard } from '#test/support/journal-sender.ts'
+import { MemoryJournal } from '#test/support/memory-journal.ts'
 
 /**
  * The member `id` of a cluster in which shard 0 is assigned to `owner` and `standby`. It has a journal of that shard on

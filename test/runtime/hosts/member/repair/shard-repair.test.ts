@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { LogMismatchError, UnavailableError } from '#actors/errors/errors.js'
-import { ShardRepair } from '#runtime/hosts/member/repair/shard-repair.js'
-import { CommitMaker } from '#test/support/journal-commits.js'
-import { MemoryJournal } from '#test/support/memory-journal.js'
+import { LogMismatchError, UnavailableError } from '#actors/errors/errors.ts'
+import { ShardRepair } from '#runtime/hosts/member/repair/shard-repair.ts'
+import { CommitMaker } from '#test/support/journal-commits.ts'
+import { MemoryJournal } from '#test/support/memory-journal.ts'
 
 /** A member whose journal is as long as the log, and the positions at which the journal was set aside. */
 async function repairWith(survey: () => Promise<void>) {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { copyDigest } from '#runtime/hosts/member/shards/copy-digest.js'
-import { CommitMaker } from '#test/support/journal-commits.js'
-import { MemoryJournal } from '#test/support/memory-journal.js'
+import { copyDigest } from '#runtime/hosts/member/shards/copy-digest.ts'
+import { CommitMaker } from '#test/support/journal-commits.ts'
+import { MemoryJournal } from '#test/support/memory-journal.ts'
 
 /** A journal whose commits have two entries each. */
 async function journalOf(commits: number, change: (n: number) => string = () => 'SAME') {

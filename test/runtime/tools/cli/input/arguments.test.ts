@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import * as fc from 'fast-check'
-import { addressOf } from '#actors/model/address.js'
+import { addressOf } from '#actors/model/address.ts'
 import {
   address,
   duration,
@@ -11,7 +11,7 @@ import {
   parseInteger,
   payload,
   port,
-} from '#runtime/tools/cli/input/arguments.js'
+} from '#runtime/tools/cli/input/arguments.ts'
 
 function refuses(read: (text: string) => unknown, ...texts: string[]): void {
   for (const text of texts)

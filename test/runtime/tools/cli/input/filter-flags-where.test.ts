@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { condition } from '#runtime/tools/cli/input/filter-flags.js'
+import { condition } from '#runtime/tools/cli/input/filter-flags.ts'
 
 test('conditions are parsed, and several for one attribute are combined', () => {
   const where = [

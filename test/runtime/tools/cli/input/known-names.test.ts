@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { whyUnhandled } from '#runtime/tools/cli/input/known-names.js'
-import { orderWith } from '#test/support/edited-code.js'
-import { engineFixture } from '#test/support/engine-fixture.js'
+import { whyUnhandled } from '#runtime/tools/cli/input/known-names.ts'
+import { orderWith } from '#test/support/edited-code.ts'
+import { engineFixture } from '#test/support/engine-fixture.ts'
 
 test('an unhandled event is blamed on a guard only in a state that has a transition for it', async () => {
   const order = orderWith({ on: { SHIP: { guard: () => false, target: 'paid' } } })

@@ -1,7 +1,7 @@
 /** Truncation of text to the width of a terminal. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { cut, fitToWidth } from '#runtime/tools/cli/output/output.js'
+import { cut, fitToWidth } from '#runtime/tools/cli/output/output.ts'
 
 describe('text for a terminal', () => {
   it('is cut between characters, and wide characters count as two columns', () => {

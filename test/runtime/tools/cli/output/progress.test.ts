@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { countProgress, withProgress } from '#runtime/tools/cli/output/progress.js'
-import { VirtualClock } from '#runtime/tools/testing/virtual-clock.js'
+import { countProgress, withProgress } from '#runtime/tools/cli/output/progress.ts'
+import { VirtualClock } from '#runtime/tools/testing/virtual-clock.ts'
 
 for (const isTerminal of [true, false])
   test(`a silent step is ${isTerminal ? 'repeated on a terminal' : 'not repeated in a log'}`, async t => {

@@ -14,9 +14,9 @@ import {
   sends,
   starts,
   undo,
-} from '#runtime/index.js'
-import { type Disturbance, type Exploration, ExploreError, explore } from '#runtime/tools/testing/index.js'
-import { type Bug, shipping } from './planted-bugs.js'
+} from '#runtime/index.ts'
+import { type Disturbance, type Exploration, ExploreError, explore } from '#runtime/tools/testing/index.ts'
+import { type Bug, shipping } from './planted-bugs.ts'
 
 const logger = { warn() {}, error() {} }
 const quiet = { onProgress() {} }

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type AnyActorLogic, assign, fromPromise, setup } from 'xstate'
-import { activity, defineMachine, defineWorkflow, saga, sleep, step, undo } from '#runtime/index.js'
-import { type Exploration, type ExploreOptions, explore } from '#runtime/tools/testing/index.js'
+import { activity, defineMachine, defineWorkflow, saga, sleep, step, undo } from '#runtime/index.ts'
+import { type Exploration, type ExploreOptions, explore } from '#runtime/tools/testing/index.ts'
 
 const logger = { warn() {}, error() {} }
 const OUTAGES: ExploreOptions = { outages: true, only: ({ kind }) => kind === 'outage', onProgress() {} }

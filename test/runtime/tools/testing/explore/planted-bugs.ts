@@ -1,7 +1,7 @@
 /** The shop's shipment, which here also charges for the postage, and with a bug if one is asked for. */
 import assert from 'node:assert/strict'
-import { type ActivityArguments, activity, defineWorkflow } from '#runtime/index.js'
-import type { Exploration } from '#runtime/tools/testing/index.js'
+import { type ActivityArguments, activity, defineWorkflow } from '#runtime/index.ts'
+import type { Exploration } from '#runtime/tools/testing/index.ts'
 
 export type Bug = 'charge without its key' | 'missing compensation' | 'overtaking compensation'
 

@@ -1,0 +1,1 @@
+export * from '../../machines/agent/index.ts'

@@ -1,0 +1,1 @@
+export * from '../../runtime/addons/outbox/postgres/index.ts'

@@ -1,0 +1,1 @@
+export * from '../../runtime/addons/web/react.ts'
