@@ -1,7 +1,8 @@
 /** Makes the event `answered`, which an agent with `emitAnswers` emits at the end of each answer. */
 
-import { FORMAT_OF, tryRecordFormat } from '#actors/model/formats.ts'
+import { stepFormat } from '#actors/model/formats.ts'
 import type { Effect, StepContext } from '#actors/model/logic.ts'
+import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import { callerOf } from './call-ids.ts'
 import { lastTextOf } from './messages.ts'
 import type { Rules } from './open-calls.ts'
@@ -19,7 +20,7 @@ export function emitsAnswers({ emitAnswers }: Rules, context: StepContext): bool
   if (!(emitAnswers === true || formats?.hasRecordedChange?.(CHANGE)) || callerOf(self) !== undefined)
     return false
   // `adoptsChange` records the decision in the entry. In a replay, it returns what was recorded.
-  return tryRecordFormat(context, FORMAT_OF.answerEvents) && (formats?.adoptsChange(CHANGE) ?? true)
+  return stepFormat(context) >= PAST_FORMAT_OF.answerEvents && (formats?.adoptsChange(CHANGE) ?? true)
 }
 
 export function answeredEffect(data: AgentData, { id, steps, end, error, options }: EndedAnswer): Effect {

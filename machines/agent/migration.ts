@@ -2,8 +2,9 @@
 
 import { InvalidEventError } from '#actors/errors/errors.ts'
 import type { Migration, OldActor, Resumed } from '#actors/model/definition.ts'
-import { decideEdition, FORMAT_OF, tryRecordFormat } from '#actors/model/formats.ts'
+import { decideEdition, stepFormat } from '#actors/model/formats.ts'
 import type { StepContext } from '#actors/model/logic.ts'
+import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import { timeText } from '#actors/model/upgrade-note.ts'
 import { assertNotRunning } from '../statechart/migration/resume-machine.ts'
 import { isWorkflowState, readWorkflowState } from '../workflow/stored-workflow.ts'
@@ -61,7 +62,7 @@ function idleTimerAfterUpgrade(
   if (idleMs === undefined || !timerKeys(readWorkflowState(record.state).data.context as AgentData).idle)
     return {}
   // An entry of edition 1, or from before that format, replays without the timer.
-  if (decideEdition(step) === 2 && tryRecordFormat(step, FORMAT_OF.upgradedIdleTimers))
+  if (decideEdition(step) === 2 && stepFormat(step) >= PAST_FORMAT_OF.upgradedIdleTimers)
     return { effects: [{ type: 'timer', id: 'idle', delayMs: idleMs, event: { type: 'idle' } }] }
   return {}
 }

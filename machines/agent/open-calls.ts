@@ -16,8 +16,9 @@
 import { toErrorValue } from '#actors/codec/codec.ts'
 import type { ErrorValue } from '#actors/errors/errors.ts'
 import type { Address } from '#actors/model/address.ts'
-import { FORMAT_OF, tryRecordFormat } from '#actors/model/formats.ts'
+import { stepFormat } from '#actors/model/formats.ts'
 import type { Effect, StepContext } from '#actors/model/logic.ts'
+import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import { defined } from '#actors/util/defined.ts'
 import { required } from '#actors/util/invariant.ts'
 import { noteFailedCall, takeKeyOfFailedCall } from './failed-calls.ts'
@@ -73,7 +74,7 @@ const UNFINISHED: Readonly<Record<string, string>> = {
 
 export class OpenCalls {
   /** Added to the inputs of activities: the format that their results may have. */
-  readonly mark: Pick<OpenCall, 'format'> = { format: FORMAT_OF.agentCalls }
+  readonly mark: Pick<OpenCall, 'format'> = { format: PAST_FORMAT_OF.agentCalls }
   readonly #rules: Rules
   readonly #data: AgentData
   readonly #effects: Effect[]
@@ -116,18 +117,18 @@ export class OpenCalls {
     for (const call of ready.slice(0, Math.max(0, free))) {
       const { toolCallId, toolName, runner, unchecked, replay, isRestored } = call
       // The tool's schema may have changed while the call waited for approval. The activity of an `execute` tool checks
-      // that itself, but an actor needs the activity `check` first. `tryRecordFormat` records its use, so keep it last.
+      // that itself, but an actor needs the activity `check` first.
       if (
         runner === 'actor' &&
         unchecked !== undefined &&
-        tryRecordFormat(context, FORMAT_OF.checkedApprovals)
+        stepFormat(context) >= PAST_FORMAT_OF.checkedApprovals
       ) {
         this.#effects.push({ type: 'invoke', id: toolCallId, src: 'check', input: { toolCallId } })
         this.#change(toolCallId, { state: 'running', isChecking: true })
         continue
       }
       const { input } = this.#partOf(toolCallId)
-      const runsOnce = replay === 'never' && tryRecordFormat(context, FORMAT_OF.onceTools)
+      const runsOnce = replay === 'never' && stepFormat(context) >= PAST_FORMAT_OF.onceTools
       const source = { id: toolCallId, src: TOOL_SOURCE + toolName + (runsOnce ? ONCE_SUFFIX : '') }
       const mayRepeat = runner === 'execute' && !isRestored
       const key = mayRepeat ? takeKeyOfFailedCall(this.#data, { toolName, input }) : undefined
@@ -304,7 +305,7 @@ export class OpenCalls {
   #passKeyOn({ toolCallId, toolName, key = toolCallId, isRestored }: OpenCall, reportedKey?: string): void {
     // Only the activity knows the key of a call that a reset or a fork has reopened.
     const usedKey = isRestored ? reportedKey : key
-    if (usedKey === undefined || !tryRecordFormat(this.#context, FORMAT_OF.repeatedToolCalls)) return
+    if (usedKey === undefined || stepFormat(this.#context) < PAST_FORMAT_OF.repeatedToolCalls) return
     noteFailedCall(this.#data, { toolName, input: this.#partOf(toolCallId).input }, usedKey)
   }
 

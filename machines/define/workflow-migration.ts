@@ -3,7 +3,7 @@
 import { toErrorValue } from '#actors/codec/codec.ts'
 import type { ActorEvent } from '#actors/model/command.ts'
 import type { Conversion, OldActor, WorkflowMigration } from '#actors/model/definition.ts'
-import { FORMAT_OF } from '#actors/model/formats.ts'
+import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import type { Timer } from '#actors/model/record.ts'
 import { assertNotRunning, kindOf } from '../statechart/migration/resume-machine.ts'
 import type { Body } from '../workflow/body.ts'
@@ -93,7 +93,7 @@ const AROUND_DIFFERENCE =
 function inferredInputs({ behavior, record }: OldActor): InferredInputs | undefined {
   const state = readWorkflowState(record.state)
   const rows = state.recorded.read()
-  if (rows.every(({ rules }) => rules >= FORMAT_OF.inputHashes)) return undefined
+  if (rows.every(({ rules }) => rules >= PAST_FORMAT_OF.inputHashes)) return undefined
   const inputs = new InferredInputs(rows.flatMap(row => row.inputs ?? []))
   const logic = behavior.migration.workflow!.logic as WorkflowActorLogic
   try {

@@ -2,8 +2,9 @@
  * Handles a pending `receive` whose timeout was added or removed by an edit of the code. A replay sets no timer,
  * cancels none, and delivers no event. So the timers of a waiting run can differ from what its edited code asks for.
  */
-import { decideEdition, FORMAT_OF, tryRecordFormat } from '#actors/model/formats.ts'
+import { decideEdition, stepFormat } from '#actors/model/formats.ts'
 import type { MissingTimeout, StepContext } from '#actors/model/logic.ts'
+import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import type { Body } from './body.ts'
 
 /**
@@ -15,7 +16,7 @@ export function dropsTimer({ waits, recorder }: Body, id: string, context: StepC
   // Only a `receive` has `types`, and its `timer` is set if the present code gives it a timeout.
   if (wait?.types === undefined || wait.timer !== undefined || wait.isPoll) return false
   // In edition 1 and before format 8, the old timer still ends the `receive`.
-  if (decideEdition(context) === 1 || !tryRecordFormat(context, FORMAT_OF.removedTimeouts)) return false
+  if (decideEdition(context) === 1 || stepFormat(context) < PAST_FORMAT_OF.removedTimeouts) return false
   const message = `${removedTimeout(wait.types)}: that time has come, and it goes on waiting`
   recorder.log({ level: 'warn', fields: {}, message, isOnce: true })
   return true

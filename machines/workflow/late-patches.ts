@@ -4,8 +4,9 @@
  *
  * Invariant: a run that fits without late patches gets none.
  */
-import { FORMAT_OF, tryRecordFormat } from '#actors/model/formats.ts'
+import { stepFormat } from '#actors/model/formats.ts'
 import type { StepContext } from '#actors/model/logic.ts'
+import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import type { Body } from './body.ts'
 import type { Recorded } from './recorded-steps.ts'
 import type { Recorder } from './recorder.ts'
@@ -70,7 +71,7 @@ export function withLatePatches(replay: (isLate: IsLate) => Body, isExact: (body
 export function recordLatePatches(recorder: Recorder, context: StepContext): void {
   const patches = recorder.latePatches
   recorder.log({ level: 'warn', fields: { patches }, message: FITTED, isOnce: true })
-  if (!tryRecordFormat(context, FORMAT_OF.latePatches)) return
+  if (stepFormat(context) < PAST_FORMAT_OF.latePatches) return
   const due = patches.filter(change => context.formats?.adoptsChange(LATE + change) ?? true)
   // Each patch is recorded twice: under its own name, which makes it true from now on, and with the prefix `LATE`.
   recorder.patches = [...recorder.patches, ...due.flatMap(change => [change, LATE + change])]

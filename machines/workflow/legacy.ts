@@ -14,8 +14,9 @@
 import type { ErrorValue } from '#actors/errors/errors.ts'
 import { errorOf } from '#actors/errors/wire-error.ts'
 import type { ActorEvent } from '#actors/model/command.ts'
-import { FIRST_FORMAT, FORMAT_OF, tryRecordFormat } from '#actors/model/formats.ts'
+import { FIRST_FORMAT, stepFormat } from '#actors/model/formats.ts'
 import type { StepContext } from '#actors/model/logic.ts'
+import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import { Body, type BodyDefinition, type BodyStart } from './body.ts'
 import { ABANDONED, type Branch, RUNNING, type Turn, type Wait, type WaitTimer } from './branch.ts'
 import { inputHash } from './input-hash.ts'
@@ -31,8 +32,8 @@ import { Waits } from './waits.ts'
 
 /** The newest rules that a step may use: the rules 6 (`RULES`), 5 (`workflowRules`) or 1 (`FIRST_FORMAT`). */
 export function rulesFor(context: StepContext): Rules {
-  if (tryRecordFormat(context, RULES)) return RULES
-  return tryRecordFormat(context, FORMAT_OF.workflowRules) ? FORMAT_OF.workflowRules : FIRST_FORMAT
+  if (stepFormat(context) >= RULES) return RULES
+  return stepFormat(context) >= PAST_FORMAT_OF.workflowRules ? PAST_FORMAT_OF.workflowRules : FIRST_FORMAT
 }
 
 /**
@@ -48,7 +49,7 @@ export function canRunBy(body: Body, rules: Rules): boolean {
 }
 
 const isRules1 = ({ rules }: Recorder): boolean => rules === FIRST_FORMAT
-const isFromRules6 = ({ rules }: Recorder): boolean => rules >= FORMAT_OF.inputHashes
+const isFromRules6 = ({ rules }: Recorder): boolean => rules >= PAST_FORMAT_OF.inputHashes
 
 class LegacyBody extends Body {
   declare readonly waits: LegacyWaits

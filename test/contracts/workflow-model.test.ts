@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import { FORMAT_OF } from '#actors/model/formats.ts'
+import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import { Random } from '#test/simulation/random.ts'
 import { fewRuns, isSoak } from '#test/support/effort.ts'
 import { CANCEL, compareSeed, nextInput } from './workflow-model/compare.ts'
@@ -53,7 +53,7 @@ test('a workflow that began by the rules of format 4 continues the same with and
       const input = number === cancelAt ? CANCEL : nextInput(actors, random, number)
       for (const system of systems) {
         if (number === upgradeAt) system.format = 5
-        if (number === upgradeAt + (seed % 3)) system.format = FORMAT_OF.inputHashes
+        if (number === upgradeAt + (seed % 3)) system.format = PAST_FORMAT_OF.inputHashes
         input.give(system)
       }
     }

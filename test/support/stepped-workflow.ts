@@ -1,6 +1,6 @@
 /** A workflow without an engine, whose code and format a test may change between steps. Its body is replayed for every step. */
 import { behavior } from '#actors/model/definition.ts'
-import { CURRENT_FORMAT, FORMAT_OF } from '#actors/model/formats.ts'
+import { CURRENT_FORMAT } from '#actors/model/formats.ts'
 import type {
   ActorLogic,
   ActorSnapshot,
@@ -9,6 +9,7 @@ import type {
   StepContext,
   Stimulus,
 } from '#actors/model/logic.ts'
+import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import type { AnyDefinition } from '#runtime/index.ts'
 
 const SELF = 'w/1'
@@ -61,8 +62,8 @@ export class SteppedWorkflow {
   get #context(): StepContext {
     const seq = ++this.#seq
     const formats: StepContext['formats'] = {
-      mayUse: format => format <= this.format,
-      edition: () => (this.format >= FORMAT_OF.editions ? 2 : 1),
+      format: this.format,
+      edition: () => (this.format >= PAST_FORMAT_OF.editions ? 2 : 1),
       adoptsChange: () => true,
       capacity: () => [this.#invocationsMax, 1_000, 1_000, 1_000],
     }

@@ -7,8 +7,9 @@
  * which shows the date. The timer is then treated like one with a negative delay.
  */
 
-import { FORMAT_OF, OVERDUE_WAIT } from '#actors/model/formats.ts'
+import { OVERDUE_WAIT } from '#actors/model/formats.ts'
 import type { StepContext } from '#actors/model/logic.ts'
+import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import { runDeterministically } from '../../common/deterministic-window.ts'
 import { isReservedType } from '../../common/schemas.ts'
 import type { AnyStateMachine, ListedAction, OpenSnapshot } from './types.ts'
@@ -48,7 +49,8 @@ export function unclampedDelay({ step, next }: Entered, recompute: (() => unknow
   // If the machine takes no event here, the timer is a pause and no deadline.
   if (next._nodes.every(({ transitions }) => [...transitions.keys()].every(isReservedType))) return 0
   // `adoptsChange(OVERDUE_WAIT)` is true while the shard catches up. The entry records both answers for its replay.
-  if (!step.formats?.adoptsChange(OVERDUE_WAIT) || !step.formats.mayUse(FORMAT_OF.clampedDelays)) return 0
+  if (!step.formats?.adoptsChange(OVERDUE_WAIT) || step.formats.format < PAST_FORMAT_OF.clampedDelays)
+    return 0
   const delayAt = (at: number): number => Number(runDeterministically({ at, seed: step.seed }, recompute))
   try {
     return (passedDate(delayAt, step.at) ?? step.at) - step.at

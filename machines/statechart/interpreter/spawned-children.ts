@@ -7,8 +7,9 @@
  */
 
 import type { Address, InstanceId } from '#actors/model/address.ts'
-import { FORMAT_OF, tryRecordFormat } from '#actors/model/formats.ts'
+import { stepFormat } from '#actors/model/formats.ts'
 import type { StepContext } from '#actors/model/logic.ts'
+import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import { childInstance } from '#actors/model/record.ts'
 import { setOwn } from '#actors/util/objects.ts'
 import { ChildReference, replaceReferences } from './references.ts'
@@ -31,7 +32,7 @@ export class SpawnEpochs {
 
   /** Whether sends to a new child come after its start, as in XState. In older formats the start is moved forward. */
   get areSentAfterSpawns(): boolean {
-    return tryRecordFormat(this.#context, FORMAT_OF.sortKeys)
+    return stepFormat(this.#context) >= PAST_FORMAT_OF.sortKeys
   }
 
   of(actor: SpawnedActor): number {
@@ -57,7 +58,7 @@ export function spawnEpochs(
   const { incarnation, epoch } = context
   if (incarnation === undefined || epoch === undefined) return undefined
   if (spawns.actors.every(({ src }) => isTask(src as string)) && isKnownByName(recorded)) return undefined
-  return tryRecordFormat(context, FORMAT_OF.instances)
+  return stepFormat(context) >= PAST_FORMAT_OF.instances
     ? new SpawnEpochs(spawns, context, incarnation, epoch)
     : undefined
 }

@@ -1,7 +1,8 @@
 /** Reports a schedule whose queue of ticks keeps growing: in the log, and as a problem until the queue has shrunk. */
 
-import { FORMAT_OF, tryRecordFormat } from '#actors/model/formats.ts'
+import { stepFormat } from '#actors/model/formats.ts'
 import type { Step, StepContext, Stimulus } from '#actors/model/logic.ts'
+import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import { TICKS_QUEUED } from '#actors/model/problem.ts'
 import type { Started } from './activities.ts'
 import type { ScheduleStep } from './schedule-step.ts'
@@ -27,7 +28,7 @@ export function trackQueuedTicks(
     step.context = rest
     return { failedTask: undefined }
   }
-  if (!tryRecordFormat(context, FORMAT_OF.queuedTicks)) return { failedTask: undefined }
+  if (stepFormat(context) < PAST_FORMAT_OF.queuedTicks) return { failedTask: undefined }
   const growth = Math.max(0, before + changeOfQueue(stimulus))
   step.context = growth === 0 ? rest : { ...rest, queueGrowth: growth }
   // A tick that has just been planned may be about to start. Only an active actor shows that ticks have to wait.

@@ -1,7 +1,8 @@
 /** Reports a schedule that keeps skipping its ticks: in the log, and as a problem until it starts an actor again or is paused. */
 
-import { FORMAT_OF, tryRecordFormat } from '#actors/model/formats.ts'
+import { stepFormat } from '#actors/model/formats.ts'
 import type { Step, StepContext, Stimulus } from '#actors/model/logic.ts'
+import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import { TICKS_SKIPPED } from '#actors/model/problem.ts'
 import type { Started } from './activities.ts'
 import type { ScheduleStep } from './schedule-step.ts'
@@ -28,7 +29,7 @@ export function trackSkippedTicks(
     return { failedTask: undefined }
   }
   const { skipped = 0, skippedFor: actor } = result
-  if (actor === undefined || !tryRecordFormat(context, FORMAT_OF.skippedTicks)) return {}
+  if (actor === undefined || stepFormat(context) < PAST_FORMAT_OF.skippedTicks) return {}
   const count = (skipping ?? 0) + skipped
   step.context = { ...rest, skipping: count }
   if (count < REPORTED_FROM) return {}

@@ -5,7 +5,8 @@ import { limits } from '#actors/limits/limits.ts'
 import type { Command } from '#actors/model/command.ts'
 import type { JournalEntry } from '#actors/model/commit.ts'
 import { type Behavior, behavior, type Definition } from '#actors/model/definition.ts'
-import { tryRecordFormat } from '#actors/model/formats.ts'
+import { CURRENT_FORMAT, FORMAT_OF, stepFormat } from '#actors/model/formats.ts'
+import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import type { ActorInstance } from '#runtime/core/engine/step/actor-instance.ts'
 import { applyCommand } from '#runtime/core/engine/step/apply-command.ts'
 import { Bindings } from '#runtime/core/engine/step/bindings.ts'
@@ -16,16 +17,12 @@ import { counterMachine } from '#test/support/engine-counter.ts'
 
 const target = 'counter/a'
 
-/**
- * A counter that also emits the newest format it may use, except on `NOTE`. On `BREAK` it fails after calling
- * `tryRecordFormat`.
- */
+/** A counter that also emits the format of its step. */
 function announcing(): Bindings {
   const counter = defineMachine({ machine: counterMachine, version: '1' })
   const { logic, ...rest } = counter[behavior]
   const step: typeof logic.step = (state, stimulus, context) => {
-    const type = stimulus.type === 'event' ? stimulus.event.type : undefined
-    const newest = type === 'NOTE' ? 0 : ([3, 2].find(format => tryRecordFormat(context, format)) ?? 1)
+    const newest = stepFormat(context)
     const stepped = logic.step(state, stimulus, context)
     return {
       ...stepped,
@@ -90,7 +87,7 @@ for (const [format, expected] of [
   [2, 2],
   [3, 3],
 ] as const)
-  test(`a step that may write format ${format} records the format that it has used`, () => {
+  test(`the entry of a step that runs with format ${format} stores that format`, () => {
     const applied = step(born, message('ADD'), format)
     assert.equal(applied.published.at(-1)?.event.newest, format)
     assert.equal(applied.entry.format, expected)
@@ -100,8 +97,10 @@ for (const [format, expected] of [
     assertReplays(failed)
   })
 
-test('the entry of a step that used no newer format has no format field', () => {
-  const applied = step(born, message('NOTE'), 3)
-  assert.ok(!('format' in applied.entry))
-  assertReplays(applied)
+test('no gate needs a format that this release cannot write', () => {
+  const gates: Record<string, number> = { ...PAST_FORMAT_OF, ...FORMAT_OF }
+  assert.deepEqual(
+    Object.keys(gates).filter(name => gates[name]! > CURRENT_FORMAT),
+    [],
+  )
 })

@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { type ToolSet, tool } from 'ai'
 import { z } from 'zod'
 import { behavior } from '#actors/model/definition.ts'
-import { FORMAT_OF } from '#actors/model/formats.ts'
+import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import { callsTools, modelAt, says, startModelServer } from '#examples/agents/model-server.ts'
 import { defineAgent } from '#machines/agent/index.ts'
 import { noUsage } from '#machines/agent/state.ts'
@@ -155,7 +155,7 @@ test('a test replaces such a tool by its ordinary name', async () => {
 test('an entry from before format 12 replays with the source that the call had then', () => {
   const { logic } = defineAgent({ type: 'clerk', version: '1', model: 'openai/gpt-5' })[behavior]
   const sourcesAt = (written: number) => {
-    const formats = { mayUse: (format: number) => format <= written, adoptsChange: () => true }
+    const formats = { format: written, adoptsChange: () => true }
     const context = { self: 'clerk/c', parent: undefined, seq: 1, at: 0, seed: 1, formats }
     const { state } = logic.initial({ prompt: 'Refund it' }, context)
     const step = {
@@ -168,6 +168,6 @@ test('an entry from before format 12 replays with the source that the call had t
     const { effects } = logic.step(state, { type: 'done', id: 'model', output } as never, context)
     return effects.flatMap(effect => (effect.type === 'invoke' ? effect.src : []))
   }
-  assert.deepEqual(sourcesAt(FORMAT_OF.onceTools - 1), ['tool:refund'])
-  assert.deepEqual(sourcesAt(FORMAT_OF.onceTools), ['tool:refund (once)'])
+  assert.deepEqual(sourcesAt(PAST_FORMAT_OF.onceTools - 1), ['tool:refund'])
+  assert.deepEqual(sourcesAt(PAST_FORMAT_OF.onceTools), ['tool:refund (once)'])
 })

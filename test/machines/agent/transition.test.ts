@@ -31,7 +31,7 @@ const MODEL_ASKS_FOR_REFUND: Stimulus = {
 
 /** Applies the stimuli to a new conversation, and returns the ids of the activities that they start. */
 function started(format: number, stimuli: readonly Stimulus[]): string[] {
-  const formats = { mayUse: (needed: number) => needed <= format, adoptsChange: () => true }
+  const formats = { format, adoptsChange: () => true }
   const at = (seq: number) => ({ self: 'clerk/c', parent: undefined, seq, at: seq, seed: 1, formats })
   let { state } = logic.initial(undefined, at(1))
   return stimuli.flatMap((stimulus, index) => {

@@ -142,7 +142,7 @@ test('the constructor of a date is the global Date, except in steps that ran by 
   assert.deepEqual(inside(areDates), [true, true, true])
   assert.deepEqual(areDates(), [true, true, true])
   assert.deepEqual(runDeterministically({ ...context, rules: 5 }, areDates), [false, false, false])
-  const formats = { mayUse: (format: number) => format <= 5, adoptsChange: () => true }
+  const formats = { format: 5, adoptsChange: () => true }
   assert.deepEqual(runDeterministically({ ...context, formats }, areDates), [false, false, false])
 })
 

@@ -87,7 +87,7 @@ test('machines, stores and workflows replay, and actors at the same position and
 })
 
 test('a step of an older format has the values of the global crypto and Math.random that it had', () => {
-  const formats = { mayUse: (format: number) => format <= 4, adoptsChange: () => false }
+  const formats = { format: 4, adoptsChange: () => false }
   const id = runDeterministically({ ...context, formats }, () => globalThis.crypto.randomUUID(), 'order/o')
   assert.equal(id, '275d943d-d9b9-4ab4-84a1-304e36411021')
   assert.equal(

@@ -1,7 +1,7 @@
 /** A `receive` is edited while a run waits in it. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { FORMAT_OF } from '#actors/model/formats.ts'
+import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import { type AnyDefinition, defineWorkflow } from '#runtime/index.ts'
 import { Deploys } from '#test/support/edited-code.ts'
 import { SteppedWorkflow } from '#test/support/stepped-workflow.ts'
@@ -47,7 +47,7 @@ test('a run whose timeout was removed waits for its event beyond the old time', 
 })
 
 test('an entry of an earlier format still ends the wait at a removed timeout', () => {
-  const run = new SteppedWorkflow(approval(DAY), FORMAT_OF.removedTimeouts - 1)
+  const run = new SteppedWorkflow(approval(DAY), PAST_FORMAT_OF.removedTimeouts - 1)
   run.definition = approval()
   run.step({ type: 'timer', id: 'receive', event: { type: 'receive' } })
   assert.equal(run.snapshot.status, 'done')

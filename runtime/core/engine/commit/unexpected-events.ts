@@ -18,7 +18,7 @@ import { toErrorValue } from '#actors/codec/codec.ts'
 import { PerdureError } from '#actors/errors/errors.ts'
 import { childAddress, childIdOf, parentOf } from '#actors/model/address.ts'
 import { type Command, isOfOtherTree } from '#actors/model/command.ts'
-import { FORMAT_OF } from '#actors/model/formats.ts'
+import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import type { ActorRecord, Task } from '#actors/model/record.ts'
 import type { Delivery } from '#actors/ports/inbox.ts'
 import { itemIn, itemsOf } from '#actors/util/shared-list.ts'
@@ -69,7 +69,7 @@ export function orUnexpected(
   const clientWaits = clientLearnsOfRefusal(command, arrival.delivery)
   const early = earlyFor(type, actor)
   // Until 2.1: beside a member of 1.7, an early event is not deferred, and a client gets `handled: false`.
-  const treatsAsEarly = early !== undefined && open.format >= FORMAT_OF.earlyEvents
+  const treatsAsEarly = early !== undefined && open.format >= PAST_FORMAT_OF.earlyEvents
   if (
     treatsAsEarly &&
     isMeantForLater(early, command) &&

@@ -11,8 +11,9 @@ import type { ErrorValue } from '#actors/errors/errors.ts'
 import { errorOf } from '#actors/errors/wire-error.ts'
 import type { InvocationToken } from '#actors/model/command.ts'
 import { DEFAULT_POLICY } from '#actors/model/default-policy.ts'
-import { CURRENT_FORMAT, FORMAT_OF } from '#actors/model/formats.ts'
+import { CURRENT_FORMAT } from '#actors/model/formats.ts'
 import type { ActivityCall, ActivitySource, LookupAnswer } from '#actors/model/logic.ts'
+import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import { limitConcurrency } from '#actors/util/concurrency-limit.ts'
 import type { Host } from '../commit/extension.ts'
 import type { ShardOptions } from '../ports/shard-options.ts'
@@ -25,7 +26,7 @@ const RUNNING_MAX = 8
 
 /** Until 2.1: whether all members can read what is stored about calls in doubt. */
 export function mayDoubt({ format }: Pick<ShardOptions, 'format'>): boolean {
-  return (format?.() ?? CURRENT_FORMAT) >= FORMAT_OF.callsInDoubt
+  return (format?.() ?? CURRENT_FORMAT) >= PAST_FORMAT_OF.callsInDoubt
 }
 
 /** A call whose outcome is to be looked up. */

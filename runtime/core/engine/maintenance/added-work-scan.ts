@@ -11,7 +11,8 @@
 import { toErrorValue } from '#actors/codec/codec.ts'
 import type { Command } from '#actors/model/command.ts'
 import type { Behavior } from '#actors/model/definition.ts'
-import { CURRENT_FORMAT, FORMAT_OF } from '#actors/model/formats.ts'
+import { CURRENT_FORMAT } from '#actors/model/formats.ts'
+import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import type { ActorRecord } from '#actors/model/record.ts'
 import type { Delivery } from '#actors/ports/inbox.ts'
 import type { ListedActor } from '#actors/ports/journal.ts'
@@ -67,7 +68,7 @@ export class AddedWorkScan implements Extension {
   }
 
   get #hasFormat(): boolean {
-    return (this.#deps.format?.() ?? CURRENT_FORMAT) >= FORMAT_OF.addedWork
+    return (this.#deps.format?.() ?? CURRENT_FORMAT) >= PAST_FORMAT_OF.addedWork
   }
 
   get canAdvance(): boolean {

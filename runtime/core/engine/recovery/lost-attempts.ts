@@ -21,7 +21,7 @@ import { limits } from '#actors/limits/limits.ts'
 import type { Address } from '#actors/model/address.ts'
 import type { Command, InvocationToken, OperatorCommand } from '#actors/model/command.ts'
 import type { Commit, Loss } from '#actors/model/commit.ts'
-import { CURRENT_FORMAT, type FormatGate } from '#actors/model/formats.ts'
+import { CURRENT_FORMAT } from '#actors/model/formats.ts'
 import { type ActorRecord, firstPosition, type Invocation, type Task } from '#actors/model/record.ts'
 import { itemsOf } from '#actors/util/shared-list.ts'
 import type { Extension } from '../commit/extension.ts'
@@ -108,7 +108,7 @@ export class LostAttempts implements Extension {
 
   /** The most marks that may be stored at once. */
   readonly #max: number
-  readonly #formats: Pick<FormatGate, 'mayUse'>
+  readonly #format: () => number
 
   /**
    * @param wasStoppedCleanly whether the previous owner stopped in an orderly way, so that nothing was lost and its
@@ -116,7 +116,7 @@ export class LostAttempts implements Extension {
    */
   constructor({ journal, limits, wasStoppedCleanly, format = () => CURRENT_FORMAT }: LossesDeps) {
     this.#max = limits.lossesMax
-    this.#formats = { mayUse: wanted => wanted <= format() }
+    this.#format = format
     const losses = journal.losses()
     // A mark that covers no address is that of an orderly stop. It counts only if no entry has followed it.
     const left = losses.find(({ to }) => to === NO_ADDRESS)
@@ -225,7 +225,7 @@ export class LostAttempts implements Extension {
     // Once the scan has reached the actor, its lost attempts may run again. Until then, only the invocations that began
     // after the crashes are shown.
     if (record.address <= this.#begun)
-      return withLosses(this.#withoutEnded(actor), this.#formats, invocation =>
+      return withLosses(this.#withoutEnded(actor), { format: this.#format() }, invocation =>
         this.times(record, invocation),
       )
     const invocations = itemsOf(record.invocations).filter(invocation => this.times(record, invocation) === 0)

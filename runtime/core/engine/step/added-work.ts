@@ -9,8 +9,8 @@
 
 import { typeOf } from '#actors/model/address.ts'
 import type { Behavior } from '#actors/model/definition.ts'
-import { FORMAT_OF } from '#actors/model/formats.ts'
 import type { ActorLogic, MissingTimeout } from '#actors/model/logic.ts'
+import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import type { ActorRecord } from '#actors/model/record.ts'
 import { type AddedTimer, isListed, isMissed, type WorkMark } from '#actors/model/work-mark.ts'
 import { addedTimers, type EditedParts, machineOf, outlinedCode } from '#machines/index.ts'
@@ -142,7 +142,7 @@ export function beginAddedTimers(draft: Draft, timers: readonly AddedTimer[]): v
   const lateMs = Math.max(0, deps.now - record.at)
   const room = Math.max(0, deps.limits.actorTimersMax - record.timers.length)
   const begun = timers.slice(0, room)
-  if (begun.length === 0 || !draft.tryRecordFormat(FORMAT_OF.addedWork)) return
+  if (begun.length === 0 || draft.format < PAST_FORMAT_OF.addedWork) return
   for (const { mark, delayMs } of begun) setMarkedTimer(draft, mark.id, lateMs + delayMs)
   const begunIds = new Set(begun.map(({ mark }) => mark.id))
   // A workflow ignores the timer of a timeout that its code no longer has, so it needs no mark for a rollback.

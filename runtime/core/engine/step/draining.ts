@@ -19,8 +19,8 @@ import { copyKnown, normalize } from '#actors/codec/codec.ts'
 import { PerdureError } from '#actors/errors/errors.ts'
 import { type Address, parentOf } from '#actors/model/address.ts'
 import type { ActorEvent } from '#actors/model/command.ts'
-import { FORMAT_OF } from '#actors/model/formats.ts'
 import type { Effect, Step, StepContext, Stimulus } from '#actors/model/logic.ts'
+import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import type { ActorRecord } from '#actors/model/record.ts'
 import { itemsOf } from '#actors/util/shared-list.ts'
 import { runDeterministically } from '#machines/index.ts'
@@ -73,7 +73,7 @@ export function stepOfCancellation(draft: Draft, state: unknown, cancelEvent: St
 export function drainsBeforeEvent(draft: Draft, cancelEvent: Stimulus): boolean {
   const { record, binding } = draft
   if (record.invocations.length + record.children.length === 0) return false
-  if (!draft.tryRecordFormat(FORMAT_OF.drainedActors)) return false
+  if (draft.format < PAST_FORMAT_OF.drainedActors) return false
   const { state, effects } = stepOfCancellation(draft, revive(record, binding).state, cancelEvent)
   if (binding.logic.status(state) === 'active') return false
   // Draining would end the receiver of a last message, such as a child that is told to release its stock.

@@ -3,7 +3,7 @@
  * (actors/model/work-mark.ts).
  */
 
-import { FORMAT_OF } from '#actors/model/formats.ts'
+import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import { isListed, isMissed, markNotes, type WorkMark } from '#actors/model/work-mark.ts'
 import { marksAfter } from '#machines/index.ts'
 import { type Draft, log } from './draft.ts'
@@ -18,13 +18,13 @@ export function updateMarks(draft: Draft): void {
     record.marks !== undefined && record.status === 'active'
       ? marksAfter(record.marks, binding.logic, draft.state, effects)
       : []
-  if (marks.length > 0 && draft.tryRecordFormat(FORMAT_OF.workMarks))
+  if (marks.length > 0 && draft.format >= PAST_FORMAT_OF.workMarks)
     record.marks = marks.map(mark => listed(mark, draft))
   else delete record.marks
 }
 
 function listed(mark: WorkMark, draft: Draft): WorkMark {
-  if (!isMissed(mark) || isListed(mark) || !draft.tryRecordFormat(FORMAT_OF.addedWork)) return mark
+  if (!isMissed(mark) || isListed(mark) || draft.format < PAST_FORMAT_OF.addedWork) return mark
   return { ...mark, listedAt: draft.record.at }
 }
 
@@ -39,7 +39,7 @@ export function missedWarning(cause: string): string {
 export function warnOfMissed(draft: Draft, unmarked: readonly string[] = []): void {
   // Until 2.1: under a hold at format 12, marked work cannot be listed.
   const marked =
-    draft.deps.format < FORMAT_OF.addedWork ? markNotes(draft.record.marks).map(missedWarning) : []
+    draft.deps.format < PAST_FORMAT_OF.addedWork ? markNotes(draft.record.marks).map(missedWarning) : []
   for (const message of [...unmarked, ...marked])
     log(draft, { level: 'warn', fields: {}, message, isOnce: 'type' })
 }

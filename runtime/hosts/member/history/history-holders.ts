@@ -7,7 +7,7 @@
  */
 
 import type { MissingHistory } from '#actors/contract/problems.ts'
-import { FORMAT_OF } from '#actors/model/formats.ts'
+import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import { coalesced } from '#actors/util/coalesced.ts'
 import type {
   ClusterClient,
@@ -74,7 +74,7 @@ export class HistoryHolders {
    */
   review(): void {
     // The next call repeats a failed update. The member reports servers that are down or full elsewhere.
-    if (this.#deps.membership.format >= FORMAT_OF.historyHolders) this.#storeSoon().catch(() => {})
+    if (this.#deps.membership.format >= PAST_FORMAT_OF.historyHolders) this.#storeSoon().catch(() => {})
   }
 
   /**

@@ -10,7 +10,7 @@ import type { ProblemMember, ProblemView } from '#actors/contract/problems.ts'
 import type { ListedView } from '#actors/contract/views.ts'
 import { rootOf } from '#actors/model/address.ts'
 import type { BatchOperation } from '#actors/model/command.ts'
-import { FORMAT_OF } from '#actors/model/formats.ts'
+import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import { seenOf } from '#actors/model/seen.ts'
 import type { BatchInput } from '#runtime/features/batches/batch-workflow.ts'
 import { call } from '../api/client.ts'
@@ -137,7 +137,7 @@ export function useMayBatch(): boolean {
   const mayStart = useOwnTypes()?.includes(BATCH_TYPE) ?? true
   // Until 2.1: before this format, a batch cannot be limited to a list of actors.
   const { format = 0 } = useDescription().data ?? {}
-  return mayStart && format >= FORMAT_OF.confirmedBatches
+  return mayStart && format >= PAST_FORMAT_OF.confirmedBatches
 }
 
 export const KEEP_OPEN = 'This page sends a request for each, so keep it open until it is done.'

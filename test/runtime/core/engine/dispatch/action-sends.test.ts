@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { type AnyActorRef, assign, setup, spawnChild, stopChild } from 'xstate'
 import { behavior } from '#actors/model/definition.ts'
-import { FORMAT_OF } from '#actors/model/formats.ts'
+import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import { defineMachine, defineWorkflow, ref } from '#runtime/index.ts'
 import { createTestRuntime } from '#runtime/tools/testing/index.ts'
 import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
@@ -54,7 +54,7 @@ for (const executor of [undefined, 'reference'] as const)
     test('the replay of an entry from before its format sends nothing', () => {
       const { logic } = sender[behavior]
       const formats = {
-        mayUse: (format: number) => format < FORMAT_OF.sendsOfActions,
+        format: PAST_FORMAT_OF.sendsOfActions - 1,
         adoptsChange: () => true,
       }
       const context = { self: 'sender/a', parent: undefined, seq: 1, at: 0, seed: 1, formats }

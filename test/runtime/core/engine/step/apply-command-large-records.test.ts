@@ -1,17 +1,19 @@
 /** Steps that share long lists and states with the step before: a discarded one leaves no trace, and each equals one from bytes. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
 import { type AnyStateMachine, createMachine, enqueueActions, setup } from 'xstate'
 import { digest } from '#actors/codec/digest.ts'
 import { behavior } from '#actors/model/definition.ts'
+import { CURRENT_FORMAT } from '#actors/model/formats.ts'
 import type { ActorLogic, StepContext, Stimulus } from '#actors/model/logic.ts'
 import { machineLogic, referenceLogic } from '#machines/statechart/machine-logic.ts'
 import { activity, defineWorkflow } from '#runtime/index.ts'
 import { isSoak, runs } from '#test/support/effort.ts'
 
 const range = (length: number) => Array.from({ length }, (_, index) => index)
-const formats = { mayUse: () => true, adoptsChange: () => true }
+const formats = { format: CURRENT_FORMAT, adoptsChange: () => true }
 const contextAt = (seq: number): StepContext => ({
   self: 'large/one',
   parent: undefined,

@@ -4,7 +4,7 @@ import { type TestContext, test } from 'node:test'
 import { createMachine, setup } from 'xstate'
 import { z } from 'zod'
 import { limits } from '#actors/limits/limits.ts'
-import { FORMAT_OF } from '#actors/model/formats.ts'
+import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import { applyCommand } from '#runtime/core/engine/step/apply-command.ts'
 import { Bindings } from '#runtime/core/engine/step/bindings.ts'
 import { calls, defineClass, defineMachine, defineWorkflow, each, type PerdureError } from '#runtime/index.ts'
@@ -347,7 +347,7 @@ test('a call that an entry of an older format has put off is sent by a later ste
   const { order, stock } = shop(t)
   const bindings = new Bindings([order, stock])
   const deps = { now: 0, position: 1, limits, bindings, sendsMax: 10, sendsBytesMax: 100_000 }
-  const older = { ...deps, format: FORMAT_OF.actorCalls - 1 }
+  const older = { ...deps, format: PAST_FORMAT_OF.actorCalls - 1 }
   const start = { kind: 'start', commandId: 'c', target: 'order/o', input: { count: 1 } } as const
   const started = applyCommand(undefined, start, older)
   assert.ok(started.kind === 'applied')
@@ -359,7 +359,11 @@ test('a call that an entry of an older format has put off is sent by a later ste
     target: 'order/o',
     order: { type: 'attempt', token },
   } as const
-  const later = applyCommand(started.instance, due, { ...deps, position: 2, format: FORMAT_OF.actorCalls })
+  const later = applyCommand(started.instance, due, {
+    ...deps,
+    position: 2,
+    format: PAST_FORMAT_OF.actorCalls,
+  })
   assert.ok(later.kind === 'applied')
   assert.deepEqual(
     later.sends.map(({ target }) => target),

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
 import { limits } from '#actors/limits/limits.ts'
-import { FORMAT_OF } from '#actors/model/formats.ts'
+import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import type { Invocation } from '#actors/model/record.ts'
 import { itemsOf } from '#actors/util/shared-list.ts'
 import { applyCommand } from '#runtime/core/engine/step/apply-command.ts'
@@ -157,12 +157,12 @@ function keyAfter(application: StepResult): string {
 }
 
 test('a replay gives a call its key, also if the code now computes another input', () => {
-  const live = started(FORMAT_OF.storedKeys)
+  const live = started(PAST_FORMAT_OF.storedKeys)
   assert.equal(keyAfter(replay(undefined, live.entry, paying(2), limits)), keyAfter(live))
 })
 
 test('a call that began before format 6 has the key of its position, also in a replay', () => {
-  const live = started(FORMAT_OF.storedKeys - 1)
+  const live = started(PAST_FORMAT_OF.storedKeys - 1)
   assert.equal(keyAfter(live), 'order/o:7.1.0')
   assert.equal(keyAfter(replay(undefined, live.entry, paying(1), limits)), 'order/o:7.1.0')
 })

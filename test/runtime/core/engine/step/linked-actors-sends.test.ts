@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setup } from 'xstate'
 import { limits } from '#actors/limits/limits.ts'
-import { FORMAT_OF } from '#actors/model/formats.ts'
+import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import { dueRetries } from '#runtime/core/engine/inbox/due-actors.ts'
 import { applyCommand, Bindings } from '#runtime/core/engine/index.ts'
 import {
@@ -169,7 +169,7 @@ test('during an upgrade a message waits until every member would keep it', () =>
     sendsBytesMax: 9_999,
   }
   const start = { kind: 'start', commandId: 'c', target: 'sale/s', input: undefined } as const
-  const format = FORMAT_OF.recordedMessages
+  const format = PAST_FORMAT_OF.recordedMessages
   const started = applyCommand(undefined, start, { ...deps, format: format - 1 })
   assert.ok(started.kind === 'applied')
   assert.deepEqual(started.sends, [])

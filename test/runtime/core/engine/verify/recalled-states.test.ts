@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { assign, createMachine } from 'xstate'
-import { FORMAT_OF } from '#actors/model/formats.ts'
+import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import { runToCompletion } from '#journal/index.ts'
 import { recalled } from '#runtime/core/engine/index.ts'
 import { offlineView } from '#runtime/core/views/offline-view.ts'
@@ -225,7 +225,7 @@ test('a long replay lets other work run, and entries without a hash of their eff
 
   const entries = history.journal.entries.bind(history.journal)
   t.mock.method(history.journal, 'entries', (...args: Parameters<typeof entries>) =>
-    entries(...args).map(entry => ({ ...entry, format: FORMAT_OF.effectHashes - 1 })),
+    entries(...args).map(entry => ({ ...entry, format: PAST_FORMAT_OF.effectHashes - 1 })),
   )
   assert.throws(() => runToCompletion(recalled(address, 2, history)), { code: 'Unavailable' })
   assert.match((await timelineOf(site)).incomplete!, /did not record effects/)
