@@ -37,7 +37,7 @@ export function olderMemberError(me: string, { id, format = FIRST_FORMAT }: Anno
     'ClusterRefused',
     `member ${me} cannot join, because member ${id} runs an older release of Perdure, which reads formats up to ` +
       `${format}, and this release writes no format before ${OLDEST_WRITTEN_FORMAT}. Stop all members, and then start ` +
-      'them on this release. To upgrade without a stop, first bring all members to 1.7, one release at a time',
+      'them on this release. To upgrade without a stop, first bring all members to 2.0, one release at a time',
     { member: id, reads: format },
   )
 }

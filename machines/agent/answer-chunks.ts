@@ -9,7 +9,7 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { getToolName, isDataUIPart, isToolUIPart, type UIMessage, type UIMessageChunk } from 'ai'
-import type { Block, LiveTextEvent, LiveToolEvent, SentBlock } from './live-text.ts'
+import type { Block, LiveTextEvent, LiveToolEvent } from './live-text.ts'
 import { asJson, type Part, piecesOf, recordOf, type StoredToolPart, type ToolPart } from './messages.ts'
 import { mayBeMisnamed, type Privacy, publicBlock } from './private-view.ts'
 import { isHiddenWhileLive, isSource } from './provider-content.ts'
@@ -108,9 +108,7 @@ export class AnswerChunks {
     }
   }
 
-  #shown(sent: SentBlock): Block {
-    // Until 2.1: only a member of 1.7 sends `other`.
-    const block = sent.other ?? sent
+  #shown(block: Block): Block {
     if (isHiddenWhileLive(block, this.#privacy)) return { type: 'hidden', text: '' }
     return publicBlock(block, this.#privacy.privateTools)
   }

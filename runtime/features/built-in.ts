@@ -9,7 +9,7 @@ import { lazyBehavior, noRuntime } from '#runtime/core/handle/lazy-behavior.ts'
 import type { ActorService } from '#runtime/core/handle/service.ts'
 import type { OfflineFeatures } from '#runtime/core/shard/offline-operations.ts'
 import { BATCH_TYPE, batchActor } from './batches/batch-workflow.ts'
-import { admitBatch, batchAccess, batchBehavior, formatRules, type OwnClient } from './batches/client.ts'
+import { admitBatch, batchAccess, batchBehavior, type OwnClient } from './batches/client.ts'
 import { childEventWarning } from './consumer-groups/child-events.ts'
 import { eraseEvents } from './consumer-groups/erased-events.ts'
 import { GROUP_TYPE, groupActor } from './consumer-groups/group-actor.ts'
@@ -24,7 +24,6 @@ export const shardFeatures: ShardFeatures = {
   createQueues: (options, host) => new ShardQueues(options, host),
   inPause: pauseRules,
   childEventWarning,
-  formatRules,
   firstUnread,
   eraseEvents,
 }

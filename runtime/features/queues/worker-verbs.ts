@@ -8,7 +8,6 @@ import type { Limits } from '#actors/limits/limits.ts'
 import { idOf } from '#actors/model/address.ts'
 import { readAttemptToken } from '#actors/model/attempt-token.ts'
 import type { ActorEvent, Command, InvocationToken, KeyUse, Operation } from '#actors/model/command.ts'
-import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import { invocationIn, taskAt } from '#actors/model/record.ts'
 import {
   type Bindings,
@@ -163,9 +162,7 @@ async function applyReport(
     bindings.current(idOf(actor).type)
     const { host } = deps.shard()
     if (host.refusal !== undefined) throw host.refusal
-    // Until 2.1: the use of the key is stored only once all members can read it.
-    const keyUse: KeyUse =
-      report.isKeyUnread === true && host.format >= PAST_FORMAT_OF.callsInDoubt ? { isKeyUnread: true } : {}
+    const keyUse: KeyUse = report.isKeyUnread === true ? { isKeyUnread: true } : {}
     if (report.type === 'done' || report.type === 'beat') {
       const command =
         report.type === 'done'

@@ -25,11 +25,6 @@ test('forty erasures share a purge, but one that comes after its padding gets th
           owned.join() === [...membership.wanted().own].join(),
       ) || undefined,
   )
-  // Until 2.1: a member of 1.7 reads this field.
-  assert.deepEqual(
-    a.membership.announcements().map(member => Object(member).sharesErasures),
-    [true, true],
-  )
   await a.consumerGroup('mail', person)
   const note = (key: string) => a.actor(person, key).send({ type: 'NOTE', text: key })
   const erase = (key: string) => b.actor(person, key).erase({ wait: true })

@@ -46,15 +46,3 @@ test('the message is that of the last attempt, whichever live events are lost or
     }),
   )
 })
-
-// Until 2.1: a member of 1.7 wraps such a block.
-test('a tool call that arrives as empty text with the block in `other` is shown as that call', () => {
-  const chunk = { type: 'tool-input-start', toolCallId: 'c', toolName: 'refund' } as const
-  const answer = new AnswerChunks('a', { sendReasoning: true, privateTools: undefined })
-  const delta = { type: 'text', text: '', other: { type: 'tool', text: '', chunk } } as const
-  answer.receive({ type: LIVE_TEXT, step: 'a/0', attempt: '1', count: 1, index: 0, delta })
-  assert.deepEqual(
-    [...answer.live()].filter(({ type }) => type === 'tool-input-start'),
-    [chunk],
-  )
-})

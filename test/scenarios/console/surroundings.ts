@@ -1,11 +1,7 @@
-/**
- * Problems with a source, a queue and a consumer group. Under a hold at format 12, no batch can be limited to a list, so
- * the page retries the source's dead letters itself.
- */
+/** Problems with a source, a queue and a consumer group. */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { streamSource } from '#runtime/addons/source/index.ts'
-import { writeFormatHold } from '#runtime/core/shard/format-hold.ts'
 import { createRuntime } from '#runtime/index.ts'
 import { type Fixture, serve } from '#test/support/console/fixture.ts'
 import { Tab } from '#test/support/console/tab.ts'
@@ -15,7 +11,7 @@ import { connectionTo, jetstreamOf, serverFor, streamFor } from '#test/support/n
 import { NEVER_MS } from '#test/support/timeouts.ts'
 import { untilEqual } from '#test/support/until.ts'
 
-async function retryUnroutable(t: TestContext, { browser, newsletter }: Fixture, isHeld: boolean) {
+async function retryUnroutable(t: TestContext, { browser, newsletter }: Fixture) {
   const { url: servers } = await serverFor(t)
   const nats = await connectionTo(t, servers)
   await streamFor(nats, { name: 'SIGNUPS', subjects: ['signups'] })
@@ -32,7 +28,6 @@ async function retryUnroutable(t: TestContext, { browser, newsletter }: Fixture,
   })
   const { path, remove } = temporaryDirectory()
   t.after(remove)
-  if (isHeld) writeFormatHold(path, Date.now())
   await using runtime = await createRuntime({
     authorize: () => true,
     actors: [newsletter],
@@ -60,10 +55,9 @@ async function retryUnroutable(t: TestContext, { browser, newsletter }: Fixture,
   await signUp('cleo', 3)
   hasBug = false
   await tab.click('Retry')
-  await tab.shows(isHeld ? 'Retried 2 dead letters.' : 'Finished: 1 applied')
+  await tab.shows('Finished: 1 applied')
   await untilEqual(() => runtime.count(newsletter), 2)
   assert.equal((await runtime.problems())[0]?.count, 1)
-  if (isHeld) return
 
   await tab.shows(/The consumer group .*archive/)
   await tab.shows(/queue.*mail/)
@@ -78,8 +72,5 @@ async function retryUnroutable(t: TestContext, { browser, newsletter }: Fixture,
 
 export async function surroundingTasks(t: TestContext, fixture: Fixture): Promise<void> {
   if (fixture.isCluster) return
-  for (const isHeld of [false, true])
-    await t.test(`'Retry all' leaves a source's later dead letter${isHeld ? ', under a hold' : ''}`, test =>
-      retryUnroutable(test, fixture, isHeld),
-    )
+  await t.test("'Retry all' leaves a source's later dead letter", test => retryUnroutable(test, fixture))
 }

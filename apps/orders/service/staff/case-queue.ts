@@ -70,9 +70,8 @@ export async function readCaseQueue(client: Client): Promise<CaseQueue> {
  * for another page than the first of the oldest cases.
  */
 async function readQueueOf(client: Client, holder: Holder): Promise<HolderQueue> {
-  const oldest: CaseRow[] = []
   const query = { ...withCases, orderBy: 'caseSince', limit: listedMax } as const
-  for await (const row of client.list<CaseAttributes>(holder, query)) oldest.push(withOldestKind(row))
+  const oldest: CaseRow[] = await Array.fromAsync(client.list<CaseAttributes>(holder, query))
 
   const hasAll = oldest.length < listedMax
   const oldestOf = (kind?: CaseKind) =>
@@ -94,12 +93,6 @@ async function readQueueOf(client: Client, holder: Holder): Promise<HolderQueue>
       return await listRows(client, { type: holder.type, where: withCases.where, orderBy, after, limit })
     },
   }
-}
-
-/** Until 2.1: an actor whose shard is on a member of 1.7 has only the attributes of its oldest case. */
-function withOldestKind(row: CaseRow): CaseRow {
-  const { attributes } = row
-  return { ...row, attributes: { [sinceOf(attributes.case)]: attributes.caseSince, ...attributes } }
 }
 
 function sumFurtherCases(rows: readonly CaseRow[], kind: CaseKind): number {

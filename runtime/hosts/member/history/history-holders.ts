@@ -7,7 +7,6 @@
  */
 
 import type { MissingHistory } from '#actors/contract/problems.ts'
-import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import { coalesced } from '#actors/util/coalesced.ts'
 import type {
   ClusterClient,
@@ -74,7 +73,7 @@ export class HistoryHolders {
    */
   review(): void {
     // The next call repeats a failed update. The member reports servers that are down or full elsewhere.
-    if (this.#deps.membership.format >= PAST_FORMAT_OF.historyHolders) this.#storeSoon().catch(() => {})
+    this.#storeSoon().catch(() => {})
   }
 
   /**
@@ -105,7 +104,7 @@ export class HistoryHolders {
   }
 
   /**
-   * Members record nothing before the format `historyHolders`. If the last purge is from that time, any former member
+   * Members recorded nothing before format 13. If the last purge is from that time, any former member
    * may have the history, unless the running copies lacked it already at that purge.
    */
   async #mayHaveUnknownHolder(shard: number, floor: LogFloor | undefined, from: number): Promise<boolean> {

@@ -96,9 +96,7 @@ export async function withApi<Result>(
   const close = () => live.close()
   signal?.addEventListener('abort', close, { once: true })
   try {
-    // Until 2.1: a runtime of 1.7 has no `format`, and its channel serves only workers.
-    const usesChannel = flags.isBulk && (await live.describe()).format !== undefined
-    return await use(usesChannel ? { ...live, ...live.channel } : live)
+    return await use(flags.isBulk ? { ...live, ...live.channel } : live)
   } finally {
     close()
   }

@@ -10,12 +10,11 @@ import type { ProblemMember, ProblemView } from '#actors/contract/problems.ts'
 import type { ListedView } from '#actors/contract/views.ts'
 import { rootOf } from '#actors/model/address.ts'
 import type { BatchOperation } from '#actors/model/command.ts'
-import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import { seenOf } from '#actors/model/seen.ts'
 import type { BatchInput } from '#runtime/features/batches/batch-workflow.ts'
 import { call } from '../api/client.ts'
 import { command, isApplied } from '../api/commands.ts'
-import { useDescription, useOwnTypes } from '../api/runtime.ts'
+import { useOwnTypes } from '../api/runtime.ts'
 import { BATCH_TYPE, batchStarter } from '../batches/batches.tsx'
 import { toast } from '../ui/dialog.tsx'
 import { messageOf, Notice } from '../ui/states.tsx'
@@ -134,10 +133,7 @@ export async function applyOperation(
  * Whether the page may leave a bulk action to a batch. A batch is an actor, so the caller needs the right to its type.
  */
 export function useMayBatch(): boolean {
-  const mayStart = useOwnTypes()?.includes(BATCH_TYPE) ?? true
-  // Until 2.1: before this format, a batch cannot be limited to a list of actors.
-  const { format = 0 } = useDescription().data ?? {}
-  return mayStart && format >= PAST_FORMAT_OF.confirmedBatches
+  return useOwnTypes()?.includes(BATCH_TYPE) ?? true
 }
 
 export const KEEP_OPEN = 'This page sends a request for each, so keep it open until it is done.'

@@ -35,10 +35,9 @@ suite('the HTTP handler', () => {
     })
     const told = await fixture.ask(`${P}/send`, { body: { event: { type: 'WEIGH', grams: 6 } } })
     assert.deepEqual([told.status, told.body.duplicate, 'snapshot' in told.body], [200, false, false])
-    // Until 2.1: the Node.js client of 1.7 uses the path `…/tell`.
-    const once = { body: { type: 'WEIGH', grams: 7 }, headers: { 'idempotency-key': 'either' } }
-    const [byAlias, repeated] = [await fixture.ask(`${P}/tell`, once), await fixture.ask(`${P}/send`, once)]
-    assert.deepEqual([byAlias.status, byAlias.body.duplicate, repeated.body.duplicate], [200, false, true])
+    const once = { body: { type: 'WEIGH', grams: 7 }, headers: { 'idempotency-key': 'once' } }
+    const [first, repeated] = [await fixture.ask(`${P}/send`, once), await fixture.ask(`${P}/send`, once)]
+    assert.deepEqual([first.status, first.body.duplicate, repeated.body.duplicate], [200, false, true])
     const then = await fixture.ask(`${P}?atSeq=2`)
     assert.deepEqual((then.body.actor as { context: { grams: unknown } }).context.grams, [5])
     const end = { body: { reason: 'lost' }, headers: { 'idempotency-key': 'end' } }
@@ -165,7 +164,6 @@ suite('the HTTP handler', () => {
         type: 'parcel',
         version: '2',
         previous: [],
-        editable: ['2'],
         fingerprints: { 2: parcel[behavior].fingerprint },
         selectors: ['by', 'odd', 'fails'],
         kind: 'machine',
@@ -176,7 +174,6 @@ suite('the HTTP handler', () => {
         type: 'strict',
         version: '1',
         previous: [],
-        editable: ['1'],
         fingerprints: { 1: strict[behavior].fingerprint },
         selectors: [],
         kind: 'machine',

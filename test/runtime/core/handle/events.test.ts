@@ -37,7 +37,7 @@ test("a reader of the next actor skips the deleted actor's events that a lagging
   assert.deepEqual(texts, ['stored', 'live'])
 })
 
-test('if a member of 1.7 has exported the events, a seq that goes back ends the reader', async () => {
+test('among events that were exported without an incarnation, a seq that goes back ends the reader', async () => {
   await using actor = await secondActor()
   const live = [
     { text: 'live', seq: 3 },

@@ -1,11 +1,9 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { createServer, get } from 'node:http'
+import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { createClient } from '#runtime/addons/web/client.ts'
-import { findControl } from '#runtime/api/control/socket-path.ts'
 import { connect, type Runtime } from '#runtime/index.ts'
 import { add, counter } from '#test/contracts/client.contract.ts'
 import { nextActorContract } from '#test/contracts/next-actor.contract.ts'
@@ -140,15 +138,3 @@ test('an abort ends changes while its check waits for the runtime', async t => {
 })
 
 test('readers of an embedded runtime tell a deleted actor from the next one', t => nextActorContract(t))
-
-test('a client of 1.7 gets the ids of events without their position', async t => {
-  const { path, remove } = temporaryDirectory()
-  const person = noteTakerWith({})
-  const runtime = await createRuntime({ actors: [person], path })
-  t.after(() => runtime.stop().finally(remove))
-  await runtime.actor(person, 'ann').send({ type: 'NOTE', text: 'hello' })
-  await runtime.actor(person, 'ann').terminate('a test')
-  const request = get({ socketPath: findControl(path), path: '/actors/person/ann/events?after=0&until=done' })
-  const [response] = await once(request, 'response')
-  assert.match(await text(response), /^id: 2\.1$/m)
-})
