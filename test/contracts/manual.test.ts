@@ -20,8 +20,8 @@ import { ApiReference, type Example } from '#test/support/reference/api.ts'
 import { root } from '#test/support/root.ts'
 
 const SCOPE = `
-import { activity, asks, connect, createRuntime, createWorker, defineMachine, defineStore, defineWorkflow, each, ref, sends, starts } from '#runtime/index.ts'
-import type { ActivityArguments, AnyDefinition, Runtime } from '#runtime/index.ts'
+import { activity, asks, connect, createRuntime, createWorker, defineMachine, defineStore, defineWorkflow, each, ref, sends, starts } from 'perdure'
+import type { ActivityArguments, AnyDefinition, Runtime } from 'perdure'
 import { assign, emit, sendTo, setup } from 'xstate'
 
 declare const payments: { charge(cents: number, key: string, signal?: AbortSignal): Promise<{ receipt: string }> }
@@ -56,13 +56,13 @@ const EXAMPLE_SCOPE = `${SCOPE}
 import assert from 'node:assert/strict'
 import { createUIMessageStreamResponse, tool } from 'ai'
 import { Decimal } from 'decimal.js'
-import { calls, defineClass, httpStatusOf, NonRetryableError, queryJournal, saga, sleep, step, undo } from '#runtime/index.ts'
-import { chatMessages, chatResponse, chatStream, defineAgent, eventTools, modelActivity, toolScope } from '#machines/agent/index.ts'
-import { createClient } from '#runtime/addons/web/client.ts'
-import { connectNats, connectWithFailover, streamSource } from '#runtime/addons/source/index.ts'
-import { outboxSchema, postgresOutbox } from '#runtime/addons/outbox/postgres/index.ts'
-import { useActor } from '#runtime/addons/web/react.ts'
-import { createTestRuntime, explore, startNatsServer } from '#runtime/tools/testing/index.ts'
+import { calls, defineClass, httpStatusOf, NonRetryableError, queryJournal, saga, sleep, step, undo } from 'perdure'
+import { chatMessages, chatResponse, chatStream, defineAgent, eventTools, modelActivity, toolScope } from 'perdure/agents'
+import { createClient } from 'perdure/client'
+import { connectNats, connectWithFailover, streamSource } from 'perdure/nats'
+import { outboxSchema, postgresOutbox } from 'perdure/postgres'
+import { useActor } from 'perdure/react'
+import { createTestRuntime, explore, startNatsServer } from 'perdure/testing'
 import { z } from 'zod'
 
 declare const cents: number, key: string, sku: string, token: string, request: Request, response: Response
@@ -86,10 +86,14 @@ type Module = [path: string, text: string]
 const COMPILER_OPTIONS = {
   strict: true,
   noEmit: true,
-  target: 'es2023',
-  lib: ['es2023', 'esnext.disposable'],
+  target: 'esnext',
+  lib: ['esnext'],
   module: 'nodenext',
   moduleDetection: 'force',
+  // With these three options, the compiler refuses what Node.js cannot run by stripping types.
+  rewriteRelativeImportExtensions: true,
+  erasableSyntaxOnly: true,
+  verbatimModuleSyntax: true,
   types: ['node'],
   skipLibCheck: true,
 }
@@ -211,7 +215,8 @@ function typeErrors(modules: readonly Module[]): string[] {
 }
 
 function exampleModules(examples: readonly Example[]): Module[] {
-  const imports = `import { ${namesOf(EXAMPLE_SCOPE).declared} } from './scope.js'`
+  const { declared, specifierOf } = namesOf(EXAMPLE_SCOPE)
+  const imports = `import { ${declared.map(specifierOf)} } from './scope.ts'`
   return [
     ['comments/scope.ts', withExports(EXAMPLE_SCOPE)],
     ...examples.map(
@@ -225,8 +230,9 @@ function exampleModules(examples: readonly Example[]): Module[] {
 
 /** The blocks of a page as files, in which the code has the line numbers that it has on the page. */
 function modulesOf(page: Page): Module[] {
-  const scope = posix.relative(page.path, 'scope.js')
-  const origins = new Map(namesOf(SCOPE).declared.map(name => [name, scope]))
+  const scope = posix.relative(page.path, 'scope.ts')
+  /** For each name that a block may use, the statement that imports it. */
+  const statements = new Map(importsOf(SCOPE, scope))
   return blocksOf(page)
     .filter(({ language }) => language === 'ts' || language === 'typescript')
     .filter(({ title }) => title !== 'example' && title !== 'signature') // generated from the declarations
@@ -237,23 +243,38 @@ function modulesOf(page: Page): Module[] {
       const { declared } = namesOf(code)
       // Vitest is not installed here, and its `test` is used as Node's is.
       const source = withExports(code.replace("from 'vitest'", "from 'node:test'"))
-      const imports = [...origins]
+      const imports = [...statements]
         .filter(([name]) => !isFile && !declared.includes(name))
-        .map(([name, origin]) => `import { ${name} } from '${origin}';`)
-      for (const name of declared) origins.set(name, `./${file.replace(/ts$/, 'js')}`)
+        .map(([, statement]) => statement)
+      for (const [name, statement] of importsOf(code, `./${file}`)) statements.set(name, statement)
       return [posix.join(page.path, file), imports.join('') + '\n'.repeat(line - 1) + source]
     })
 }
 
+function importsOf(code: string, path: string): [name: string, statement: string][] {
+  const { declared, specifierOf } = namesOf(code)
+  return declared.map(name => [name, `import { ${specifierOf(name)} } from '${path}';`])
+}
+
 function withExports(code: string): string {
-  const { declared, exported } = namesOf(code)
-  return `${code}\nexport { ${declared.filter(name => !exported.includes(name)).join(', ')} }\n`
+  const { declared, exported, specifierOf } = namesOf(code)
+  return `${code}\nexport { ${declared
+    .filter(name => !exported.includes(name))
+    .map(specifierOf)
+    .join(', ')} }\n`
 }
 
 /** The names at the top level of a module. */
-function namesOf(code: string): { declared: string[]; exported: unknown[] } {
+function namesOf(code: string) {
   const { program, module } = parseSync('block.ts', code, { sourceType: 'module' })
+  const types = new Set([
+    ...Array.from(code.matchAll(/(?:^ *|; |export )(?:type|interface) (\w+)/gm), ([, name]) => name),
+    ...module.staticImports.flatMap(({ entries }) =>
+      entries.filter(({ isType }) => isType).map(({ localName }) => localName.value),
+    ),
+  ])
   return {
+    specifierOf: (name: string) => (types.has(name) ? `type ${name}` : name),
     declared: [...new Set(program.body.flatMap(boundNames))],
     exported: module.staticExports.flatMap(({ entries }) => entries.map(({ exportName }) => exportName.name)),
   }

@@ -36,7 +36,7 @@ function loadPage(port: number, form: 'workflow' | 'machine'): Promise<PageExpor
     if (code.includes(form === 'machine' ? 'export const checkout = defineWorkflow' : 'defineMachine'))
       return ''
     const source = code
-      .replace('./checkout.js', form === 'machine' ? './checkout-machine.js' : './checkout.js')
+      .replace('./checkout.ts', form === 'machine' ? './checkout-machine.ts' : './checkout.ts')
       .replace('process.env.STRIPE_SECRET_KEY!, {', `'sk_test_local', { ${local}`)
       .replace('timeout: 20_000', `timeout: ${TIMEOUT_MS}`)
       .replace('process.env.STRIPE_WEBHOOK_SECRET!', `'${WEBHOOK_SECRET}'`)

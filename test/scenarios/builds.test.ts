@@ -94,20 +94,20 @@ suite('a service with error classes', () => {
   const serve = async (args: string) => JSON.parse(await node(args))
   const build = (command: string) =>
     shell(command.replace('npx esbuild', `'${join(root, 'node_modules/.bin/esbuild')}'`))
-  let underTsx: { log: unknown[]; timeout: string }
+  let unbundled: { log: unknown[]; timeout: string }
 
   before(async () => {
     for (const [name, code] of Object.entries(FILES)) writeFileSync(join(cwd, name), code)
     mkdirSync(join(cwd, 'node_modules'))
     symlinkSync(root, join(cwd, 'node_modules/perdure'))
-    for (const name of ['better-sqlite3', 'tsx', 'xstate'])
+    for (const name of ['better-sqlite3', 'xstate'])
       symlinkSync(join(root, 'node_modules', name), join(cwd, 'node_modules', name))
-    underTsx = await serve('--import tsx service.ts waiting start')
+    unbundled = await serve('service.ts waiting start')
   })
   after(() => rmSync(cwd, { recursive: true, force: true, maxRetries: 20 }))
 
-  test('continues its runs from tsx under each build command of the manual, also if that minifies', async () => {
-    assert.deepEqual(underTsx.log, [])
+  test('continues its runs from plain node under each build command of the manual, also if that minifies', async () => {
+    assert.deepEqual(unbundled.log, [])
     assert.notEqual(COMMANDS.length, 0)
     for (const [index, command] of COMMANDS.flatMap(plain => [plain, `${plain} --minify`]).entries()) {
       cpSync(join(cwd, 'waiting'), join(cwd, `data-${index}`), { recursive: true })
@@ -142,6 +142,6 @@ suite('a service with error classes', () => {
     await build(`${COMMAND_OF_1_4} --minify`)
     const { log, timeout } = await serve('service.mjs minified start')
     assert.match(log[0].message, /^the class names of this program seem to be minified/)
-    assert.deepEqual([underTsx.timeout, timeout], ['TimeoutError', 'TimeoutError'])
+    assert.deepEqual([unbundled.timeout, timeout], ['TimeoutError', 'TimeoutError'])
   })
 })

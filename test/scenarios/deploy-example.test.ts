@@ -30,9 +30,6 @@ const image = {
   healthCheck: JSON.parse(all(dockerfile, /^HEALTHCHECK .* CMD (.*)/gm)[0]!) as string[],
 }
 
-/** Without this variable, tsx would follow the `paths` of the repository's tsconfig.json to Perdure's source. */
-const USERS_TSCONFIG = { TSX_TSCONFIG_PATH: join(FOLDER, '../starter/tsconfig.json') }
-
 /** Starts the service as a supervisor does, and waits until it is ready. */
 async function started(t: TestContext, command: string[], env: Record<string, string>) {
   const { path, remove } = temporaryDirectory()
@@ -45,7 +42,7 @@ async function started(t: TestContext, command: string[], env: Record<string, st
     SHARDS: '2',
     NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE,
   }
-  const environment = { ...env, ...local, ...USERS_TSCONFIG, ...(server && { NATS_URL: server.url }) }
+  const environment = { ...env, ...local, ...(server && { NATS_URL: server.url }) }
   assert.match(command[0]!, /\bnode$/)
   const child = spawn(process.execPath, command.slice(1), {
     cwd: FOLDER,
@@ -90,17 +87,6 @@ test('the systemd unit runs one process, which the command line reaches', async 
   )
   assert.deepEqual(all(unit, /^TimeoutStopSec=(.*)/gm), [`${STOP_SECONDS}`])
   await service.assertStops()
-})
-
-test("the image's command loads TypeScript that has an enum and imports files as .js", async t => {
-  const { path, remove } = temporaryDirectory()
-  t.after(remove)
-  writeFileSync(join(path, 'package.json'), '{ "type": "module" }')
-  writeFileSync(join(path, 'state.ts'), "export enum State { Paid = 'paid' }")
-  writeFileSync(join(path, 'service.ts'), "import { State } from './state.js'\nconsole.log(State.Paid)")
-  const flags = image.command.slice(1, -1)
-  const { stdout } = await run(process.execPath, [...flags, join(path, 'service.ts')], { cwd: FOLDER })
-  assert.equal(stdout, 'paid\n')
 })
 
 test('the compose file runs a member that passes the health check of the image', async t => {

@@ -161,14 +161,16 @@ for (const name of ['express', 'fastify', 'hono', 'nest'])
     const options = {
       strict: true,
       module: 'nodenext',
-      target: 'es2023',
+      target: 'esnext',
+      rewriteRelativeImportExtensions: true,
       types: ['node'],
       skipLibCheck: true,
     }
     const compilerOptions = { ...options, experimentalDecorators: name === 'nest' }
     writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions }))
     await run(join(installed, 'node_modules/.bin/tsc'), ['--noEmit'], { cwd: folder })
-    const start = () => serve(t, folder, ['--import', 'tsx', `${name}.ts`])
+    const loader = name === 'nest' ? ['--import', 'tsx'] : []
+    const start = () => serve(t, folder, [...loader, `${name}.ts`])
     const server = await start()
     await assertServes(server)
     await assertDeploys(server, start)
@@ -382,7 +384,7 @@ await tenant.run('acme', async () => {
 suite('bun', () => {
   const commandLine = join(installed, 'node_modules/perdure/dist/bundle/main.js')
   const withBun = (command: string) =>
-    command.replaceAll('npx tsx', BUN).replaceAll('npx perdure', `${BUN} ${commandLine}`)
+    command.replaceAll(/\bnode /g, `${BUN} `).replaceAll('npx perdure', `${BUN} ${commandLine}`)
 
   test("runs the starter's service, whose waiting order outlasts a kill", async t => {
     const cwd = join(installed, 'bun-starter')

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { execSync, spawn, spawnSync } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -11,20 +11,6 @@ test("'npm start' names the version of Node.js that it needs", () => {
   const args = ['--import', asOlderNode, 'scripts/install-if-missing.mjs']
   const { status, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' })
   assert.deepEqual([status, stderr], [1, 'Perdure needs Node.js 26 or later, but this is 24.11.0.\n'])
-})
-
-test("'npm run shop' loads the bundle, as a user's project does", t => {
-  const folder = mkdtempSync(join(tmpdir(), 'perdure-probe-'))
-  t.after(() => rmSync(folder, { recursive: true }))
-  const probe = join(folder, 'probe.cjs')
-  writeFileSync(
-    probe,
-    "console.log(require('node:module').createRequire(process.cwd() + '/').resolve('perdure'))",
-  )
-  const script: string = JSON.parse(readFileSync('package.json', 'utf8')).scripts.shop
-  const command = script.replace('node scripts/bundle.mjs && ', '').replace('examples/shop/main.ts', probe)
-  const env = { ...process.env, PATH: `node_modules/.bin:${process.env.PATH}` }
-  assert.match(execSync(command, { env, encoding: 'utf8' }), /dist\/bundle\/index\.js/)
 })
 
 test("'npm start' and 'npm test' install the packages first, unless there is a folder node_modules", t => {

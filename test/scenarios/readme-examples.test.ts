@@ -27,8 +27,7 @@ suite('the README', () => {
   before(() => {
     mkdirSync(join(path, 'node_modules'))
     symlinkSync(root, join(path, 'node_modules', 'perdure'))
-    for (const name of ['xstate', 'tsx'])
-      symlinkSync(join(root, 'node_modules', name), join(path, 'node_modules', name))
+    symlinkSync(join(root, 'node_modules/xstate'), join(path, 'node_modules/xstate'))
     writeFileSync(join(path, 'package.json'), '{ "type": "module" }')
     writeFileSync(join(path, 'order.ts'), codeOf('order.ts'))
   })
@@ -36,7 +35,7 @@ suite('the README', () => {
 
   async function run(file: string, code = codeOf(file)): Promise<string> {
     writeFileSync(join(path, file), code)
-    return (await promisify(execFile)(process.execPath, ['--import', 'tsx', file], { cwd: path, env })).stdout
+    return (await promisify(execFile)(process.execPath, [file], { cwd: path, env })).stdout
   }
 
   test('has a machine that continues after its process is killed', async () => {

@@ -1,7 +1,6 @@
 /**
  * Follows the tutorials for a workflow and an agent, and the guide to testing, as a reader would: installs the packed package
- * with the machine's own npm and Node, and uses each file and command as written. If that Node is older than 22, the
- * project's Node is used, because SQLite would have to be compiled for the older version, which takes minutes.
+ * with npm, and uses each file and command as written.
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
@@ -13,6 +12,7 @@ import { promisify } from 'node:util'
 import { blocksOf, readPage } from '#test/support/manual.ts'
 import { root as project } from '#test/support/root.ts'
 
+const INSTALLING = 'docs/start/installing.md'
 const WORKFLOW = 'docs/start/workflow.md'
 const AGENT = 'docs/start/agent.md'
 const TESTING = 'docs/guides/testing.md'
@@ -23,7 +23,7 @@ suite('the tutorials', () => {
   const env = { ...process.env }
 
   before(async () => {
-    env.PATH = [join(installed, 'node_modules', '.bin'), await ownPath()].join(delimiter)
+    env.PATH = [join(installed, 'node_modules', '.bin'), process.env.PATH].join(delimiter)
     await install(installed, env)
   })
   after(() => rmSync(installed, { recursive: true, force: true, maxRetries: 20 }))
@@ -77,18 +77,6 @@ function block(page: string, title: string): string {
   return found.code
 }
 
-/** PATH without the project's own directories, unless the remaining Node is older than 22. */
-async function ownPath(): Promise<string> {
-  const { PATH = '' } = process.env
-  const own = PATH.split(delimiter)
-    .filter(one => !/node_modules|node-gyp-bin/.test(one))
-    .join(delimiter)
-  const version = await run('node', ['--version'], { env: { ...process.env, PATH: own } }).catch(
-    () => undefined,
-  )
-  return Number.parseInt(version?.stdout.slice(1) ?? '0', 10) >= 22 ? own : PATH
-}
-
 /**
  * Runs the install commands with this package, and with dependencies pinned to the versions tested here. One installation
  * serves all tutorials, whose commands differ only by the agent's packages.
@@ -100,9 +88,10 @@ async function install(folder: string, env: NodeJS.ProcessEnv): Promise<void> {
   assert.equal(block(WORKFLOW, 'install'), lines.replace(' ai zod', ''))
   const commands = lines
     .replace('--install-links ../perdure', `./${stdout.trim()}`)
-    .replace(/ (xstate|ai|zod|tsx|@types\/node)\b\S*/g, (_, name) => ` ${name}@${versionHere(name)}`)
+    .replace(/ (xstate|ai|zod|@types\/node)\b\S*/g, (_, name) => ` ${name}@${versionHere(name)}`)
   await shell(commands, folder, env)
-  const options = { strict: true, target: 'es2023', module: 'nodenext', types: ['node'], skipLibCheck: false }
+  const { compilerOptions } = JSON.parse(block(INSTALLING, 'tsconfig.json'))
+  const options = { ...compilerOptions, strict: true, skipLibCheck: false }
   writeFileSync(
     join(folder, 'tsconfig.json'),
     JSON.stringify({ compilerOptions: options, include: ['workflow'] }),

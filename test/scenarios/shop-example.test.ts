@@ -1,4 +1,4 @@
-/** examples/shop as a user runs it, against the bundled package. It declares its own services, so it is compiled by itself. */
+/** examples/shop as a user runs it. The shop declares its own services, so its types are checked apart from the others. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { test } from 'node:test'

@@ -2,7 +2,6 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { transformSync } from 'esbuild'
 import type { AnyStateMachine } from 'xstate'
 import type { ActorDefinition, WorkflowLogic } from '#runtime/index.ts'
 import { blocksOf, readPage } from './manual.ts'
@@ -19,12 +18,11 @@ export async function importPage<Exports>(page: string, edit = (code: string) =>
   const folder = mkdtempSync(join(root, 'dist', 'page-'))
   const files = blocksOf(readPage(page)).filter(({ title }) => title.endsWith('.ts'))
   try {
+    // Outside the scope of the root's package.json, 'perdure' resolves to the source, which the tests import too.
+    writeFileSync(join(folder, 'package.json'), '{ "type": "module" }')
     const urls = files.map(({ title, code }) => {
-      const path = join(folder, title.replace(/ts$/, 'js'))
-      writeFileSync(
-        path,
-        transformSync(edit(code), { loader: 'ts', target: `node${process.versions.node}` }).code,
-      )
+      const path = join(folder, title)
+      writeFileSync(path, edit(code))
       return pathToFileURL(path).href
     })
     return Object.assign({}, ...(await Promise.all(urls.map(url => import(url)))))

@@ -47,7 +47,7 @@ app.all('/api/chat/:id/*', async ({ req }) => {
   })
 })
 app.route('/api/staff', staffRoutes(runtime, support))
-app.use(serveStatic({ root: `${import.meta.dirname}/public` }))
+app.use(serveStatic({ root: join(import.meta.dirname, '../../../dist/examples/agents/chat/public') }))
 serve({ fetch: app.fetch, hostname: '127.0.0.1', port }, ({ port }) => {
   console.log(`http://127.0.0.1:${port}`)
   console.error(`The staff's page is at http://127.0.0.1:${port}/staff.html`)

@@ -75,7 +75,7 @@ test('a copy of the order service', async t => {
   })
 
   await t.test('reads its own orders to train on', () => {
-    const args = ['--import', 'tsx', 'training/main.ts', 'data']
+    const args = ['training/main.ts', 'data']
     const { stderr } = spawnSync(process.execPath, args, { cwd: path, encoding: 'utf8' })
     assert.match(stderr, /too few labels.* Of all [1-9]\d* orders/)
   })

@@ -150,8 +150,7 @@ test('the project of perdure init app', async t => {
   await t.test('ends an open watch at SIGTERM, also if the signal comes during its imports', async t => {
     const source = read('src/api.ts')
     t.after(() => writeFileSync(join(project, 'src/api.ts'), source))
-    const start = () =>
-      startInTerminal(project, ['node', '--import', 'tsx', 'src/main.ts'], { PERDURE_PATH: 'data-live' })
+    const start = () => startInTerminal(project, ['node', 'src/main.ts'], { PERDURE_PATH: 'data-live' })
     const route = "api.get('/actors/*', (request, reply) => runtime.handler(request.raw, reply.hijack().raw))"
     writeFileSync(join(project, 'src/api.ts'), source.replace('  return api\n', `${route}\nreturn api\n`))
     // Without this fallback, only the end of the streams lets the service exit.
@@ -214,7 +213,7 @@ test('the project of perdure init app', async t => {
 
   for (const settings of [{ NODE_ENV: 'production' }, { HOST: '127.0.0.1' }] as Record<string, string>[])
     await t.test(`is closed with ${JSON.stringify(settings)} and no token`, async () => {
-      const command = ['node', '--import', 'tsx', 'src/main.ts']
+      const command = ['node', 'src/main.ts']
       await using service = startInTerminal(project, command, { ...settings, PERDURE_PATH: 'data-closed' })
       const [, api, page] = await service.shows(/API +(\S+)\n +Console +(\S+)\n/)
       for (const url of [`${api}/orders/o-1`, `${page}/-/api/stats`])
@@ -232,9 +231,7 @@ test('the project of perdure init app', async t => {
         join(project, 'src/order.ts'),
         read('src/order.ts').replace(/(declined: .*), entry: 'releaseItem'/, '$1'),
       )
-      const printed = await reader.shell(
-        '! node --import tsx --test-name-pattern=whatever test/order.test.ts',
-      )
+      const printed = await reader.shell('! node --test-name-pattern=whatever test/order.test.ts')
       assertShows(printed, `…\n…${report!.code}…`)
     },
   )
