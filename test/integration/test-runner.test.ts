@@ -22,7 +22,7 @@ interface Result {
 
 interface Job {
   readonly source: string
-  readonly compiled: string
+  readonly path: string
 }
 
 type RunFiles = (run: {
@@ -48,12 +48,12 @@ test('a file that fails, exits, hangs or cannot load is reported, and the other 
   mkdirSync(folder)
   t.after(() => rmSync(folder, { recursive: true, maxRetries: 20 }))
   const jobs = Object.entries(FILES).map(([source, text]) => {
-    const compiled = join(folder, `${source}.mjs`)
+    const path = join(folder, `${source}.mjs`)
     writeFileSync(
-      compiled,
+      path,
       `import assert from 'node:assert'\nimport { after, suite, test } from 'node:test'\n${text}`,
     )
-    return { source, compiled }
+    return { source, path }
   })
   const { runFiles } = (await import(pathToFileURL(join(root, 'test/runner/pool.mjs')).href)) as {
     runFiles: RunFiles

@@ -71,7 +71,7 @@ function runProcess({ queue, taken, env, silenceMsMax, bytesMax, onResult }) {
     taken.add(job)
     sources.add(job.source)
     watch()
-    child.send({ file: { source: job.source, env: job.env, url: pathToFileURL(resolve(job.source)).href } })
+    child.send({ file: { source: job.source, env: job.env, url: pathToFileURL(resolve(job.path)).href } })
   }
   child.on('message', message => {
     if (hanging !== undefined) watch()

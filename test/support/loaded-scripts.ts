@@ -17,7 +17,7 @@ session.post('Debugger.enable')
 
 function say(): void {
   const found = [...loaded].filter(url =>
-    /@nats-io|dist\/[^/]*\/?cluster\/|runtime\/hosts\/member\//.test(url),
+    /@nats-io|\/cluster\/.+\.ts$|runtime\/hosts\/member\//.test(url),
   )
   process.stdout.write(`${JSON.stringify({ all: loaded.size, found })}\n`)
 }

@@ -1,4 +1,4 @@
-/** The compiled files are one copy of Perdure, and the bundle is another. */
+/** The source is one copy of Perdure, and the bundle is another. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type AnyActorRef, assign, createMachine, sendTo } from 'xstate'
@@ -116,7 +116,7 @@ test('a step of another copy than its workflow fails with both paths', async () 
   await using rt = await engineFixture([mixed])
   await assert.rejects(
     rt.actor(mixed, 'k').start(undefined),
-    /dist\/actors\/.* with another, .*dist\/bundle\//,
+    /\/actors\/util\/.*\.ts.* with another, .*dist\/bundle\//,
   )
 })
 
