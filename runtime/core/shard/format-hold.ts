@@ -7,8 +7,8 @@
  * file stays when the hold ends.
  */
 
-import { isJournalFull } from '#actors/errors/errors.ts'
-import { CURRENT_FORMAT } from '#actors/model/formats.ts'
+import { isJournalFull, SetupError } from '#actors/errors/errors.ts'
+import { CURRENT_FORMAT, OLDEST_WRITTEN_FORMAT } from '#actors/model/formats.ts'
 import type { Journal } from '#actors/ports/journal.ts'
 import { journalFiles, type SqliteJournal } from '#journal/index.ts'
 import { readSetting, type Setting, storeSetting } from '../util/stored-setting.ts'
@@ -20,7 +20,7 @@ const HOLD: Setting = { scope: '$formatHold', initial: '{}' }
  * Returns since when the directory is held, in ms since 1970, or undefined if it is not.
  * @throws SetupError `JournalCorrupt`
  */
-export function readFormatHold(directory: string, journal: Journal): number | undefined {
+export function readFormatHold(directory: string, journal: Pick<Journal, 'getMetadata'>): number | undefined {
   const file = journalFiles(directory).formatHold
   const isValid = ({ heldSince }: { heldSince?: number }) =>
     heldSince === undefined || Number.isFinite(heldSince)
@@ -31,6 +31,23 @@ export function readFormatHold(directory: string, journal: Journal): number | un
 /** Holds the directory's format, or releases it if `heldSince` is undefined. A running runtime does not notice that. */
 export function writeFormatHold(directory: string, heldSince: number | undefined): void {
   writeStateFile(journalFiles(directory).formatHold, { heldSince })
+}
+
+/**
+ * Opening a journal for writing gives it at least `OLDEST_WRITTEN_FORMAT`. That would override a hold at an earlier
+ * format, so whoever opens an operator's directory passes this check as `beforeMigration`.
+ * @throws SetupError `JournalTooOld`, `JournalCorrupt`
+ */
+export function assertNoEarlierHold(directory: string, journal: Pick<Journal, 'getMetadata'>): void {
+  const heldSince = readFormatHold(directory, journal)
+  if (heldSince === undefined) return
+  throw new SetupError(
+    'JournalTooOld',
+    `${directory} is held at a format before ${OLDEST_WRITTEN_FORMAT}, which this release does not write. Run ` +
+      `'perdure format release --path ${directory}', and try again. After that, the directory cannot go back to a ` +
+      'release of its present format',
+    { directory, heldSince },
+  )
 }
 
 export interface ChosenFormat {

@@ -14,7 +14,7 @@ export interface Setting {
   readonly initial: string
 }
 
-export function readSetting(journal: Journal, setting: Setting): string {
+export function readSetting(journal: Pick<Journal, 'getMetadata'>, setting: Setting): string {
   return rowsOf(journal, setting).last
 }
 
@@ -25,7 +25,7 @@ export function storeSetting(journal: Journal, setting: Setting, value: string):
 }
 
 function rowsOf(
-  journal: Journal,
+  journal: Pick<Journal, 'getMetadata'>,
   { scope, prefix = '', initial }: Setting,
 ): { readonly count: number; readonly last: string } {
   for (let count = 0, last = initial; ; count++) {

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url'
 import { readClusterManifest } from '#runtime/hosts/backup/backup-format.ts'
 import { createRuntime, type Runtime, type RuntimeOptions } from '#runtime/index.ts'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
-import { SCHEMA_OF_1_7, SCHEMA_OF_FORMAT_13, schemaAt } from '#test/support/earlier-schemas.ts'
+import { SCHEMA_OF_2_0, SCHEMA_OF_FORMAT_14, schemaAt } from '#test/support/earlier-schemas.ts'
 import { temporaryDirectory } from '#test/support/journal-files.ts'
 import { serverFor } from '#test/support/nats/nats-fixture.ts'
 import { restoreAndResume } from '#test/support/restores.ts'
@@ -17,9 +17,9 @@ import { counter } from './counter.ts'
 import { perdure } from './in-process.ts'
 
 const ACTORS = fileURLToPath(new URL('./counter.ts', import.meta.url))
-const HELD = { written: 12, isHeld: true, schema: SCHEMA_OF_1_7 }
-const NOT_HELD = { written: 12, isHeld: false, schema: SCHEMA_OF_1_7 }
-const RAISED = { written: 13, isHeld: false, schema: SCHEMA_OF_FORMAT_13 }
+const HELD = { written: 13, isHeld: true, schema: SCHEMA_OF_2_0 }
+const NOT_HELD = { written: 13, isHeld: false, schema: SCHEMA_OF_2_0 }
+const RAISED = { written: 14, isHeld: false, schema: SCHEMA_OF_FORMAT_14 }
 
 async function run(...words: string[]): Promise<string> {
   const { code, stdout, stderr } = await perdure(undefined, ...words)
@@ -36,7 +36,7 @@ function add(runtime: Pick<Runtime, 'actor'>, key = 'a'): Promise<unknown> {
   return runtime.actor(counter, key).send({ type: 'add' })
 }
 
-/** The directory `data` has two actors in format 12, as release 1.7 leaves it. */
+/** The directory `data` has two actors in format 13, as release 2.0 leaves it. */
 async function setUp(t: TestContext) {
   const { path, remove } = temporaryDirectory()
   const started: Runtime[] = []
@@ -45,7 +45,7 @@ async function setUp(t: TestContext) {
     remove()
   })
   const at = (name: string) => join(path, name)
-  await using earlier = new VirtualTimeRuntime({ actors: [counter], format: () => 12 })
+  await using earlier = new VirtualTimeRuntime({ actors: [counter], format: () => 13 })
   await Promise.all([add(earlier, 'a'), add(earlier, 'b')])
   await earlier.backup(at('earlier'))
   await restoreAndResume(at('earlier'), at('data'))
@@ -62,21 +62,21 @@ async function setUp(t: TestContext) {
   return { at, start, stateOf }
 }
 
-test('a test runtime writes format 13', async () => {
+test('a test runtime writes format 14', async () => {
   await using runtime = new VirtualTimeRuntime({ actors: [counter] })
   await add(runtime)
-  assert.equal(schemaAt(runtime.directory), SCHEMA_OF_FORMAT_13)
+  assert.equal(schemaAt(runtime.directory), SCHEMA_OF_FORMAT_14)
 })
 
 test('a runtime raises the format when it starts, and a hold then comes too late', async t => {
   const { at, start, stateOf } = await setUp(t)
-  assert.match(await run('format', '--path', at('data')), /gets format 13 when a runtime .* next starts/)
+  assert.match(await run('format', '--path', at('data')), /gets format 14 when a runtime .* next starts/)
   await assert.rejects(start('data', { paused: true, time: 'event' }), /cannot be paused/)
   assert.deepEqual(await stateOf('data'), NOT_HELD)
 
   await start('data')
   assert.deepEqual(await stateOf('data'), RAISED)
-  assert.match(await run('format', 'hold', '--path', at('data')), /too late .* cannot read format 13/)
+  assert.match(await run('format', 'hold', '--path', at('data')), /too late .* cannot read format 14/)
 })
 
 test('a held directory keeps its format until the first start after the release', async t => {
@@ -85,7 +85,7 @@ test('a held directory keeps its format until the first start after the release'
   const held = await start('data')
   await add(held)
   assert.deepEqual(await stateOf('data'), HELD)
-  assert.match(await run('doctor', '--path', at('data')), /format +held at 12 since /)
+  assert.match(await run('doctor', '--path', at('data')), /format +held at 13 since /)
 
   assert.match(await run('format', 'release', '--path', at('data')), /next starts/)
   await add(held)
@@ -100,7 +100,7 @@ test('a damaged hold refuses the start, and leaves the directory free', async t 
   const { at, start, stateOf } = await setUp(t)
   writeFileSync(join(at('data'), 'format-hold.json'), '{')
   await assert.rejects(start('data'), { code: 'JournalCorrupt', message: /format-hold.json is damaged/ })
-  assert.equal(schemaAt(at('data')), SCHEMA_OF_1_7)
+  assert.equal(schemaAt(at('data')), SCHEMA_OF_2_0)
   await run('format', 'release', '--path', at('data'))
   await start('data')
   assert.deepEqual(await stateOf('data'), RAISED)

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs'
 import { Argument, Command } from 'commander'
 import { UnavailableError } from '#actors/errors/errors.ts'
-import { CURRENT_FORMAT, FIRST_FORMAT } from '#actors/model/formats.ts'
+import { CURRENT_FORMAT, FIRST_FORMAT, OLDEST_WRITTEN_FORMAT } from '#actors/model/formats.ts'
 import { SystemClock } from '#runtime/core/util/system-clock.ts'
 import { serversOf } from '../input/cluster-flags.ts'
 import { withHelp } from '../input/with-help.ts'
@@ -45,6 +45,11 @@ async function format(action: Action, flags: SourceFlags): Promise<void> {
     printError(
       `warning: the hold comes too late for a rollback to a release that cannot read format ${written}, which is ` +
         'written already. The hold only prevents a later format',
+    )
+  if (heldSince !== undefined && written < OLDEST_WRITTEN_FORMAT)
+    printError(
+      `warning: this version of Perdure writes no format before ${OLDEST_WRITTEN_FORMAT}, so its runtimes refuse to ` +
+        "start until you run 'perdure format release'",
     )
   if (flags.json) return printJson(report)
   printText(

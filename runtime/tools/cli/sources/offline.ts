@@ -21,6 +21,7 @@ import { requestedPause } from '#runtime/api/verbs/pause-verbs.ts'
 import { thisProcess } from '#runtime/compose.ts'
 import { Bindings, bindHistories, pauseRecord } from '#runtime/core/engine/index.ts'
 import { admitReason } from '#runtime/core/handle/admission.ts'
+import { assertNoEarlierHold } from '#runtime/core/shard/format-hold.ts'
 import { commitOffline, commitOperation, eraseOffline } from '#runtime/core/shard/offline-operations.ts'
 import { pauseIfBackup, readPause, writePause } from '#runtime/core/shard/pause-file.ts'
 import { assertNotRetired } from '#runtime/core/shard/retired-file.ts'
@@ -121,7 +122,12 @@ async function withLockedJournal<Result>(
   assertNotRetired(path)
   const holderFile = join(path, 'holder.json')
   const killedHolder = existsSync(holderFile) ? readFileSync(holderFile) : undefined
-  const journal = openJournal({ path, ownThread: true, holder: { ...thisProcess(), since: clock.now() } })
+  const journal = openJournal({
+    path,
+    ownThread: true,
+    holder: { ...thisProcess(), since: clock.now() },
+    beforeMigration: earlier => assertNoEarlierHold(path, earlier),
+  })
   try {
     if (journal.logPosition === undefined) {
       pauseIfBackup(path, journal, clock.now())

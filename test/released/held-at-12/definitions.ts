@@ -1,0 +1,2 @@
+/** The definitions alone, as a module for `perdure verify`. */
+export { order, parcel } from './actors.ts'
