@@ -5,18 +5,23 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 
-export const THIS_DIST = fileURLToPath(new URL('../../..', import.meta.url))
+export const THIS_DIST = fileURLToPath(new URL('../../../dist', import.meta.url))
 
 /** How the release says that it cannot read a journal, a cluster or a backup. */
-export const TOO_NEW = /has schema 16, .*upgrade Perdure|(writes|has) format 13/
+export const TOO_NEW = /has schema 17, .*upgrade Perdure|(writes|has) format 14/
 
 /**
  * Returns the command's output, and rejects if it fails.
  * @param dist the folder `dist` of a checkout
  */
 export async function perdure(dist: string, ...words: string[]): Promise<string> {
-  const main = join(dist, 'runtime/tools/cli/main.js')
+  const main = join(dist, 'bundle/main.js')
   return (await promisify(execFile)(process.execPath, [main, ...words])).stdout
+}
+
+/** The arguments with which Node.js runs the order service of the checkout that has this folder `dist`. */
+export function orderServiceOf(dist: string): string[] {
+  return [join(dist, 'orders/service/main.js')]
 }
 
 export async function assertRefuses(dist: string, ...words: string[]): Promise<void> {

@@ -1,21 +1,20 @@
 /**
  * Deploys the order service of each build in turn, and kills it while the gateway has taken money without answering.
- * The orders are in yen, of guests, and with values that the shop ignores, so the builds may judge them differently.
+ * The orders are in yen, of guests, and with values that the shop ignores, and no build may stop them for that.
  * Whichever build has judged an order, that verdict must stay, and the money must move once.
  */
 import assert from 'node:assert/strict'
-import { join } from 'node:path'
 import { sumAmounts } from '#apps/orders/actors/common/money.ts'
 import { OrderService } from '#test/support/order-service.ts'
 import { until, untilCostly } from '#test/support/until.ts'
 import { Providers } from '../../order-service/providers.ts'
-import { TOO_NEW } from '../command-line.ts'
+import { orderServiceOf, TOO_NEW } from '../command-line.ts'
 import { type Build, type Deploy, operate, verify } from './build.ts'
 
 const AMOUNT = 7_200
 const REFUND = { type: 'REFUND', id: 'r', amount: 1_000 }
 const LANES = 3
-const DEFINITIONS = 'apps/orders/service/definitions.js'
+const DEFINITIONS = 'orders/service/definitions.js'
 /** The orders that each process must finish before it is killed. */
 const ORDERS_PER_DEPLOY = 18
 
@@ -112,7 +111,7 @@ export async function rollBackOrderService(path: string, builds: readonly Deploy
     IGNORED_VALUES: 'phone=0000000000,customer=walk-in',
     DRAIN_SECONDS: '0',
   })
-  const start = ({ dist }: Build) => service.start([join(dist, 'apps/orders/service/main.js')])
+  const start = ({ dist }: Build) => service.start(orderServiceOf(dist))
   const shop = new Shop(service)
   const lanes = Promise.all(Array.from({ length: LANES }, () => shop.sell()))
 
@@ -135,7 +134,7 @@ export async function rollBackOrderService(path: string, builds: readonly Deploy
     console.log(
       `the service is killed on ${build.name}: ${shop.placed} orders, ${stopped.length} newly stopped`,
     )
-    if (build.isNew) assert.deepEqual(stopped, [], 'the fraud check has stopped good orders')
+    assert.deepEqual(stopped, [], 'the fraud check has stopped good orders')
     if (build.action === 'release') await verify(release, path, DEFINITIONS)
   }
 

@@ -158,7 +158,7 @@ function setGoals(world: OutsideWorld, { isNew }: Build): () => boolean {
     resets: world.resets,
     filteredRefunds: world.count('refund filtered'),
   })
-  const goals = { ...GOALS, resets: isNew ? 1 : 0, filteredRefunds: isNew ? GOALS.filtered : 0 }
+  const goals = { ...GOALS, resets: isNew ? 1 : 0, filteredRefunds: GOALS.filtered }
   const before = measure()
   const names = Object.keys(goals) as (keyof typeof goals)[]
   return () => names.every(name => measure()[name] >= before[name] + goals[name])

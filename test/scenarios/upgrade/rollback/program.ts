@@ -12,7 +12,7 @@ import { testLimits } from '#test/support/timeouts.ts'
 import { until, untilEqual, untilMatches } from '#test/support/until.ts'
 import { defineProgram, KEPT_ENTRIES, type Surroundings } from './actors.ts'
 
-/** A filter refuses a reply by the staff in the chat `filtered`, so the release may get no answers there. */
+/** A filter refuses a reply by the staff in the chat `filtered`, which must go on all the same. */
 export type Chat = 'plain' | 'filtered'
 type Lane = Chat | 'tickets'
 
@@ -75,7 +75,7 @@ async function closeTicket(number: number): Promise<void> {
 
 async function askForRefund(chat: Chat, number: number): Promise<void> {
   const handle = runtime.actor(support, chat)
-  if (chat === 'filtered' && build.isNew && number % 2 === 0) {
+  if (chat === 'filtered' && number % 2 === 0) {
     const parts = [{ type: 'text' as const, text: 'You said POISON' }]
     const message = { id: `reply-${number}`, role: 'assistant' as const, parts }
     await handle.send({ type: 'MESSAGE', mode: 'append', message }, { id: message.id })
