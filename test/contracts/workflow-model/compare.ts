@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { fileURLToPath } from 'node:url'
-import { CURRENT_FORMAT, OLDEST_WRITTEN_FORMAT } from '#actors/model/formats.ts'
+import { CURRENT_FORMAT } from '#actors/model/formats.ts'
 import { Random } from '#test/simulation/random.ts'
 import { bindingsOf, EngineSystem } from './engine-system.ts'
 import { type ActorView, MISTAKES, met, ReferenceSystem, type System } from './interpreter.ts'
@@ -31,7 +31,7 @@ export type Tally = Record<'runs' | keyof typeof MISTAKES, number>
 export function compareSeed(seed: number, tally: Tally, kind: Kind = KINDS[seed % KINDS.length]!): void {
   const isOrder = kind === 'order'
   const program = isOrder ? generateOrder(new Random(seed)) : generateProgram(new Random(seed))
-  const format = kind === 'held format' ? OLDEST_WRITTEN_FORMAT : CURRENT_FORMAT
+  const format = kind === 'held format' ? 12 : CURRENT_FORMAT
   const bindings = bindingsOf(program)
   const run = (crashChance: number, cancelAt?: number, deploy?: Deploy, bytesMax?: number): number => {
     tally.runs++
