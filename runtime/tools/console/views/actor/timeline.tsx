@@ -113,7 +113,11 @@ function TimelineNotice({ text, tone }: { text: string; tone: 'neutral' | 'warni
 }
 
 /** Keeps the rows in place when earlier ones are added, and follows new ones while the list is at its end. */
-function useVirtualRows(list: RefObject<HTMLDivElement>, rows: readonly TimelineRow[], selected: number) {
+function useVirtualRows(
+  list: RefObject<HTMLDivElement | null>,
+  rows: readonly TimelineRow[],
+  selected: number,
+) {
   const [, render] = useReducer<number, void>(count => count + 1, 0)
   const options = {
     count: rows.length,

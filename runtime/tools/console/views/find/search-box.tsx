@@ -32,7 +32,7 @@ export function SearchBox({ types }: { types: readonly string[] }) {
   const [isOpen, setOpen] = useState(false)
   // The index of the highlighted completion, or -1 if none is highlighted.
   const [active, setActive] = useState(-1)
-  const typing = useRef<number>()
+  const typing = useRef<number | undefined>(undefined)
   const id = useId()
   const sent = useRef(applied)
   // `sent` is the text that this box last wrote to the link. Any other text comes from a link or the browser's history,
