@@ -3,7 +3,7 @@
  * module it is part of any bundle that the runtime is part of. bundle.mjs calls this; run it alone after a change to the
  * page only.
  */
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { basename, dirname, extname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -74,8 +74,8 @@ export async function bundleConsole() {
 /** A file as it is, under a name that changes with its content. */
 function hashed(path) {
   const bytes = readFileSync(path)
-  const hash = createHash('sha256').update(bytes).digest('hex').slice(0, 8)
-  return [basename(path).replace(/\.\w+$/, `-${hash}$&`), bytes]
+  const digest = hash('sha256', bytes).slice(0, 8)
+  return [basename(path).replace(/\.\w+$/, `-${digest}$&`), bytes]
 }
 
 /** The notices of the packages that those files belong to. */

@@ -3,7 +3,7 @@
  */
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
-import { type FileHandle, open } from 'node:fs/promises'
+import { open } from 'node:fs/promises'
 import { fileURLToPath } from 'node:url'
 
 export interface Ended {
@@ -30,18 +30,14 @@ export class Child<Received, Sent extends object> {
     log: string,
     onMessage: (message: Received) => void,
   ): Promise<Child<Received, Sent>> {
-    const file: FileHandle = await open(log, 'a')
-    try {
-      const process = fork(fileURLToPath(module), args, {
-        serialization: 'advanced',
-        stdio: ['ignore', file.fd, file.fd, 'ipc'],
-        // Ctrl-C interrupts only the supervisor, which then stops its children.
-        detached: true,
-      })
-      return new Child(process, onMessage)
-    } finally {
-      await file.close()
-    }
+    await using file = await open(log, 'a')
+    const process = fork(fileURLToPath(module), args, {
+      serialization: 'advanced',
+      stdio: ['ignore', file.fd, file.fd, 'ipc'],
+      // Ctrl-C interrupts only the supervisor, which then stops its children.
+      detached: true,
+    })
+    return new Child(process, onMessage)
   }
 
   send(message: Sent): void {

@@ -2,7 +2,7 @@
  * Simulates the person who reviews doubtful orders. An order gets the same answer in every run. Some get none, so that
  * their deadline passes.
  */
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import type { ReviewAnswer } from '../orders/actors/order/events.ts'
 
 const minuteMs = 60_000
@@ -15,7 +15,7 @@ const refusedShare = 35
 export function reviewAnswer(orderId: string, askedAt: number): ReviewAnswer | undefined {
   // Two bytes of the id's hash stand in for random numbers from 0 to 255: `chance` picks the answer, and `wait` is the
   // number of minutes that the answer takes beyond five.
-  const [chance = 0, wait = 0] = createHash('sha256').update(orderId).digest()
+  const [chance = 0, wait = 0] = hash('sha256', orderId, 'buffer')
   const drawn = (chance * 100) / 256
   const at = askedAt + (5 + wait) * minuteMs
   if (drawn < approvedShare) return { type: 'APPROVE', at, by: 'ann' }

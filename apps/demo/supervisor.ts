@@ -9,7 +9,6 @@
 
 import { Child } from './child.ts'
 import { CommandsInFlight } from './commands-in-flight.ts'
-import { deferred } from './deferred.ts'
 import { logFile } from './demo-directory.ts'
 import { ProcessError } from './errors.ts'
 import type { OrderCommand } from './order-record.ts'
@@ -36,9 +35,9 @@ export class Supervisor {
   #phase: 'running' | 'finishing' | 'stopping' | 'abandoned' = 'running'
   /** True from `kill` until the process has ended. */
   #killing = false
-  readonly #ready = deferred()
-  readonly #finished = deferred()
-  readonly #stopped = deferred()
+  readonly #ready = Promise.withResolvers<void>()
+  readonly #finished = Promise.withResolvers<void>()
+  readonly #stopped = Promise.withResolvers<void>()
 
   constructor(directory: string, gateway: GatewayPlace) {
     this.#directory = directory
@@ -174,8 +173,10 @@ export class Supervisor {
   }
 
   #fail(error: Error): void {
-    this.#ready.reject(error)
-    this.#stopped.reject(error)
-    this.#finished.reject(error)
+    for (const { promise, reject } of [this.#ready, this.#stopped, this.#finished]) {
+      // A promise that nothing awaits yet must not end the process as an unhandled rejection.
+      promise.catch(() => {})
+      reject(error)
+    }
   }
 }

@@ -10,7 +10,7 @@
  * - The hash of every chunk is checked when it is read.
  */
 
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import type { Consumer, JsMsg } from '@nats-io/jetstream'
 import { headers, nuid } from '@nats-io/transport-node'
 import { UnavailableError } from '#actors/errors/errors.ts'
@@ -142,7 +142,7 @@ export class CheckpointStore {
       const body = await read(offset, Math.min(this.chunkBytes, bytes - offset))
       const head = headers()
       head.set(CHUNK, `${chunk}`)
-      head.set(HASH, createHash('sha256').update(body).digest('hex'))
+      head.set(HASH, hash('sha256', body))
       await connection.js.publish(subject, body, { headers: head })
       offset += body.length
       // Keeps the upload to `checkpointBytesPerSecond`.
@@ -222,9 +222,9 @@ export class CheckpointStore {
   #check(shard: number, id: string, { headers: head, data }: JsMsg, chunk: number): void {
     const found = `chunk ${head?.get(CHUNK)}`
     if (head?.get(CHUNK) !== `${chunk}`) throw new CheckpointDamagedError(shard, id, `chunk ${chunk}`, found)
-    const hash = createHash('sha256').update(data).digest('hex')
-    if (head.get(HASH) !== hash)
-      throw new CheckpointDamagedError(shard, id, `${found} with SHA-256 ${head.get(HASH)}`, hash)
+    const actual = hash('sha256', data)
+    if (head.get(HASH) !== actual)
+      throw new CheckpointDamagedError(shard, id, `${found} with SHA-256 ${head.get(HASH)}`, actual)
   }
 
   /** Drops checkpoints older than those kept, and chunks left by members that were killed while storing. */

@@ -109,7 +109,7 @@ function nextRound(
  * commits the wait.
  */
 function checkpointWalBeside(source: Connection, descriptor: number): void {
-  const db = openDatabase(source.name, { fileMustExist: true })
+  using db = openDatabase(source.name, { fileMustExist: true })
   // SQLite syncs the database file only in a WAL checkpoint that reaches the last commit. Under load, only the writer's
   // checkpoint gets that far, so commits would wait for the sync of all pages that are written here. An open read
   // transaction keeps the writer's checkpoint from reaching the last commit until this thread has synced those pages.
@@ -119,11 +119,7 @@ function checkpointWalBeside(source: Connection, descriptor: number): void {
     db.pragma('wal_checkpoint(PASSIVE)')
     fsyncSync(descriptor)
   })
-  try {
-    for (let count = 0; count < WAL_CHECKPOINTS; count++) checkpointAndSync()
-  } finally {
-    db.close()
-  }
+  for (let count = 0; count < WAL_CHECKPOINTS; count++) checkpointAndSync()
 }
 
 /**

@@ -1,18 +1,16 @@
 /** Runs the recipe of "Keep a table of your own" embedded. test/integration/cluster has it on two members. */
 import assert from 'node:assert/strict'
+import { DatabaseSync } from 'node:sqlite'
 import { test } from 'node:test'
 import { engineFixture } from '#test/support/engine-fixture.ts'
 import { importPage } from '#test/support/import-page.ts'
 import { assertTableStaysTrue, PAGE, type Page, Table } from '#test/support/own-table.ts'
 
-const nodeSqlite = await import('node:sqlite' as string).catch(() => undefined)
-
 test('the table follows a reset, a termination and an upgrade, and a sweep repairs an erasure and a restore', t =>
   assertTableStaysTrue(t))
 
 test('the recipe also works on node:sqlite, and writes a row only a few times', async t => {
-  if (nodeSqlite === undefined) return t.skip('this version of Node.js has no node:sqlite')
-  const table = new Table(new nodeSqlite.DatabaseSync(':memory:'))
+  const table = new Table(new DatabaseSync(':memory:') as never)
   await assertTableStaysTrue(t, undefined, table)
   assert.ok(table.writeCount < 100, `${table.writeCount} writes`)
 })

@@ -4,7 +4,6 @@
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { Child } from '../child.ts'
-import { deferred } from '../deferred.ts'
 import { logFile } from '../demo-directory.ts'
 import { ProcessError } from '../errors.ts'
 
@@ -41,7 +40,7 @@ export class MemberProcess {
 
   /** Resolves when it has joined the cluster. @throws ProcessError when it ends instead. */
   async start(): Promise<void> {
-    const ready = deferred<void>()
+    const ready = Promise.withResolvers<void>()
     const child = await Child.start<string, object>(
       new URL('./member-process.ts', import.meta.url),
       [JSON.stringify(this.#program)],

@@ -3,7 +3,6 @@
  */
 
 import { Child } from '../child.ts'
-import { deferred } from '../deferred.ts'
 import { ProcessError } from '../errors.ts'
 import { answerMsMax, faultsWith, type GatewayFaults, noFaults } from './faults.ts'
 
@@ -26,7 +25,7 @@ export interface GatewayOptions {
 export async function startGateway({ ledger, log, faults = {} }: GatewayOptions): Promise<RunningGateway> {
   const behaviour = faultsWith(noFaults, faults)
   const written = Object.entries(behaviour).map(pair => pair.join('='))
-  const listening = deferred<number>()
+  const listening = Promise.withResolvers<number>()
   const child = await Child.start<{ port: number }, never>(
     new URL('./gateway-process.ts', import.meta.url),
     [ledger, written.join()],

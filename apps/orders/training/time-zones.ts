@@ -43,9 +43,7 @@ function findZone(name: string): Zone | undefined {
     regions.get(name) ??
     Intl.supportedValuesOf('timeZone').find(id => `/${id.toLowerCase()}`.endsWith(ending))
   if (timeZone === undefined) return undefined
-  const { format } = new Intl.DateTimeFormat('en', { timeZone, timeZoneName: 'longOffset' })
-  // The formatted date ends in the offset, such as `GMT-05:00`.
-  return at => offsetMs(format(at).split('GMT')[1] ?? '')
+  return at => Temporal.Instant.fromEpochMilliseconds(at).toZonedDateTimeISO(timeZone).offsetNanoseconds / 1e6
 }
 
 /** A time of day with its zone. */

@@ -5,7 +5,7 @@
  *
  * Invariant: a runtime that has started leaves only one of `control.sock` and `control`, so readers need not choose.
  */
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { existsSync, lstatSync, mkdirSync, readFileSync, realpathSync } from 'node:fs'
 import { hostname, platform, tmpdir, userInfo } from 'node:os'
 import { join, resolve } from 'node:path'
@@ -77,7 +77,7 @@ export function findControl(directory: string): string | undefined {
 }
 
 function nameOf(directory: string): string {
-  return createHash('sha256').update(resolve(directory)).digest('hex').slice(0, 16)
+  return hash('sha256', resolve(directory)).slice(0, 16)
 }
 
 /** Returns the running process that owns a data directory, or undefined if no process on this machine does. */

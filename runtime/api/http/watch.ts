@@ -6,7 +6,7 @@
  * reveal when the rest of its actor changes.
  */
 
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import type { Api } from '#actors/contract/contract.ts'
 import { NoStateError, type PerdureError, UnavailableError } from '#actors/errors/errors.ts'
 import { asPublicError, internalError, toWireError, type WireError } from '#actors/errors/wire-error.ts'
@@ -256,9 +256,9 @@ class WatchStream {
   /** Resolves when the client has taken the item. */
   async #send(watched: Watched, fields: object): Promise<void> {
     const item = { index: watched.index, ...fields }
-    const hash = createHash('sha256').update(jsonText(this.#request, item)).digest('base64')
-    if (hash === watched.sent) return
-    watched.sent = hash
+    const digest = hash('sha256', jsonText(this.#request, item), 'base64')
+    if (digest === watched.sent) return
+    watched.sent = digest
     await this.#until(taken => {
       this.#waiting.push({ item, taken })
       this.#changed.notify()

@@ -76,7 +76,6 @@ const runtime = await createTestRuntime({ actors: [probe] })
 await runtime.actor(probe, 'p').start()
 await runtime.stop()
 console.log(JSON.stringify({
-  available: ${JSON.stringify(AT_IMPORT)}.filter(name => name in original),
   atImport: changed(original, imported),
   inStep: changed(imported, stepping),
   afterwards: changed(imported, functions()),
@@ -84,8 +83,5 @@ console.log(JSON.stringify({
 
 test('the import and a step replace only the listed built-ins, and a step restores its own', () => {
   const output = execFileSync(process.execPath, ['--no-warnings', '--input-type=module'], { input: PROGRAM })
-  const { available, ...replaced } = JSON.parse(String(output))
-  // Older versions of Node.js lack Temporal and randomUUIDv7.
-  const atImport = AT_IMPORT.filter(name => !/Temporal|v7/.test(name) || available.includes(name))
-  assert.deepEqual(replaced, { atImport, inStep: IN_A_STEP, afterwards: [] })
+  assert.deepEqual(JSON.parse(String(output)), { atImport: AT_IMPORT, inStep: IN_A_STEP, afterwards: [] })
 })

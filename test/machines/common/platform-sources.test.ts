@@ -133,10 +133,9 @@ test('clocks show the time of the command', () => {
     assert.deepEqual(process.hrtime([1_699_999_998, 999_000_000]), [1, 124_000_000])
     assert.deepEqual([format.format(), format.format(0)], ['11/14/2023', '1/1/1970'])
     assert.equal(format.formatToParts().at(-1)?.value, '2023')
-    if (Temporal === undefined) return
-    assert.equal(String(Temporal.Now.instant!()), '2023-11-14T22:13:20.123Z')
-    assert.equal(String(Temporal.Now.plainDateTimeISO!('Asia/Tokyo')), '2023-11-15T07:13:20.123')
-    assert.equal(String(Temporal.Now.plainDateISO!('UTC')), '2023-11-14')
+    assert.equal(String(Temporal.Now.instant()), '2023-11-14T22:13:20.123Z')
+    assert.equal(String(Temporal.Now.plainDateTimeISO('Asia/Tokyo')), '2023-11-15T07:13:20.123')
+    assert.equal(String(Temporal.Now.plainDateISO('UTC')), '2023-11-14')
   })
   assert.notEqual(format.format(), '11/14/2023')
 })

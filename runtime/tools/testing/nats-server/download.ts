@@ -1,5 +1,5 @@
 /** Downloads nats-server: a pinned official release, verified by its SHA-256. */
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { UnavailableError } from '#actors/errors/errors.ts'
@@ -31,7 +31,7 @@ export async function fetchRelease(folder: string, releases: string): Promise<st
   if (expected === undefined) throw new UnavailableError(`no official release is available for ${platform}`)
   const name = `nats-server-v${VERSION}-${platform}`
   const archive = await download(`${releases}/v${VERSION}/${name}.tar.gz`)
-  const found = createHash('sha256').update(archive).digest('hex')
+  const found = hash('sha256', archive)
   if (found !== expected)
     throw new UnavailableError(`${name}.tar.gz: expected SHA-256 ${expected}, found ${found}`)
   const file = join(folder, 'archive.tar.gz')

@@ -151,6 +151,17 @@ test('patterns mean what they mean where people know them from', () => {
   assert.equal(ticksAfter('2026-01-01', '2026-05-01T10:00:00', 'Europe/Berlin', 1), '05-01T08:00')
 })
 
+test('a stored schedule keeps its ticks in a zone that has no IANA name', () => {
+  for (const [timeZone, expected] of Object.entries({
+    PST: '03-07T17:00 03-08T16:00',
+    IST: '03-07T03:30 03-08T03:30',
+    // Unlike New York, this zone begins its summer time in April.
+    'SystemV/EST5EDT': '03-07T14:00 03-08T14:00',
+  }))
+    assert.equal(ticksAfter('2026-03-07', '0 9 * * *', timeZone, 2), expected, timeZone)
+  assert.equal(ticksAfter('2026-04-25', '0 9 * * *', 'SystemV/EST5EDT', 2), '04-25T14:00 04-26T13:00')
+})
+
 test('a pattern without a single meaning is refused with the cause', () => {
   for (const [cron, message] of Object.entries({
     '0 12 ? * 0 *': /EventBridge.* 1 \(SUN\) to 7 \(SAT\), found 0/,
