@@ -369,32 +369,13 @@ export const PAST_FORMAT_OF = {
   shardClaims: 12,
 
   /**
-   * The id of an actor's event ends in the position of its entry, as in `12.2@345`, which a member of 1.7 cannot read.
-   * Before, an id did not tell a deleted actor from the next one under its key.
-   */
-  eventPositions: 13,
-  /**
    * In a step, `crypto` derives its values from real randomness, which the entry and a workflow's recorded steps keep
    * (`JournalEntry.entropy`). Before, it derived them from the step's position and time, so they could be computed.
    */
   entropy: 13,
   /** A schedule counts how far its queue of ticks has grown (`queueGrowth`), and reports that. Before, it did not. */
   queuedTicks: 13,
-  /** The ids of a deleted or erased actor stay as hashes (removed-ids.ts). Before, they were deleted with the actor. */
-  removedIds: 13,
 
-  /**
-   * A machine that is late defers an early event although `defer` does not list it. In any other case it refuses the
-   * early event of a client. Before, it ignored the event.
-   */
-  earlyEvents: 13,
-  /** An ask fails if its receiver has ended, or knows no such event. Before, the selector answered. */
-  refusedAsks: 13,
-  /**
-   * A bug suspends a machine or store on the message of an actor, and on an event that a schema has accepted. Before,
-   * that needed `onBug: 'wait'`.
-   */
-  bugsWait: 13,
   /**
    * An agent remembers the keys of its failed tool calls (`failedCalls`), and gives them to equal calls as `key`.
    * Before, every call had its own id as its key.
@@ -418,11 +399,6 @@ export const PAST_FORMAT_OF = {
    * date that has passed. Before, it was due at once, and so beat the events that were stored before that date.
    */
   clampedDelays: 13,
-  /**
-   * A client's cancellation of a machine without a `cancelEvent` is refused. Before, the machine ended at once. Nothing
-   * is stored for this, but all members must give the same answer.
-   */
-  refusedCancels: 13,
 
   /**
    * Calls in doubt are looked up and listed: `isKeyUnread` of a failure and a hand-off, the operation `readKey`,
@@ -452,12 +428,4 @@ export const PAST_FORMAT_OF = {
    * (runtime/core/engine/step/draining.ts). Before, it ended at once.
    */
   drainedActors: 13,
-
-  /**
-   * The members of a cluster record which histories they have (runtime/hosts/member/history/history-holders.ts).
-   * Before, nobody knew which stopped member has a missing history.
-   */
-  historyHolders: 13,
-  /** A batch may list the actors that an operator has confirmed, in its input's `seen`. Before, it had only a query. */
-  confirmedBatches: 13,
 } as const

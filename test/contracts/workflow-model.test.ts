@@ -11,7 +11,7 @@ import { charges } from './workflow-model/money.ts'
 import { generateProgram } from './workflow-model/programs.ts'
 
 /** These are known to meet the rare cases by the rules of format 12, some of which today's rules no longer have. */
-const HELD_SEEDS = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 12, 13, 19, 23, 27, 44, 60, 67]
+const FORMAT_12_SEEDS = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 12, 13, 19, 23, 27, 44, 60, 67]
 /** These come next, since they are known to meet the other rare cases. Outside the soak usually no other runs. */
 const FIRST_SEEDS = [3, 17, 21, 29, 32, 40, 65, 73, 120]
 const ALL_SEEDS = [...new Set([...FIRST_SEEDS, ...Array.from({ length: 500 }, (_, at) => at + 1)])]
@@ -21,8 +21,8 @@ test('generated workflows agree with the reference interpreter, with a crash and
   const tally = { runs: 0, again: 0, input: 0, bug: 0, restart: 0 }
   // It goes on until it has met the rare cases too.
   const lacksCase = () => Object.values({ ...tally, ...met, ...charges }).includes(0)
-  await t.test('under a held format', () => {
-    for (const seed of HELD_SEEDS) compareSeed(seed, tally, 'held format')
+  await t.test('by the rules of format 12, which stored runs replay with', () => {
+    for (const seed of FORMAT_12_SEEDS) compareSeed(seed, tally, 'format 12')
   })
   // In parts, since the runner takes a test that reports nothing for many minutes as hanging.
   for (let from = 0; from < (isSoak || lacksCase() ? ALL_SEEDS : FIRST_SEEDS).length; from += PART_SEEDS) {

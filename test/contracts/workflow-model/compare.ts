@@ -16,8 +16,8 @@ const INPUTS_AFTER_CANCEL_MAX = 12
 const DEPLOYS = 2
 const FULL_RECORDS = 3
 
-/** What a seed generates. A format that is held keeps the rules of the last release. */
-const KINDS = ['any', 'order', 'held format', 'any'] as const
+/** What a seed generates. The steps that runs have recorded in format 12 are replayed by that format's rules. */
+const KINDS = ['any', 'order', 'format 12', 'any'] as const
 type Kind = (typeof KINDS)[number]
 
 /** The number of runs, and of those that each mistake has ended. */
@@ -31,7 +31,7 @@ export type Tally = Record<'runs' | keyof typeof MISTAKES, number>
 export function compareSeed(seed: number, tally: Tally, kind: Kind = KINDS[seed % KINDS.length]!): void {
   const isOrder = kind === 'order'
   const program = isOrder ? generateOrder(new Random(seed)) : generateProgram(new Random(seed))
-  const format = kind === 'held format' ? 12 : CURRENT_FORMAT
+  const format = kind === 'format 12' ? 12 : CURRENT_FORMAT
   const bindings = bindingsOf(program)
   const run = (crashChance: number, cancelAt?: number, deploy?: Deploy, bytesMax?: number): number => {
     tally.runs++

@@ -119,7 +119,7 @@ test('an event that its actor has not accepted is sent under a new id', async ()
   assert.equal((await target().getSnapshot())?.value, 'returned')
 })
 
-test('nothing is remembered while the format is held at 12', async t => {
+test('a step of format 12, which a replay may take, remembers nothing', async t => {
   const { tools, firstRuns } = gateway('lost')
   await using server = await startModelServer([callsTools(voucher(5)), callsTools(voucher(5)), says('Done')])
   const clerk = defineAgent({ type: 'clerk', version: '1', model: modelAt(server.url), tools })

@@ -107,7 +107,7 @@ for (const timeout of [{ totalMs: 5_000 }, { stepMs: 5_000 }])
     )
   })
 
-test('while the format is held at 12, a failed answer stores no text', async t => {
+test('in a step of format 12, which a replay may take, a failed answer stores no text', async t => {
   const { model, end } = haltingModel('Unplug it.')
   const clerk = defineAgent({ type: 'clerk', version: '1', model })
   const runtime = new VirtualTimeRuntime({ actors: [clerk], format: () => 12 })

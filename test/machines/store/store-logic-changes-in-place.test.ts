@@ -59,7 +59,7 @@ for (const { name, items, store } of STORES)
     assert.deepEqual(site.strict().differences, [])
   })
 
-test('a change that was dropped under a hold is dropped by its replay too', async t => {
+test('a change that an entry of format 12 has dropped is dropped by its replay too', async t => {
   const site = new Deploys(t)
   const cart = cartOf(STORES[0]!.store)
   site.format = 12

@@ -467,7 +467,7 @@ test('a shielded saga that loses a race finishes, also within another saga', asy
   assert.deepEqual([await order.status(), order.done], ['done', ['charge']])
 })
 
-test('a run follows the earlier rules while the format is held, and the new ones afterwards', async t => {
+test('a run replays its steps of format 12 by the earlier rules, and goes on by the new ones', async t => {
   let format = 12
   const order = await startOrder(
     t,

@@ -18,7 +18,6 @@ import { toErrorValue } from '#actors/codec/codec.ts'
 import { PerdureError } from '#actors/errors/errors.ts'
 import { childAddress, childIdOf, parentOf } from '#actors/model/address.ts'
 import { type Command, isOfOtherTree } from '#actors/model/command.ts'
-import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import type { ActorRecord, Task } from '#actors/model/record.ts'
 import type { Delivery } from '#actors/ports/inbox.ts'
 import { itemIn, itemsOf } from '#actors/util/shared-list.ts'
@@ -68,10 +67,8 @@ export function orUnexpected(
   if (type === undefined) return result
   const clientWaits = clientLearnsOfRefusal(command, arrival.delivery)
   const early = earlyFor(type, actor)
-  // Until 2.1: beside a member of 1.7, an early event is not deferred, and a client gets `handled: false`.
-  const treatsAsEarly = early !== undefined && open.format >= PAST_FORMAT_OF.earlyEvents
   if (
-    treatsAsEarly &&
+    early !== undefined &&
     isMeantForLater(early, command) &&
     isLate(open, actor.record, early.running, command, arrival)
   ) {
@@ -84,7 +81,7 @@ export function orUnexpected(
   const counted: Applied = early === undefined ? { ...result, isLost: true } : { ...result, isEarly: true }
   if (command.deferredSeq !== undefined) return reportDeferred(open, actor, counted, type) ?? result
   // For any event but an early one, `handled: false` tells the client enough.
-  if (clientWaits && !treatsAsEarly) return result
+  if (clientWaits && early === undefined) return result
   if (early === undefined && !isForOtherState(actor, command, type)) return result
 
   const error = unexpectedError(actor, type, early !== undefined)

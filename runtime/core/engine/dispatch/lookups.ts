@@ -11,9 +11,7 @@ import type { ErrorValue } from '#actors/errors/errors.ts'
 import { errorOf } from '#actors/errors/wire-error.ts'
 import type { InvocationToken } from '#actors/model/command.ts'
 import { DEFAULT_POLICY } from '#actors/model/default-policy.ts'
-import { CURRENT_FORMAT } from '#actors/model/formats.ts'
 import type { ActivityCall, ActivitySource, LookupAnswer } from '#actors/model/logic.ts'
-import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import { limitConcurrency } from '#actors/util/concurrency-limit.ts'
 import type { Host } from '../commit/extension.ts'
 import type { ShardOptions } from '../ports/shard-options.ts'
@@ -23,11 +21,6 @@ import { Attempt, type AttemptDeps } from './attempt.ts'
 export const LOOKUP_DELAY_MS = 15 * 60_000
 const FIRST_RETRY_MS = 60_000
 const RUNNING_MAX = 8
-
-/** Until 2.1: whether all members can read what is stored about calls in doubt. */
-export function mayDoubt({ format }: Pick<ShardOptions, 'format'>): boolean {
-  return (format?.() ?? CURRENT_FORMAT) >= PAST_FORMAT_OF.callsInDoubt
-}
 
 /** A call whose outcome is to be looked up. */
 export interface Doubt {
@@ -82,8 +75,7 @@ export class Lookups {
 
   async #run(name: string, job: LookupJob, failures: number): Promise<void> {
     if (this.#isClosed) return
-    if (this.#host.isPaused || !mayDoubt(this.#options))
-      return this.#runAfter(FIRST_RETRY_MS, name, job, failures)
+    if (this.#host.isPaused) return this.#runAfter(FIRST_RETRY_MS, name, job, failures)
     try {
       const doubt = job.find()
       if (doubt !== undefined) await this.#ask(doubt, job)

@@ -20,7 +20,7 @@ import { taskFor } from '../step/attempt-operations.ts'
 import { activityOf } from '../step/policies.ts'
 import { presentActivityOf } from '../step/present-activity.ts'
 import { canPause } from '../step/settled-calls.ts'
-import { type Doubt, LOOKUP_DELAY_MS, type Lookups, mayDoubt } from './lookups.ts'
+import { type Doubt, LOOKUP_DELAY_MS, type Lookups } from './lookups.ts'
 
 const CANNOT_TELL: ErrorValue = {
   name: 'OutcomeUnknown',
@@ -48,7 +48,7 @@ export class PausedLookups implements Extension {
     const { error, retry, isKeyUnread } = outcome
     // A timeout without `retry` is the end of the call's `overallMs`.
     const isUnknown = error.code === 'OutcomeUnknown' || (error.code === 'Timeout' && retry)
-    const actor = isUnknown && mayDoubt(this.#options) ? steps.open.tryActor(token.actor) : undefined
+    const actor = isUnknown ? steps.open.tryActor(token.actor) : undefined
     const invocation = actor && invocationIn(actor.record.invocations, token)
     if (invocation === undefined || !activityOf(actor!.binding.logic, invocation)?.policy.once) return false
     const lookupAt = steps.open.now + LOOKUP_DELAY_MS

@@ -11,8 +11,6 @@
 import { toErrorValue } from '#actors/codec/codec.ts'
 import type { Command } from '#actors/model/command.ts'
 import type { Behavior } from '#actors/model/definition.ts'
-import { CURRENT_FORMAT } from '#actors/model/formats.ts'
-import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import type { ActorRecord } from '#actors/model/record.ts'
 import type { Delivery } from '#actors/ports/inbox.ts'
 import type { ListedActor } from '#actors/ports/journal.ts'
@@ -26,7 +24,7 @@ import { lastSourceChange } from '../verify/allowed-changes.ts'
 import { listAll } from '../verify/list-all.ts'
 import { mayReplay } from '../verify/waiting-run.ts'
 
-type ScanDeps = Pick<ShardOptions, 'journal' | 'bindings' | 'clock' | 'logger' | 'format'>
+type ScanDeps = Pick<ShardOptions, 'journal' | 'bindings' | 'clock' | 'logger'>
 
 const PAGE_ROWS = 64
 /** Actors that are read in one turn. Each may need the replay of a workflow. */
@@ -41,7 +39,6 @@ const SAMPLED_ROWS_MAX = 1_024
  * long after the deploy shows that no actor is left.
  */
 const ROLLOUT_MS = 3_600_000
-const FORMAT_CHECK_MS = 10_000
 
 export class AddedWorkScan implements Extension {
   readonly #deps: ScanDeps
@@ -49,7 +46,6 @@ export class AddedWorkScan implements Extension {
   readonly #poisonDetector: Chooser | undefined
   /** Yields after each actor that it has read. Undefined once the scan is complete. */
   #scan: Generator<void> | undefined
-  #cancelFormatCheck: (() => void) | undefined
 
   constructor(deps: ScanDeps, host: Host, poisonDetector: Chooser | undefined) {
     this.#deps = deps
@@ -64,15 +60,10 @@ export class AddedWorkScan implements Extension {
       .filter(definition => this.#changeOf(definition) !== undefined || mayReplay(definition.logic))
     if (versions.length === 0) return
     this.#scan = this.#scanVersions(versions)
-    if (!this.#hasFormat) this.#wakeAtFormat()
-  }
-
-  get #hasFormat(): boolean {
-    return (this.#deps.format?.() ?? CURRENT_FORMAT) >= PAST_FORMAT_OF.addedWork
   }
 
   get canAdvance(): boolean {
-    if (this.#scan === undefined || !this.#hasFormat) return false
+    if (this.#scan === undefined) return false
     // After a crash, the poison detector counts each run of an actor's code. A replay from here would not be counted.
     if (this.#host.isPaused || this.#poisonDetector?.isActive) return false
     return this.#host.waiting.internal < QUEUED_COMMANDS_MAX
@@ -95,18 +86,6 @@ export class AddedWorkScan implements Extension {
     if (command.kind !== 'operator' || command.order.type !== 'adoptEdit') return false
     adoptEdit(steps, command)
     return true
-  }
-
-  stop(): void {
-    this.#cancelFormatCheck?.()
-  }
-
-  /** Until 2.1: a cluster's format rises while its members run, and nothing else would wake an idle shard then. */
-  #wakeAtFormat(): void {
-    this.#cancelFormatCheck = this.#deps.clock.inBackground?.(FORMAT_CHECK_MS, () => {
-      if (this.#hasFormat) this.#host.wake()
-      else this.#wakeAtFormat()
-    })
   }
 
   /** Returns a text that identifies the last change of the version's code, or undefined if there was none. */

@@ -225,7 +225,7 @@ export class LostAttempts implements Extension {
     // Once the scan has reached the actor, its lost attempts may run again. Until then, only the invocations that began
     // after the crashes are shown.
     if (record.address <= this.#begun)
-      return withLosses(this.#withoutEnded(actor), { format: this.#format() }, invocation =>
+      return withLosses(this.#withoutEnded(actor), this.#format(), invocation =>
         this.times(record, invocation),
       )
     const invocations = itemsOf(record.invocations).filter(invocation => this.times(record, invocation) === 0)

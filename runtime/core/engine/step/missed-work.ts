@@ -4,14 +4,11 @@
  */
 
 import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
-import { isListed, isMissed, markNotes, type WorkMark } from '#actors/model/work-mark.ts'
+import { isListed, isMissed, type WorkMark } from '#actors/model/work-mark.ts'
 import { marksAfter } from '#machines/index.ts'
 import { type Draft, log } from './draft.ts'
 
-/**
- * Removes the marks that no longer apply, and lists missed work as a problem. Every step with marks ends with this
- * call, which records their format.
- */
+/** Removes the marks that no longer apply, and lists missed work as a problem. */
 export function updateMarks(draft: Draft): void {
   const { record, binding, effects } = draft
   const marks =
@@ -32,14 +29,7 @@ export function missedWarning(cause: string): string {
   return `${cause}. 'perdure verify --waiting' names the actors`
 }
 
-/**
- * Logs a warning for each thing that the actor misses, and that is not listed as a problem.
- * @param unmarked the causes that the record does not keep as marks
- */
+/** Logs a warning for each cause of missed work that the record keeps no mark of, and that is thus not listed. */
 export function warnOfMissed(draft: Draft, unmarked: readonly string[] = []): void {
-  // Until 2.1: under a hold at format 12, marked work cannot be listed.
-  const marked =
-    draft.deps.format < PAST_FORMAT_OF.addedWork ? markNotes(draft.record.marks).map(missedWarning) : []
-  for (const message of [...unmarked, ...marked])
-    log(draft, { level: 'warn', fields: {}, message, isOnce: 'type' })
+  for (const message of unmarked) log(draft, { level: 'warn', fields: {}, message, isOnce: 'type' })
 }

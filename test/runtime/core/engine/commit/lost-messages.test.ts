@@ -68,12 +68,11 @@ for (const [name, receiver, lost] of [
       assertReplays(rt)
     })
 
-for (const [format, unhandled, answer] of [
-  [13, undefined, 'NotHandled'],
-  [13, 'record', 1],
-  [12, undefined, 1],
+for (const [unhandled, answer] of [
+  [undefined, 'NotHandled'],
+  ['record', 1],
 ] as const)
-  test(`at format ${format}, an ask to an ended machine with unhandled: ${unhandled} gives ${answer}`, async () => {
+  test(`an ask to an ended machine with unhandled: ${unhandled} gives ${answer}`, async () => {
     const ended = defineMachine({
       type: 'ended',
       create,
@@ -92,7 +91,7 @@ for (const [format, unhandled, answer] of [
         }
       },
     })
-    await using rt = new VirtualTimeRuntime({ actors: [ended, reader], format: () => format })
+    await using rt = new VirtualTimeRuntime({ actors: [ended, reader] })
     await rt.actor(reader, 'k').start()
     await rt.advance(0)
     assert.deepEqual([await rt.actor(reader, 'k').output(), deadLetters(rt)], [answer, []])

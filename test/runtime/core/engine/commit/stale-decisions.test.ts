@@ -11,7 +11,7 @@ const CHANGED = { code: 'NotHandled', details: { hasChanged: true } }
 const [HOUR_MS, DAY_MS] = [3_600_000, 86_400_000]
 const reason = 'by an operator'
 
-function shop(t: TestContext, format?: () => number) {
+function shop(t: TestContext) {
   const gateway = { keys: new Set<string>(), answer: Promise.withResolvers<string>() }
   const charge = activity(async ({ input, idempotencyKey }: ActivityArguments<string>) => {
     gateway.keys.add(idempotencyKey)
@@ -33,7 +33,7 @@ function shop(t: TestContext, format?: () => number) {
       on: { DEPOSIT: ({ balance }: { balance: number }) => ({ balance: balance + 1 }) },
     },
   })
-  const rt = new VirtualTimeRuntime({ actors: [order, account], logger: { warn() {}, error() {} }, format })
+  const rt = new VirtualTimeRuntime({ actors: [order, account], logger: { warn() {}, error() {} } })
   t.after(() => rt.stop())
   const { api } = rt.engine.service
   const view = async (address: string) => (await api.get({ address }))!
@@ -47,18 +47,17 @@ function shop(t: TestContext, format?: () => number) {
   }
 }
 
-for (const format of [12, 13])
-  test(`of two resets to one state, the second is refused even in the same commit, in format ${format}`, async t => {
-    const { rt, api, account, look } = shop(t, () => format)
-    for (let count = 0; count < 2; count++) await rt.actor(account, 'a').send({ type: 'DEPOSIT' })
-    const request = { ...(await look('account/a')), toSeq: 2, reason }
-    const [first, second] = await Promise.allSettled([api.reset({ ...request, id: 'r' }), api.reset(request)])
-    assert.equal(first.status, 'fulfilled')
-    assert.deepEqual(Object(second).reason?.details, CHANGED.details)
-    assert.equal((await api.reset({ ...request, id: 'r' })).duplicate, true)
-    assert.doesNotMatch(JSON.stringify(await api.history({ address: 'account/a' })), /seen/)
-    assertReplays(rt)
-  })
+test('of two resets to one state, the second is refused even in the same commit', async t => {
+  const { rt, api, account, look } = shop(t)
+  for (let count = 0; count < 2; count++) await rt.actor(account, 'a').send({ type: 'DEPOSIT' })
+  const request = { ...(await look('account/a')), toSeq: 2, reason }
+  const [first, second] = await Promise.allSettled([api.reset({ ...request, id: 'r' }), api.reset(request)])
+  assert.equal(first.status, 'fulfilled')
+  assert.deepEqual(Object(second).reason?.details, CHANGED.details)
+  assert.equal((await api.reset({ ...request, id: 'r' })).duplicate, true)
+  assert.doesNotMatch(JSON.stringify(await api.history({ address: 'account/a' })), /seen/)
+  assertReplays(rt)
+})
 
 test('a command that is ahead in the inbox counts as a change', async t => {
   const { rt, api, account, look, view } = shop(t)
@@ -174,8 +173,8 @@ test('a batch takes all of a long list, and no actor that has changed or is not 
   assert.equal(await api.count({ type: 'account', status: 'active' }), 2)
 })
 
-test("a batch's list is refused if it names another type, and under a hold", async t => {
-  const { api } = shop(t, () => 12)
+test("a batch's list is refused if it names another type", async t => {
+  const { api } = shop(t)
   const start = (seen: unknown) =>
     api.start({
       address: 'perdure:batch/b',
@@ -183,6 +182,5 @@ test("a batch's list is refused if it names another type, and under a hold", asy
     })
   await assert.rejects(start([['order/o-1', '1@1']]), /'order\/o-1' is not of the type 'account'/)
   await assert.rejects(start(['account/a']), /must be an array of \[address, seen\]/)
-  await assert.rejects(start([['account/a', '1@1']]), /needs format 13/)
   assert.equal(await api.get({ address: 'perdure:batch/b' }), undefined)
 })

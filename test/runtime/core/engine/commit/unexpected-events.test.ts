@@ -18,7 +18,7 @@ import {
 /** A booking whose deposit is being retried, or with `isDown: false` takes its first attempt until `world.answer`. */
 async function charging(
   t: TestContext,
-  { isDown = true, options = {}, limits = {} as Partial<Limits>, format = 13 } = {},
+  { isDown = true, options = {}, limits = {} as Partial<Limits> } = {},
 ) {
   const world = { isDown, answer() {} }
   const answered = new Promise<void>(resolve => (world.answer = resolve))
@@ -55,7 +55,6 @@ async function charging(
     actors: [booking],
     limits,
     logger: listeningLogger(),
-    format: () => format,
   })
   t.after(() => rt[Symbol.asyncDispose]())
   const handle = rt.actor(booking, 'b')
@@ -172,13 +171,6 @@ test("with unhandled: 'ignore', an early event is ignored", async t => {
   assert.equal((await handle.send({ type: 'NOTE', n: 1 })).handled, false)
   await publish('NOTE', 2)
   assert.deepEqual([(await recover()).context.notes, letters()], [[], []])
-})
-
-test('at format 12 nothing is deferred or refused, and an event for which nobody waits is a dead letter', async t => {
-  const { handle, publish, recover, letters } = await charging(t, { format: 12 })
-  assert.equal((await handle.send({ type: 'NOTE', n: 1 })).handled, false)
-  await publish('NOTE', 2)
-  assert.deepEqual([(await recover()).context.notes, letters()], [[], ['NOTE UnexpectedEvent']])
 })
 
 test("beyond the machine's room, a stream's early events are queued, and a client is refused", async t => {

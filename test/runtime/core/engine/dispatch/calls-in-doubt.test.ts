@@ -474,24 +474,6 @@ test('the lookups of steps that were stopped together need one replay', async t 
   assert.ok(runs < 10, `${runs} replays`)
 })
 
-test("under a hold at format 12, a worker's stopped call is reported at once", async t => {
-  const kinds: string[] = []
-  const order = cancelableOrder(activity(hanging, { queue: 'gateway' }))
-  const rt = new VirtualTimeRuntime({
-    actors: [order],
-    queues: 'elsewhere',
-    format: () => 12,
-    logger: { warn() {}, error() {} },
-    onActorError: ({ kind }) => kinds.push(kind),
-  })
-  t.after(() => rt.stop())
-  await rt.actor(order, 'o').start({})
-  await rt.engine.api.poll({ queue: 'gateway', timeoutMs: 1 })
-  await rt.actor(order, 'o').send({ type: 'CANCEL' })
-  await rt.advance(1)
-  assert.deepEqual(kinds, ['inDoubt'])
-})
-
 test('a failed compensation stays listed when a new run replaces its workflow', async t => {
   const order = defineWorkflow({
     type: 'order',
@@ -509,33 +491,4 @@ test('a failed compensation stays listed when a new run replaces its workflow', 
     (await rt.problems()).map(({ activity, name }) => `${activity} ${name}`),
     ['(undo) CompensationFailed'],
   )
-})
-
-test('under a hold at format 12, a stopped call is only reported, and lookups wait for format 13', async t => {
-  let format = 12
-  const reports: string[] = []
-  const order = cancelableOrder(activity(losing, { lookup: () => ({ result: 'r-1' }) }))
-  const rt = new VirtualTimeRuntime({
-    actors: [order],
-    format: () => format,
-    logger: { warn() {}, error() {} },
-    onActorError: ({ kind, actor }) => kind === 'inDoubt' && reports.push(actor.key),
-  })
-  t.after(() => rt.stop())
-  for (const key of ['canceled', 'paused']) await rt.actor(order, key).start({})
-  await rt.advance(1)
-  await rt.actor(order, 'canceled').send({ type: 'CANCEL' })
-  await rt.advance('2d')
-  assert.deepEqual(reports, ['canceled'])
-  assert.deepEqual(
-    (await rt.problems()).map(({ kind }) => kind),
-    ['paused'],
-  )
-  const stored = JSON.stringify(await rt.engine.api.history({ address: 'order/paused' }))
-  assert.doesNotMatch(stored, /lookupAt|isKeyUnread|"settle"/)
-
-  format = 13
-  await rt.advance('2m')
-  assert.equal(Object(await rt.actor(order, 'paused').getSnapshot()).value, 'paid')
-  assertReplays(rt)
 })

@@ -280,7 +280,7 @@ async function billsAfterDowntime(t: TestContext, bill: AnyDefinition, format?: 
 }
 
 for (const [form, bill] of Object.entries(OTHER_DEADLINES))
-  test(`${form} waits for the events that were in time, except under a hold`, async t => {
+  test(`${form} waits for the events that were in time, except in entries of format 12`, async t => {
     assert.deepEqual(await billsAfterDowntime(t, bill), ['paid', 'expired', 'expired'])
     assert.deepEqual(await billsAfterDowntime(t, bill, () => 12), ['expired', 'expired', 'expired'])
   })
@@ -314,7 +314,7 @@ test('a delay of 0 does not wait if it has no date, or if its state takes no eve
   assertReplays(rt)
 })
 
-test('at format 12 a clamped deadline fires at once, since a member of 1.7 must replay its step', async t => {
+test('in a step of format 12, which a replay may take, a clamped deadline fires at once', async t => {
   const machine = setup({
     types: { context: {} as { payBy: number } },
     delays: { deadline: ({ context }) => Math.max(0, context.payBy - Date.now()) },

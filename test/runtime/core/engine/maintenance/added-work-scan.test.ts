@@ -4,7 +4,9 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import Database from 'better-sqlite3'
 import { type AnyStateMachine, createMachine, fromPromise } from 'xstate'
+import { behavior } from '#actors/model/definition.ts'
 import type { Journal } from '#actors/ports/journal.ts'
+import { AddedWorkScan } from '#runtime/core/engine/maintenance/added-work-scan.ts'
 import { packOutline, unpackOutline } from '#runtime/core/engine/verify/version-history.ts'
 import { type AnyDefinition, activity, defineMachine, defineWorkflow } from '#runtime/index.ts'
 import { Deploys, HOUR_MS } from '#test/support/edited-code.ts'
@@ -91,12 +93,19 @@ async function leaveAs17(site: Deploys): Promise<void> {
   db.close()
 }
 
+/** Keeps all runtimes from searching their waiting actors, until the result is disposed of. */
+function withoutScan(t: TestContext): Disposable {
+  const { mock } = t.mock.getter(AddedWorkScan.prototype, 'canAdvance', () => false)
+  return { [Symbol.dispose]: () => mock.restore() }
+}
+
 /** Lets the actor `old` wait under 1.7, which then runs each of the edits. */
 async function editedUnder17(
   t: TestContext,
   first: AnyDefinition,
   ...edits: AnyDefinition[]
 ): Promise<Deploys> {
+  using _ = withoutScan(t)
   const site = new Deploys(t)
   site.format = 12
   await site.deploy(first)
@@ -157,26 +166,6 @@ for (const { kind, without, withTimer, rewritten } of KINDS) {
     await assertExpiresInAnHour(site)
   })
 
-  test(`${kind} waits for the end of a hold`, async t => {
-    const site = new Deploys(t)
-    site.format = 12
-    await site.deploy(without())
-    await site.send('old')
-    await site.deploy(withTimer())
-    await site.runtime.advance('1d')
-    assert.equal((await site.state('old')).seq, 1)
-    await assert.rejects(
-      site.actor('old').upgrade({ dismiss: true, id: site.id }),
-      /needs the stored format 13/,
-    )
-    assert.deepEqual(await site.problems(), [])
-    site.format = 13
-    await site.deploy(withTimer())
-    // Only a machine is brought up to date by a command, which has marked its timer.
-    if (kind === 'an after') assert.match(await unbegun(site), /^offer\/old: an 'after'/)
-    else await assertExpiresInAnHour(site)
-  })
-
   test(`${kind} that was added under 1.7 is listed until an operator begins it`, async t => {
     const site = await editedUnder17(t, without(), withTimer())
     assert.deepEqual(site.reached(), [])
@@ -205,15 +194,18 @@ for (const { kind, without, withTimer, rewritten } of KINDS) {
 for (const nextCode of ['the same code', 'other code']) {
   test(`a timeout that was added under 1.7 is listed after several deploys under a hold, and then ${nextCode}`, async t => {
     const site = await editedUnder17(t, approval(), approval(HOUR))
-    site.format = 12
-    await site.deploy(approval(HOUR))
-    if (nextCode === 'the same code') {
-      await site.deploy(rewrittenApproval())
-      // The format rises while the shard runs, and the process stops before it has searched the runs.
-      site.format = 13
-      await site.send('new')
+    const noScan = withoutScan(t)
+    const underHold = [approval(HOUR), ...(nextCode === 'the same code' ? [rewrittenApproval()] : [])]
+    for (const definition of underHold) {
+      await site.deploy(definition)
+      // Release 2.0 has noted this for each deploy under a hold at format 12.
+      const { type, version, sources } = definition[behavior]
+      site.runtime.engine.shard.journal.putMetadataOnce(type, `${version} early ${sources}`, '')
     }
-    site.format = 13
+    // The journal gets format 13 before any scan has marked the runs.
+    await site.send('new')
+    await site.runtime.stop()
+    noScan[Symbol.dispose]()
     await site.deploy(rewrittenApproval())
     await site.runtime.advance('1d')
     assert.equal(await hasExpired(site), false)
@@ -296,10 +288,8 @@ test('a command with an early time does not shorten an added timer', async t => 
   await site.send('old')
   const at = site.runtime.clock.now()
   await site.runtime.advance('1d')
-  // Under the hold, the scan leaves the actor outdated.
-  site.format = 12
+  using _ = withoutScan(t)
   await site.deploy(offer(EXPIRY))
-  site.format = 13
   const [target, event] = ['offer/old', { type: 'TOUCH' }]
   site.runtime.engine.shard.host.submit({
     kind: 'message',

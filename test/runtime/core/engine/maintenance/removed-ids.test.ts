@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { defineStore, defineWorkflow } from '#runtime/index.ts'
 import { createTestRuntime } from '#runtime/tools/testing/index.ts'
-import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
 import { deadLetters, engineFixture } from '#test/support/engine-fixture.ts'
 import { filesWith } from '#test/support/stored-text.ts'
 
@@ -91,12 +90,4 @@ test('a repeat that nobody waits for leaves a dead letter only if a new actor ha
   assert.equal((await handle.getSnapshot())?.context.cents, 1)
   await runtime.engine.deadLetters.retry(deadLetters(runtime)[0]!.id)
   assert.equal((await handle.getSnapshot())?.context.cents, 2)
-})
-
-test('under a hold at format 12, an erasure keeps no ids', async () => {
-  await using runtime = new VirtualTimeRuntime({ actors: [wallet], format: () => 12 })
-  const handle = runtime.actor(wallet, 'ann')
-  await handle.send({ type: 'ADD' }, { id: 'payment' })
-  await handle.erase()
-  assert.equal((await handle.send({ type: 'ADD' }, { id: 'payment' })).duplicate, false)
 })

@@ -2,9 +2,15 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { createMachine, fromPromise } from 'xstate'
+import { limits } from '#actors/limits/limits.ts'
+import type { Command } from '#actors/model/command.ts'
+import type { ActorInstance } from '#runtime/core/engine/step/actor-instance.ts'
+import { Bindings } from '#runtime/core/engine/step/bindings.ts'
+import { replay } from '#runtime/core/engine/step/history.ts'
+import type { Applied } from '#runtime/core/engine/step/step-result.ts'
 import { defineMachine, defineStore, defineWorkflow, starts } from '#runtime/index.ts'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
-import { assertReplays, engineFixture } from '#test/support/engine-fixture.ts'
+import { engineFixture } from '#test/support/engine-fixture.ts'
 
 const order = defineMachine({
   version: '1',
@@ -26,8 +32,8 @@ const checkout = defineWorkflow({
 
 const REFUSED = { code: 'NotHandled', message: /no 'cancelEvent'.*use 'terminate'/ }
 
-function runtimeFor(t: TestContext, format?: () => number): VirtualTimeRuntime {
-  const runtime = new VirtualTimeRuntime({ actors: [order, cart, checkout], format })
+function runtimeFor(t: TestContext): VirtualTimeRuntime {
+  const runtime = new VirtualTimeRuntime({ actors: [order, cart, checkout] })
   t.after(() => runtime.stop())
   return runtime
 }
@@ -55,15 +61,28 @@ test('the actor that has started the machine still cancels it, and a store still
   assert.equal((await runtime.actor(cart, 'k').getSnapshot())?.status, 'stopped')
 })
 
-test('under a hold the machine ends as on a member of 1.7, and that entry replays afterwards', async t => {
-  let format = 12
-  const runtime = runtimeFor(t, () => format)
-  const handle = runtime.actor(order, 'o-1')
-  await handle.start()
-  await handle.cancel('the customer asked')
-  format = 13
-  assert.equal((await handle.getSnapshot())?.status, 'stopped')
-  assertReplays(runtime)
+test('the replay of a cancellation that 1.7 has accepted ends the machine', () => {
+  const bindings = new Bindings([order])
+  const target = 'order/o-1'
+  const replayed = (before: ActorInstance | undefined, seq: number, command: Command) => {
+    const entry = {
+      address: target,
+      seq,
+      position: seq,
+      at: 0,
+      command,
+      outcome: 'applied',
+      format: 12,
+      edition: 2,
+    } as const
+    const result = replay(before, entry, bindings, limits)
+    assert.equal(result.kind, 'applied')
+    return (result as Applied).instance
+  }
+  const started = replayed(undefined, 1, { kind: 'start', commandId: 's', target, input: undefined })
+  const cancel = { type: 'cancel', reason: 'the customer asked' } as const
+  const ended = replayed(started, 2, { kind: 'operator', commandId: 'c', target, order: cancel })
+  assert.equal(ended.record.status, 'stopped')
 })
 
 test('a machine that has failed refuses too, instead of holding the cancellation for its retry', async () => {

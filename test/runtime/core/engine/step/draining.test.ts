@@ -178,7 +178,7 @@ test('a child gets the message that its parent sends on its cancelEvent', async 
   assert.ok(isReleased)
 })
 
-test('under a hold at format 12, a machine gets its cancelEvent at once, and is not terminated', async t => {
+test('in a step of format 12, which a replay may take, a machine gets its cancelEvent at once', async t => {
   const { started, done } = await cancelDuringCharge(t, CANCELABLE['a started machine']!, 12)
   assert.deepEqual([done, (await started.getSnapshot())?.status], [['refund'], 'done'])
 })

@@ -41,17 +41,16 @@ const payday = defineWorkflow({
   },
 })
 
-for (const [error, format, entries] of [
-  [new TypeError('slip'), 13, [1, 2]],
-  [new RangeError('slip'), 13, [1, 2]],
-  [new SyntaxError('slip'), 13, [1, 2]],
-  [new Error('wrapped', { cause: new ReferenceError('slip') }), 13, [1, 2]],
-  [new Error('refused on purpose'), 13, [2]],
-  [new TypeError('slip'), 12, [2]],
+for (const [error, entries] of [
+  [new TypeError('slip'), [1, 2]],
+  [new RangeError('slip'), [1, 2]],
+  [new SyntaxError('slip'), [1, 2]],
+  [new Error('wrapped', { cause: new ReferenceError('slip') }), [1, 2]],
+  [new Error('refused on purpose'), [2]],
 ] as const)
-  test(`at format ${format}, after ${error} on an actor's message, a later ask gets ${entries}`, async () => {
+  test(`after ${error} on an actor's message, a later ask gets ${entries}`, async () => {
     const actors = [accountWith(error), payday]
-    await using rt = new VirtualTimeRuntime({ actors, logger: listeningLogger(), format: () => format })
+    await using rt = new VirtualTimeRuntime({ actors, logger: listeningLogger() })
     await rt.actor(payday, 'p').start()
     await rt.advance('1h')
     await rt.deploy({ actors: [accountWith(undefined), payday] })

@@ -238,27 +238,23 @@ const countingBy = (step: () => number, options = {}) =>
     options,
   })
 
-for (const end of ['cancel', 'terminate'] as const)
-  test(`the stored record proves the state before a ${end} that ran no code, so a reset undoes it`, async t => {
-    const first = countingBy(() => 10)
-    const site = await after(t, first, ['ADD'])
-    // Only up to format 12 does a client's cancellation end a machine without running its code.
-    site.format = 12
-    await site.actor('o')[end]('by mistake', { id: site.id })
-    site.format = 13
-    const reset = (toSeq: number) => site.actor('o').reset({ toSeq, reason: 'a test', id: site.id })
-    await site.deploy(
-      countingBy(() => 99),
-      RARELY,
-    )
-    await assert.rejects(reset(2), /cannot be rebuilt/)
-    await site.deploy(
-      countingBy(() => Number('10')),
-      RARELY,
-    )
-    const { status, context } = (await reset(2)).snapshot
-    assert.deepEqual([status, context.total], ['active', 10])
-  })
+test('the stored record proves the state before a termination, which ran no code, so a reset undoes it', async t => {
+  const first = countingBy(() => 10)
+  const site = await after(t, first, ['ADD'])
+  await site.actor('o').terminate('by mistake')
+  const reset = (toSeq: number) => site.actor('o').reset({ toSeq, reason: 'a test', id: site.id })
+  await site.deploy(
+    countingBy(() => 99),
+    RARELY,
+  )
+  await assert.rejects(reset(2), /cannot be rebuilt/)
+  await site.deploy(
+    countingBy(() => Number('10')),
+    RARELY,
+  )
+  const { status, context } = (await reset(2)).snapshot
+  assert.deepEqual([status, context.total], ['active', 10])
+})
 
 test('a cancelEvent may overwrite a value, so the state before it is inferred', async t => {
   const options = { cancelEvent: { type: 'CLEAR' } }
