@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
+import type { AnyStateMachine } from 'xstate'
 import type { Command } from '#actors/model/command.ts'
 import type { ActorHandle } from '#runtime/index.ts'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
@@ -31,7 +32,7 @@ class Case {
   readonly #sender: string
   readonly #key: string
   readonly #event: { type: string }
-  readonly #handle: ActorHandle
+  readonly #handle: ActorHandle<AnyStateMachine, object>
   readonly #address: string
 
   constructor(
@@ -48,7 +49,7 @@ class Case {
     this.#event = { type: condition === 'unknown' ? 'NOPE' : 'X' }
     this.#key = `${this.#event.type}-${sender}-${condition.replace(':', '-')}-${receiver}`
     const isChild = sender === 'parent'
-    this.#handle = rt.actor(definitions[isChild ? 'parent' : receiver]!, this.#key)
+    this.#handle = rt.actor(definitions[isChild ? 'parent' : receiver]!, this.#key) as never
     this.#address = isChild ? `${this.#handle.id}/child` : this.#handle.id
   }
 

@@ -13,7 +13,7 @@ import type { LookupAnswer } from '#actors/model/logic.ts'
 import { type Invocation, invocationIn, mayHaveReadKey, type Task } from '#actors/model/record.ts'
 import { type Delivery, isProvisional } from '#actors/ports/inbox.ts'
 import { defined } from '#actors/util/defined.ts'
-import type { Extension, Host, Steps } from '../commit/extension.ts'
+import type { Host, Steps } from '../commit/extension.ts'
 import type { ShardOptions } from '../ports/shard-options.ts'
 import { idempotencyKeyOf, nameOf, reportCommand } from '../step/attempt-commands.ts'
 import { taskFor } from '../step/attempt-operations.ts'
@@ -30,7 +30,7 @@ const CANNOT_TELL: ErrorValue = {
 
 type LookupHost = Pick<Host, 'read' | 'submit'> & { deliver(delivery: Delivery): void }
 
-export class PausedLookups implements Extension {
+export class PausedLookups {
   readonly #options: ShardOptions
   readonly #host: LookupHost
   readonly #lookups: Lookups
@@ -42,7 +42,7 @@ export class PausedLookups implements Extension {
   }
 
   /** Pauses a call with `once` and a `lookup`, in place of a result which says that its outcome is unknown. */
-  holdBeforeStep(command: Command, delivery: Delivery | undefined, steps: Steps): boolean {
+  pauseIfUnknown(command: Command, delivery: Delivery | undefined, steps: Steps): boolean {
     if (command.kind !== 'result' || command.outcome.status !== 'error') return false
     const { token, outcome } = command
     const { error, retry, isKeyUnread } = outcome

@@ -9,13 +9,10 @@
  */
 
 import { toErrorValue } from '#actors/codec/codec.ts'
-import type { Command } from '#actors/model/command.ts'
 import type { Behavior } from '#actors/model/definition.ts'
 import type { ActorRecord } from '#actors/model/record.ts'
-import type { Delivery } from '#actors/ports/inbox.ts'
 import type { ListedActor } from '#actors/ports/journal.ts'
-import { adoptEdit } from '../commit/code-changes.ts'
-import type { Chooser, Extension, Host, Steps } from '../commit/extension.ts'
+import type { Chooser, Extension, Host } from '../commit/extension.ts'
 import type { ShardOptions } from '../ports/shard-options.ts'
 import { unadoptedWorkOf } from '../step/added-work.ts'
 import { loadActor } from '../step/outdated-actors.ts'
@@ -80,12 +77,6 @@ export class AddedWorkScan implements Extension {
         'the waiting actors could not be searched for added timers, so the next start searches again',
       )
     }
-  }
-
-  intercept(command: Command, _: Delivery | undefined, steps: Steps): boolean {
-    if (command.kind !== 'operator' || command.order.type !== 'adoptEdit') return false
-    adoptEdit(steps, command)
-    return true
   }
 
   /** Returns a text that identifies the last change of the version's code, or undefined if there was none. */

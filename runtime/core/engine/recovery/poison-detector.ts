@@ -31,6 +31,7 @@ import type { Delivery } from '#actors/ports/inbox.ts'
 import { required } from '#actors/util/invariant.ts'
 import { withoutDeployFields } from '../commit/command-fields.ts'
 import type { Chooser, Extension, Steps } from '../commit/extension.ts'
+import { forward, takeNextPending } from '../commit/filler.ts'
 import { ENDED, failWithUnknownOutcome } from '../commit/lost-commits.ts'
 import type { CommandSources } from '../inbox/command-sources.ts'
 import type { ShardOptions } from '../ports/shard-options.ts'
@@ -165,7 +166,7 @@ export class PoisonDetector implements Extension, Chooser {
     // Two kinds of commands need no mark yet. The event of a custom action is forwarded, and admitted with
     // the next commit. A held command is not stepped, so it cannot crash the process.
     const admitted = taken.filter(
-      item => !stepper.forward(item) && !stepper.hold(item.command, item.delivery),
+      item => !forward(stepper.open, item) && !stepper.stopOnArrival(item.command, item.delivery),
     )
 
     // The commands that were pending before the crash may have caused it too.
@@ -212,7 +213,7 @@ export class PoisonDetector implements Extension, Chooser {
     }
     const rest = open.base.pending.slice(count)
     this.#progress.isMarked = rest.some(isMarked)
-    if (rest.length === 0) stepper.takePending(this.#limits.commitCommandsMax)
+    if (rest.length === 0) while (takeNextPending(stepper, this.#limits.commitCommandsMax));
     else open.pending.replace([...rest, ...open.pending.toArray()])
   }
 

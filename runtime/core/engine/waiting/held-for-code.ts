@@ -173,7 +173,8 @@ export class HeldForCode implements Extension, Inbox {
     )
   }
 
-  hold(command: Command, delivery: Delivery | undefined, open: OpenCommit): boolean {
+  /** Returns whether the command has to wait, or was answered or refused instead. */
+  storeIfNoCode(command: Command, delivery: Delivery | undefined, open: OpenCommit): boolean {
     if (!this.isActive || !mayWait(command, delivery)) return false
     // A client may repeat a command that is held, or was released a moment ago. It gets that command's outcome.
     const repeated = this.#repeatedOutcome(command)

@@ -2,9 +2,9 @@
  * Queues the events for which an actor has no room, and steps them in their order once it has.
  *
  * Suppose a stream delivers 5,000 payments to one workflow, whose mailbox holds 1,000:
- * 1. Queue. Payment 1,001 does not fit, so `holdBeforeStep` stores it as a waiting command, and `hold` does the same
- *    with all later ones. They go into the open commit, so the stream moves on and other actors do not wait.
- *    admission.ts decides which commands are queued.
+ * 1. Queue. Payment 1,001 does not fit, so `queueIfNoRoom` stores it as a waiting command, and `queueBehindOthers`
+ *    does the same with all later ones. They go into the open commit, so the stream moves on and other actors do not
+ *    wait. admission.ts decides which commands are queued.
  * 2. Notice. The workflow takes some payments out of its mailbox. Any step may make room, or change what a `receive`
  *    awaits, so `beforeCommit` notes each actor with a queue that the commit touches.
  * 3. Offer. `beforeCommit` then delivers the payments that seem to fit, or are awaited, to the loop again. They stay
@@ -73,7 +73,7 @@ export class Overflow implements Extension {
   readonly #offeredIds = new Set<string>()
   /** The offered events whose schemas this process has run. */
   readonly #checkedEvents = new WeakSet<ActorEvent>()
-  /** The event that has just left its queue. It is stepped next, so `holdBeforeStep` must not queue it again. */
+  /** The event that has just left its queue. It is stepped next, so `queueIfNoRoom` must not queue it again. */
   #releasedEvent: ActorEvent | undefined
   /** The actors that are still being offered events from before `#resumedAt`. */
   #actorsBehind = new Set<Address>()
@@ -138,11 +138,11 @@ export class Overflow implements Extension {
    * Adds an arrival from a stream or an outbox to its actor's queue, if there is one. This happens before the poison
    * detector can store the arrival, so an event that the detector has stored is always older than the queue.
    */
-  hold(command: Command, delivery: Delivery | undefined, open: OpenCommit): boolean {
+  queueBehindOthers(command: Command, delivery: Delivery | undefined, open: OpenCommit): boolean {
     if (delivery?.wantsNoReply !== true || !this.#waiting.queues.has(command.target)) return false
     const isOffer = command.heldAs !== undefined
     if (isOffer || delivery.refusal !== undefined) return false
-    // `holdBeforeStep` reopens a failed actor first.
+    // `queueIfNoRoom` reopens a failed actor first.
     if (!mayQueue(command, delivery, open) || wouldReopenActor(command, open)) return false
     return this.#enqueue(command, delivery, 'back', open)
   }
@@ -157,7 +157,7 @@ export class Overflow implements Extension {
   }
 
   /** Queues an event that cannot be stepped yet, and postpones a timer that a queued event must precede. */
-  holdBeforeStep(command: Command, delivery: Delivery | undefined, steps: Steps, wasHeld: boolean): boolean {
+  queueIfNoRoom(command: Command, delivery: Delivery | undefined, steps: Steps, wasHeld: boolean): boolean {
     if (command.kind === 'message' && command.event === this.#releasedEvent) {
       this.#releasedEvent = undefined
       return false

@@ -1,18 +1,19 @@
 /**
- * Steps commands into an open commit. An ordinary command passes through these methods:
- * 1. `fill` chooses it.
- * 2. `take` lets the extensions (extension.ts) hold it for later.
- * 3. `#checkAndStep` lets them intercept it, which means handle it themselves, or hold it after all.
+ * Steps commands into an open commit. This file has the whole way of a command, from top to bottom:
+ * 1. `take` gets the command from commit/filler.ts. `stopOnArrival` may refuse it, or store it to wait outside its actor.
+ * 2. `#answerWithoutStep` checks its conditions, and carries out the operations that need more than their actor.
+ * 3. `prepare` steps what the actor must get first, and `#stopBeforeStep` makes the last checks.
  * 4. `#apply` calls the pure function `applyCommand`. If the actor must start first, `#startAndApply` does both.
- * 5. `record` adds the result to the commit.
+ * 5. If the actor has not taken the command, `#decideUnhandled` says what becomes of it.
+ * 6. `record` adds the result to the commit.
  *
- * These methods are reentrant, because some commands must be stepped right before or after another:
- * - Before it: the timers that were due when it was stored enter at 2, and `prepare` records an upgrade or a resume.
- * - After it: `record` passes the commands that the step has released to `#stepReleased`, and `#stepDeferredEvents`
- *   steps the deferred events for which the actor is now ready. Both enter at 3, and so call `record` again.
+ * The stepper enters itself, because some commands must be stepped right before or after another:
+ * - Before it: the timers that were due when it was stored enter at 1, and `prepare` records an upgrade or a resume.
+ * - After it: `#stepReleased` steps the commands that the step has released, and `#stepDeferredEvents` the deferred
+ *   events for which the actor is now ready. Both enter at 2.
  */
 
-import { encodedLength, toTracedError } from '#actors/codec/codec.ts'
+import { toTracedError } from '#actors/codec/codec.ts'
 import { endRequestIn } from '#actors/contract/command-verbs.ts'
 import type { ErrorValue, PerdureError } from '#actors/errors/errors.ts'
 import { stepFailed } from '#actors/errors/wire-error.ts'
@@ -22,26 +23,22 @@ import type { Command } from '#actors/model/command.ts'
 import type { Debt } from '#actors/model/debt.ts'
 import { droppingBaggage } from '#actors/model/trace-context.ts'
 import type { AppliedCommand, CommandOutcome, Delivery } from '#actors/ports/inbox.ts'
-import type { CommandSources, Taken } from '../inbox/command-sources.ts'
-import { type ActorInstance, NO_STATE, revive, snapshotOf, withState } from '../step/actor-instance.ts'
-import { applyCommand, failCommand } from '../step/apply-command.ts'
-import { isDeadLetterCommand } from '../step/apply-operation.ts'
-import { implicitStartFor, NotStarted } from '../step/create-actor.ts'
-import { markIfDeferrable, nextUndefer } from '../step/deferred-events.ts'
-import { heldOutcome } from '../step/held-commands.ts'
-import { repetition } from '../step/recent-commands.ts'
-import type { Applied, StepDeps, StepResult } from '../step/step-result.ts'
-import { bringUpToDate } from './code-changes.ts'
-import { withLastingCondition, withoutCondition, withoutDeployFields, withoutSeen } from './command-fields.ts'
-import { reportIfDoubleClick } from './double-clicks.ts'
-import type { Collected, ExtensionsWith, Steps } from './extension.ts'
-import { applySuspensionRules } from './failed-commands.ts'
-import { isOfAction, stepFailures, suspensionFailure } from './failure-report.ts'
-import { addLettersOfEndedRun, mailboxLetters } from './lost-messages.ts'
-import type { OpenCommit } from './open-commit.ts'
-import { staleDecision } from './stale-decisions.ts'
-import { BEFORE_TIMERS, fireEarlierTimers } from './stored-time.ts'
-import { fireEarlierTimersOfTree } from './tree-timers.ts'
+import { adoptEdit, bringUpToDate } from './commit/code-changes.ts'
+import {
+  withLastingCondition,
+  withoutCondition,
+  withoutDeployFields,
+  withoutSeen,
+} from './commit/command-fields.ts'
+import { reportIfDoubleClick } from './commit/double-clicks.ts'
+import type { Collected, Steps } from './commit/extension.ts'
+import { applySuspensionRules } from './commit/failed-commands.ts'
+import { stepFailures, suspensionFailure } from './commit/failure-report.ts'
+import { addLettersOfEndedRun, mailboxLetters } from './commit/lost-messages.ts'
+import type { OpenCommit } from './commit/open-commit.ts'
+import { staleDecision } from './commit/stale-decisions.ts'
+import { BEFORE_TIMERS, fireEarlierTimers } from './commit/stored-time.ts'
+import { fireEarlierTimersOfTree } from './commit/tree-timers.ts'
 import {
   addDeadLetter,
   holdOrRefuse,
@@ -49,14 +46,36 @@ import {
   refuse,
   refusedBy,
   withoutErased,
-} from './unapplied.ts'
-import { type EventArrival, orUnexpected } from './unexpected-events.ts'
-
-/**
- * Messages between actors that are stepped after each command before the next is taken. Without this bound, actors that
- * message each other endlessly would use all but two commands of each slice.
- */
-const PENDING_AT_ONCE_MAX = 8
+} from './commit/unapplied.ts'
+import { type EventArrival, orUnexpected } from './commit/unexpected-events.ts'
+import type { PausedLookups } from './dispatch/paused-lookups.ts'
+import type { Settlements } from './dispatch/settlements.ts'
+import type { TimersFirst } from './dispatch/timers-first.ts'
+import { audit } from './extensions/audit-records.ts'
+import type { CatchUp } from './extensions/catch-up.ts'
+import { refuseIfUnmet } from './extensions/conditions.ts'
+import { resolveDeadLetter } from './extensions/dead-letters.ts'
+import { droppedDebts, reportDropped } from './extensions/dropped-debts.ts'
+import { checkAsk, extendIfDefault, type IsQueued, refuseIfStopped } from './extensions/overdue-asks.ts'
+import type { SourceIntake } from './extensions/source-intake.ts'
+import { reportIfPaused } from './extensions/stuck-calls.ts'
+import type { RemovedIds } from './maintenance/removed-ids.ts'
+import type { ShardOptions } from './ports/shard-options.ts'
+import type { LostAttempts } from './recovery/lost-attempts.ts'
+import type { PoisonLetters } from './recovery/poison-letters.ts'
+import type { ShardPause } from './recovery/shard-pause.ts'
+import type { SuspendedActors } from './recovery/suspended-actors.ts'
+import { type ActorInstance, NO_STATE, revive, snapshotOf, withState } from './step/actor-instance.ts'
+import { applyCommand, failCommand } from './step/apply-command.ts'
+import { isDeadLetterCommand } from './step/apply-operation.ts'
+import { implicitStartFor, NotStarted } from './step/create-actor.ts'
+import { markIfDeferrable, nextUndefer } from './step/deferred-events.ts'
+import { heldOutcome } from './step/held-commands.ts'
+import { repetition } from './step/recent-commands.ts'
+import type { Applied, StepDeps, StepResult } from './step/step-result.ts'
+import type { HeldForCode } from './waiting/held-for-code.ts'
+import type { Overflow } from './waiting/overflow.ts'
+import type { WaitingCommands } from './waiting/waiting-commands.ts'
 
 /** How a command has reached its step. */
 interface Arrival extends EventArrival {
@@ -83,110 +102,38 @@ type Started = ({ readonly result: StepResult } | { readonly held: readonly Comm
   readonly creation?: Creation
 }
 
+/** The parts of a shard that have a say in a command. */
+export interface StepperParts extends Pick<ShardOptions, 'withholds'> {
+  readonly pause: Pick<ShardPause, 'refuseIfPaused'>
+  readonly sourceIntake: Pick<SourceIntake, 'refuseIfBlocked' | 'redriveOwn'>
+  /** Absent unless commands may have to wait for code, as in a cluster. */
+  readonly waitingForCode: Pick<HeldForCode, 'storeIfNoCode' | 'release'> | undefined
+  readonly overflow: Pick<Overflow, 'queueBehindOthers' | 'queueIfNoRoom' | 'release' | 'storedTime'>
+  readonly waitingCommands: Pick<WaitingCommands, 'queues'>
+  /** Absent if the shard has no stored input for which timers could have to wait. */
+  readonly catchUp: Pick<CatchUp, 'storedTime' | 'stepped'> | undefined
+  readonly lostAttempts: Pick<LostAttempts, 'beforeStep'>
+  readonly suspended: Pick<SuspendedActors, 'beforeStep' | 'tryFirst'>
+  readonly removedIds: Pick<RemovedIds, 'refuseIfRemoved'>
+  readonly pausedLookups: Pick<PausedLookups, 'pauseIfUnknown'>
+  readonly timersFirst: Pick<TimersFirst, 'fireBeforeClaim'>
+  readonly settlements: Pick<Settlements, 'pauseIfExpired' | 'refuseIfUnfit' | 'noteSettled'>
+  readonly poisonLetters: Pick<PoisonLetters, 'refuseStart'>
+  readonly isAskWaiting: IsQueued
+}
+
 export class Stepper implements Steps {
   readonly open: OpenCommit
-  readonly #extensions: ExtensionsWith
+  readonly #parts: StepperParts
   /** Set by `collectReleased`, which the poison detector calls in order to step one command per commit. */
   #collected: Collected | undefined
-  /** How many more commands `fill` may take from the sources. There is no limit until `excludeArrivals` sets one. */
-  #internalLeft = Number.POSITIVE_INFINITY
-  #externalLeft = Number.POSITIVE_INFINITY
 
-  constructor(open: OpenCommit, extensions: ExtensionsWith) {
+  constructor(open: OpenCommit, parts: StepperParts) {
     this.open = open
-    this.#extensions = extensions
+    this.#parts = parts
   }
 
-  /**
-   * Steps a slice of up to `max` commands. To keep endless messages and activities from starving other work, commands
-   * that were pending before get at most the first half, and external commands have priority in the last quarter. This
-   * applies to each slice, because the commit may be sent after any of them. Yields after each command, so that the
-   * caller can pause.
-   */
-  *fill(sources: CommandSources, max: number): Generator<void> {
-    const { open } = this
-    const end = Math.min(open.sizeMax, open.size + max)
-    const count = end - open.size
-    const threeQuarters = end - count / 4
-    // First come the messages between actors that are pending already.
-    while (this.#takeNextPending(end - count / 2)) yield
-    // Then come the commands of the sources, each followed by a few pending messages, such as those that it has caused.
-    while (open.size < end && !open.isFull) {
-      const isLastQuarter = open.size >= threeQuarters
-      const next = this.#takeFromSources(sources, isLastQuarter)
-      if (next === undefined) break
-      open.taken.push(next)
-      if (!this.forward(next)) this.take(next.command, next.delivery)
-      const pendingEnd = Math.min(open.size + PENDING_AT_ONCE_MAX, isLastQuarter ? end : threeQuarters)
-      do yield
-      while (this.#takeNextPending(pendingEnd))
-    }
-    // Pending messages fill the room that is left.
-    while (this.#takeNextPending(end)) yield
-  }
-
-  /** From now on, the commands that steps release are added to the result, instead of being stepped at once. */
-  collectReleased(): Readonly<Collected> {
-    this.#collected = { released: [], isPostponed: false }
-    return this.#collected
-  }
-
-  /** Leaves the commands that arrive from now on to the next slice. */
-  excludeArrivals({ size, internalSize }: CommandSources): void {
-    this.#internalLeft = Math.min(this.#internalLeft, internalSize)
-    this.#externalLeft = Math.min(this.#externalLeft, size - internalSize)
-  }
-
-  /** Chooses the next command. Internal commands, such as timers and results, go first, except in the last quarter. */
-  #takeFromSources(sources: CommandSources, isLastQuarter: boolean): Taken | undefined {
-    const { pending, options } = this.open
-    const { pendingCommandsMax, pendingBytesMax } = options.limits
-    // Backpressure: external commands wait while many messages between actors are pending.
-    if (pending.size >= pendingCommandsMax / 2 || pending.bytes >= pendingBytesMax / 2)
-      return this.#nextInternal(sources)
-    if (!isLastQuarter) return this.#nextInternal(sources) ?? this.#nextExternal(sources)
-    // If two timers are due at the same time, the second must not overtake messages sent by the first.
-    return this.#nextExternal(sources) ?? (pending.size === 0 ? this.#nextInternal(sources) : undefined)
-  }
-
-  #nextInternal(sources: CommandSources): Taken | undefined {
-    return this.#internalLeft-- > 0 ? sources.takeInternal() : undefined
-  }
-
-  #nextExternal(sources: CommandSources): Taken | undefined {
-    return this.#externalLeft-- > 0 ? sources.takeExternal() : undefined
-  }
-
-  /** Steps pending commands until the commit has `max` commands. */
-  takePending(max: number): void {
-    while (this.#takeNextPending(max));
-  }
-
-  #takeNextPending(max: number): boolean {
-    const { open } = this
-    const next = open.size < max && !open.isFull ? open.pending.shift() : undefined
-    if (next === undefined) return false
-    // Even a command without effect must be removed from the stored list.
-    if (open.base.pending.length > 0) open.changesPending = true
-    this.take(next)
-    return true
-  }
-
-  /**
-   * Routes an event that a custom action has sent like the messages of a step, since it must arrive after those and its
-   * target may be in another shard. Returns false for any other command.
-   */
-  forward({ command, delivery }: Taken): boolean {
-    if (delivery !== undefined || !isOfAction(command)) return false
-    const { open } = this
-    open.size++
-    open.bytes += encodedLength(command)
-    open.changesPending = true
-    open.send(command)
-    return true
-  }
-
-  /** Steps one command, unless an extension holds it or a check refuses it. */
+  /** Steps one command, unless a check refuses it or lets it wait. */
   take(command: Command, delivery?: Delivery): void {
     const { open } = this
     open.size++
@@ -194,9 +141,8 @@ export class Stepper implements Steps {
       open.bytes += delivery.bytes
       open.consume(delivery)
     }
-    // The command is not stepped if an extension holds it now, or has held it earlier and does not release it.
-    if (this.hold(command, delivery) || !this.#releaseIfHeld(command)) return
-    const storedAt = this.#extensions.storedTime.length === 0 ? undefined : this.storedTime(command, delivery)
+    if (this.stopOnArrival(command, delivery) || !this.#endWait(command)) return
+    const storedAt = this.storedTime(command, delivery)
     // The timers that were due when the command was stored go first, unless it has already failed validation.
     if (storedAt !== undefined && delivery?.refusal === undefined) {
       fireEarlierTimersOfTree(command, storedAt, this)
@@ -214,12 +160,44 @@ export class Stepper implements Steps {
     if (hasDeferredEvents || command.deferredSeq !== undefined) this.#stepDeferredEvents(command.target)
   }
 
+  /**
+   * Refuses a command that the shard cannot take now, or stores it to wait outside its actor. Returns true if the
+   * command is not to be stepped.
+   */
+  stopOnArrival(given: Command, delivery: Delivery | undefined): boolean {
+    const { open } = this
+    const { pause, sourceIntake, waitingForCode, overflow } = this.#parts
+    const command = withoutSeen(given)
+    // The refusals come before anything is stored.
+    const stale = given.seen === undefined ? undefined : staleDecision(open, given)
+    if (stale !== undefined) {
+      refuse(open, command, delivery, stale)
+      return true
+    }
+    if (pause.refuseIfPaused(command, delivery, open)) return true
+    if (sourceIntake.refuseIfBlocked(delivery, open)) return true
+    // No event is queued for an actor without code.
+    if (waitingForCode?.storeIfNoCode(command, delivery, open)) return true
+    return overflow.queueBehindOthers(command, delivery, open)
+  }
+
+  /**
+   * If the command has waited outside its actor, removes it from there. Returns false if it no longer waits there, and
+   * so must not be stepped.
+   */
+  #endWait(command: Command): boolean {
+    const { heldAs: id } = command
+    if (id === undefined) return true
+    const { waitingForCode, overflow } = this.#parts
+    return waitingForCode?.release(id, this.open) || overflow.release(id, this.open, command, this)
+  }
+
   /** When the command was stored, if timers of its actor may be waiting. */
   storedTime(command: Command, delivery: Delivery | undefined): number | undefined {
-    let storedAt: number | undefined
-    for (const extension of this.#extensions.storedTime)
-      storedAt ??= extension.storedTime?.(command, delivery, this.open)
-    return storedAt
+    const { catchUp, overflow } = this.#parts
+    return (
+      catchUp?.storedTime(command, delivery, this.open) ?? overflow.storedTime(command, delivery, this.open)
+    )
   }
 
   /**
@@ -234,18 +212,12 @@ export class Stepper implements Steps {
     open.storedAt = outer
   }
 
-  /** Gives the extensions a last chance to take over the command. Otherwise applies it, and records the result. */
+  /** Applies the command and records the result, unless a part of the shard deals with it instead. */
   #checkAndStep(given: Command, arrival: Arrival): void {
     const { open } = this
     const { delivery, version, sentAt, wasHeld } = arrival
     if (delivery?.refusal !== undefined) return this.#refuseUnlessRepeated(given, delivery, delivery.refusal)
-    const mayBeIntercepted =
-      given.kind === 'operator' || given.onlyIf !== undefined || delivery?.until !== undefined
-    if (mayBeIntercepted) {
-      for (const extension of this.#extensions.intercept) {
-        if (extension.intercept?.(given, delivery, this)) return
-      }
-    }
+    if (this.#answerWithoutStep(given, delivery)) return
 
     const entriesBefore = open.entries.length
     this.prepare(given)
@@ -256,9 +228,7 @@ export class Stepper implements Steps {
 
     // A command that waits keeps its condition (`onlyIf`). A command that is stepped loses it.
     const withCondition = given.onlyIf ? withLastingCondition(given) : given
-    for (const extension of this.#extensions.holdBeforeStep) {
-      if (extension.holdBeforeStep?.(withCondition, delivery, this, wasHeld)) return
-    }
+    if (this.#stopBeforeStep(withCondition, delivery, wasHeld)) return
     const command = this.observe(given.onlyIf ? withoutCondition(given) : given)
 
     // If the actor does not exist, the result is `NotStarted`. A message may then start the actor implicitly.
@@ -278,6 +248,76 @@ export class Stepper implements Steps {
     const isHandled = result.kind === 'applied' && result.entry.outcome === 'applied'
     if (!isHandled) result = this.#decideUnhandled(result, command, withCondition, arrival)
     this.record(result, command, delivery, started?.creation)
+  }
+
+  /**
+   * Checks a command's conditions, and carries out the operations that need more than their actor. Returns true if the
+   * command is done with.
+   */
+  #answerWithoutStep(command: Command, delivery: Delivery | undefined): boolean {
+    const { sourceIntake, suspended, timersFirst, settlements, isAskWaiting } = this.#parts
+    if (isDeadLetterCommand(command) && sourceIntake.redriveOwn(command, delivery, this)) return true
+    // A command whose condition is not met must have no effect, so this check precedes the operations.
+    if (refuseIfUnmet(command, delivery, this.open)) return true
+    if (command.kind !== 'operator') return false
+    const { order: operation } = command
+    switch (operation.type) {
+      case 'redrive':
+      case 'drop':
+        this.prepare(command)
+        this.open.reply(delivery, resolveDeadLetter({ ...command, order: operation }, this))
+        return true
+      case 'checkAsk':
+        checkAsk(command, operation, delivery, this, isAskWaiting)
+        return true
+      case 'adoptEdit':
+        adoptEdit(this, command)
+        return true
+      case 'retry':
+      case 'release':
+        return suspended.tryFirst(command, delivery, this)
+      case 'claim':
+        // A due timer may end the call, so it goes before the check of the call's key.
+        if (timersFirst.fireBeforeClaim(command, delivery, this)) return true
+        // Only the claim of a worker has a lease.
+        if (operation.leaseMs !== undefined) settlements.pauseIfExpired(command, operation.token, this)
+        return false
+      case 'settle':
+        return settlements.refuseIfUnfit(command, operation, delivery, this)
+      default:
+        return false
+    }
+  }
+
+  /** Steps the commands that the target must get before this one: an upgrade, the count of lost attempts, a resume. */
+  prepare(command: Command): void {
+    bringUpToDate(this, command)
+    this.#stepBefore(command, this.#parts.lostAttempts.beforeStep(command, this.open))
+    this.#stepBefore(command, this.#parts.suspended.beforeStep(command, this.open))
+  }
+
+  #stepBefore(command: Command, operation: Command | undefined): void {
+    if (operation === undefined) return
+    const earlier = this.observe(operation)
+    this.record(this.#apply(earlier), earlier)
+    // That step may have ended a suspension, during which no timer could fire.
+    const { storedAt } = this.open
+    if (storedAt !== undefined) fireEarlierTimers(command, storedAt, this)
+  }
+
+  /** The last checks, which also apply to the commands that an actor has held. True if the command is not stepped. */
+  #stopBeforeStep(command: Command, delivery: Delivery | undefined, wasHeld: boolean): boolean {
+    const { open } = this
+    const { removedIds, overflow, pausedLookups, withholds } = this.#parts
+    if (removedIds.refuseIfRemoved(command, delivery, this, wasHeld)) return true
+    if (overflow.queueIfNoRoom(command, delivery, this, wasHeld)) return true
+    if (wasHeld && refuseIfStopped(command, open)) return true
+    if (command.kind === 'result' && command.outcome.status === 'error') {
+      if (!wasHeld && extendIfDefault(command, this)) return true
+      if (pausedLookups.pauseIfUnknown(command, delivery, this)) return true
+    }
+    // `explore` delays commands of its choice. It is last, so that it sees only commands that would be stepped.
+    return withholds?.(command, address => open.tryActor(address)?.record) === true
   }
 
   /**
@@ -311,7 +351,7 @@ export class Stepper implements Steps {
   }
 
   /**
-   * Applies a command for an extension. If that needs a start of its actor, the start is added to the commit; the
+   * Applies a command for another part of the shard. If that needs a start of its actor, the start is added to the commit; the
    * command's own result is not.
    */
   step(command: Command): StepResult {
@@ -368,11 +408,10 @@ export class Stepper implements Steps {
   #apply(command: Command, { sentAt, deps = this.open.stepDeps(), actor }: ApplyOptions = {}): StepResult {
     try {
       const before = actor ?? this.open.actor(command.target)
-      if (before === undefined)
-        for (const extension of this.#extensions.refuseStart) {
-          const error = extension.refuseStart?.(command)
-          if (error !== undefined) return { kind: 'refused', error, needsNoLetter: true }
-        }
+      if (before === undefined) {
+        const error = this.#parts.poisonLetters.refuseStart(command)
+        if (error !== undefined) return { kind: 'refused', error, needsNoLetter: true }
+      }
       return applyCommand(
         before,
         before?.binding.defer ? markIfDeferrable(command, before, deps, sentAt) : command,
@@ -413,7 +452,7 @@ export class Stepper implements Steps {
     // Up to `open.add`, the commit still has the actor as it was before the step.
     let { released } = stepResult
     if (open.storedAt !== undefined) {
-      for (const extension of this.#extensions.stepped) extension.stepped?.(stepResult, open)
+      this.#parts.catchUp?.stepped(stepResult, open)
       // While the shard catches up, the due timers at the end of the released commands wait like any other timers.
       released = released.slice(0, released.findLastIndex(({ kind }) => kind !== 'timer') + 1)
     }
@@ -424,10 +463,8 @@ export class Stepper implements Steps {
       for (const letter of mailboxLetters(open, stepResult)) addDeadLetter(open, letter.command, letter.error)
     }
     if (stepResult.lostEvents !== undefined) addLettersOfEndedRun(open, stepResult)
-    let dropped: readonly Debt[] | undefined
-    if (reopensActor || (command.kind === 'operator' && entry.seq > 1)) {
-      for (const extension of this.#extensions.drops) dropped ??= extension.drops?.(stepResult, open)
-    }
+    const mayDrop = reopensActor || (command.kind === 'operator' && entry.seq > 1)
+    const dropped = mayDrop ? droppedDebts(stepResult, open, this.#parts.waitingCommands.queues) : undefined
     open.add(stepResult)
 
     if (released.length > 0) released = withoutErased(open, entry.address, released)
@@ -435,19 +472,20 @@ export class Stepper implements Steps {
     // held.
     if (entry.outcome !== 'held' || endRequestIn(command)?.type === 'terminate')
       this.tookEffect(entry.command, entry.seq)
-    if (dropped !== undefined)
-      for (const extension of this.#extensions.dropped) extension.dropped?.(entry, dropped, open)
+    if (dropped !== undefined) reportDropped(entry, dropped, open)
     if (delivery !== undefined) open.reply(delivery, appliedOutcome(stepResult, dropped, creation))
     if (this.#collected !== undefined) this.#collected.released.push(...released)
     else if (released.length > 0) this.#stepReleased(released)
     return dropped
   }
 
-  /** Tells the extensions, such as the audit log, of an operation, an approval or a command with a known caller. */
+  /** Tells the audit log and the calls in trouble of an operation, an approval or a command with a known caller. */
   tookEffect(command: Command, seq?: number): void {
     const isApproval = command.kind === 'message' && approvalsIn(command.event).length > 0
-    if (command.kind === 'operator' || command.caller !== undefined || isApproval)
-      for (const extension of this.#extensions.tookEffect) extension.tookEffect?.(command, seq, this.open)
+    if (command.kind !== 'operator' && command.caller === undefined && !isApproval) return
+    audit(command, seq, this.open)
+    this.#parts.settlements.noteSettled(command, this.open)
+    reportIfPaused(command, seq, this.open)
   }
 
   /** Steps the commands that an actor has held and now releases. They go before anything that was sent later. */
@@ -491,44 +529,6 @@ export class Stepper implements Steps {
     }
   }
 
-  /**
-   * Refuses a stale decision, and lets the extensions hold or refuse the command. Returns true if it is not stepped.
-   */
-  hold(given: Command, delivery: Delivery | undefined): boolean {
-    const stale = given.seen === undefined ? undefined : staleDecision(this.open, given)
-    if (stale !== undefined) {
-      refuse(this.open, withoutSeen(given), delivery, stale)
-      return true
-    }
-    const command = withoutSeen(given)
-    for (const extension of this.#extensions.hold)
-      if (extension.hold?.(command, delivery, this.open)) return true
-    return false
-  }
-
-  /** Asks the extension that has held this command to release it. False if none does: then it must not be stepped. */
-  #releaseIfHeld(command: Command): boolean {
-    const { heldAs } = command
-    return (
-      heldAs === undefined ||
-      this.#extensions.release.some(extension => extension.release?.(heldAs, this.open, command, this))
-    )
-  }
-
-  /** Steps the commands that extensions need the target to get before this one. */
-  prepare(command: Command): void {
-    bringUpToDate(this, command)
-    for (const extension of this.#extensions.beforeStep) {
-      const given = extension.beforeStep?.(command, this.open)
-      if (given === undefined) continue
-      const earlier = this.observe(given)
-      this.record(this.#apply(earlier), earlier)
-      // That step may have ended a suspension, during which no timer could fire.
-      const { storedAt } = this.open
-      if (storedAt !== undefined) fireEarlierTimers(command, storedAt, this)
-    }
-  }
-
   /** The command as it is stepped and stored: the observer may give it a trace context. */
   observe(given: Command): Command {
     const { observer } = this.open
@@ -538,9 +538,15 @@ export class Stepper implements Steps {
     return observer === undefined ? command : observer.stepping(command, this.open.tryActor(command.target))
   }
 
+  /** From now on, the commands that steps release are added to the result, instead of being stepped at once. */
+  collectReleased(): Readonly<Collected> {
+    this.#collected = { released: [], isPostponed: false }
+    return this.#collected
+  }
+
   /** Refuses a command that failed validation, without stepping it. */
   reject(delivery: Delivery, error: PerdureError): void {
-    if (this.#releaseIfHeld(delivery.command))
+    if (this.#endWait(delivery.command))
       this.#refuseUnlessRepeated(withoutDeployFields(delivery.command), delivery, error)
   }
 
@@ -556,7 +562,7 @@ export class Stepper implements Steps {
   abandon(given: Command, error: ErrorValue): void {
     const { open } = this
     // The dead letter that the operation refers to stays unchanged.
-    if (isDeadLetterCommand(given) || !this.#releaseIfHeld(given)) return
+    if (isDeadLetterCommand(given) || !this.#endWait(given)) return
     this.prepare(given)
     const command = this.observe(withoutDeployFields(given))
     let stepResult: StepResult
