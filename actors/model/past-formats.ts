@@ -425,7 +425,7 @@ export const PAST_FORMAT_OF = {
   finishedWork: 13,
   /**
    * An actor that a cancellation ends in one step first waits for its running attempts, if a compensation may follow
-   * (runtime/core/engine/step/draining.ts). Before, it ended at once.
+   * (runtime/core/engine/step/calls/draining.ts). Before, it ended at once.
    */
   drainedActors: 13,
 } as const

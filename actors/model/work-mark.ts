@@ -7,7 +7,7 @@
 import type { ErrorValue } from '../errors/errors.ts'
 import { WORK_NOT_BEGUN } from './problem.ts'
 
-/** Work that did not begin when its actor began to wait (runtime/core/engine/step/added-work.ts). */
+/** Work that did not begin when its actor began to wait (runtime/core/engine/step/code-changes/added-work.ts). */
 export interface WorkMark {
   /** A `timeout` belongs to a workflow's `receive`, and the other two kinds to a machine's state. */
   readonly kind: 'invoke' | 'after' | 'timeout'

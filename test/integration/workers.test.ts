@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { isHeartbeat } from '#runtime/core/engine/step/attempt-operations.ts'
+import { isHeartbeat } from '#runtime/core/engine/step/calls/attempt-operations.ts'
 import {
   type ActivityOptions,
   activity,

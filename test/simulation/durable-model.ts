@@ -14,7 +14,7 @@ import type { Commit, JournalEntry, Loss, PublishedEvent } from '#actors/model/c
 import { type ActorRecord, plainRecord } from '#actors/model/record.ts'
 import type { Journal, StoredCommit } from '#actors/ports/journal.ts'
 import { itemsOf } from '#actors/util/shared-list.ts'
-import { idempotencyKeyOf } from '#runtime/core/engine/step/attempt-commands.ts'
+import { idempotencyKeyOf } from '#runtime/core/engine/step/calls/attempt-commands.ts'
 
 interface DurableCommit {
   readonly first: number

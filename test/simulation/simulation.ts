@@ -7,7 +7,7 @@
 
 import { toErrorValue } from '#actors/codec/codec.ts'
 import type { Journal } from '#actors/ports/journal.ts'
-import type { AttemptRequest } from '#runtime/core/engine/step/attempt-commands.ts'
+import type { AttemptRequest } from '#runtime/core/engine/step/calls/attempt-commands.ts'
 import { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
 import { checkAll } from './checks/all.ts'
 import { coveredEvents } from './checks/coverage.ts'

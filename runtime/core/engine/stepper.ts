@@ -23,6 +23,8 @@ import type { Command } from '#actors/model/command.ts'
 import type { Debt } from '#actors/model/debt.ts'
 import { droppingBaggage } from '#actors/model/trace-context.ts'
 import type { AppliedCommand, CommandOutcome, Delivery } from '#actors/ports/inbox.ts'
+import { audit } from './audit/audit-records.ts'
+import { droppedDebts, reportDropped } from './audit/dropped-debts.ts'
 import { adoptEdit, bringUpToDate } from './commit/code-changes.ts'
 import {
   withLastingCondition,
@@ -30,6 +32,7 @@ import {
   withoutDeployFields,
   withoutSeen,
 } from './commit/command-fields.ts'
+import { refuseIfUnmet } from './commit/conditions.ts'
 import { reportIfDoubleClick } from './commit/double-clicks.ts'
 import type { Collected, Steps } from './commit/extension.ts'
 import { applySuspensionRules } from './commit/failed-commands.ts'
@@ -37,8 +40,6 @@ import { stepFailures, suspensionFailure } from './commit/failure-report.ts'
 import { addLettersOfEndedRun, mailboxLetters } from './commit/lost-messages.ts'
 import type { OpenCommit } from './commit/open-commit.ts'
 import { staleDecision } from './commit/stale-decisions.ts'
-import { BEFORE_TIMERS, fireEarlierTimers } from './commit/stored-time.ts'
-import { fireEarlierTimersOfTree } from './commit/tree-timers.ts'
 import {
   addDeadLetter,
   holdOrRefuse,
@@ -48,17 +49,12 @@ import {
   withoutErased,
 } from './commit/unapplied.ts'
 import { type EventArrival, orUnexpected } from './commit/unexpected-events.ts'
+import { checkAsk, extendIfDefault, type IsQueued, refuseIfStopped } from './dispatch/overdue-asks.ts'
 import type { PausedLookups } from './dispatch/paused-lookups.ts'
 import type { Settlements } from './dispatch/settlements.ts'
+import { reportIfPaused } from './dispatch/stuck-calls.ts'
 import type { TimersFirst } from './dispatch/timers-first.ts'
-import { audit } from './extensions/audit-records.ts'
-import type { CatchUp } from './extensions/catch-up.ts'
-import { refuseIfUnmet } from './extensions/conditions.ts'
-import { resolveDeadLetter } from './extensions/dead-letters.ts'
-import { droppedDebts, reportDropped } from './extensions/dropped-debts.ts'
-import { checkAsk, extendIfDefault, type IsQueued, refuseIfStopped } from './extensions/overdue-asks.ts'
-import type { SourceIntake } from './extensions/source-intake.ts'
-import { reportIfPaused } from './extensions/stuck-calls.ts'
+import { resolveDeadLetter } from './fate/dead-letters.ts'
 import type { RemovedIds } from './maintenance/removed-ids.ts'
 import type { ShardOptions } from './ports/shard-options.ts'
 import type { LostAttempts } from './recovery/lost-attempts.ts'
@@ -69,13 +65,17 @@ import { type ActorInstance, NO_STATE, revive, snapshotOf, withState } from './s
 import { applyCommand, failCommand } from './step/apply-command.ts'
 import { isDeadLetterCommand } from './step/apply-operation.ts'
 import { implicitStartFor, NotStarted } from './step/create-actor.ts'
-import { markIfDeferrable, nextUndefer } from './step/deferred-events.ts'
-import { heldOutcome } from './step/held-commands.ts'
+import { markIfDeferrable, nextUndefer } from './step/held/deferred-events.ts'
+import { heldOutcome } from './step/held/held-commands.ts'
 import { repetition } from './step/recent-commands.ts'
 import type { Applied, StepDeps, StepResult } from './step/step-result.ts'
-import type { HeldForCode } from './waiting/held-for-code.ts'
+import type { CatchUp } from './stored-input/catch-up.ts'
+import type { SourceIntake } from './stored-input/source-intake.ts'
+import { BEFORE_TIMERS, fireEarlierTimers } from './stored-input/stored-time.ts'
+import { fireEarlierTimersOfTree } from './stored-input/tree-timers.ts'
 import type { Overflow } from './waiting/overflow.ts'
 import type { WaitingCommands } from './waiting/waiting-commands.ts'
+import type { WaitingForCode } from './waiting/waiting-for-code.ts'
 
 /** How a command has reached its step. */
 interface Arrival extends EventArrival {
@@ -107,7 +107,7 @@ export interface StepperParts extends Pick<ShardOptions, 'withholds'> {
   readonly pause: Pick<ShardPause, 'refuseIfPaused'>
   readonly sourceIntake: Pick<SourceIntake, 'refuseIfBlocked' | 'redriveOwn'>
   /** Absent unless commands may have to wait for code, as in a cluster. */
-  readonly waitingForCode: Pick<HeldForCode, 'storeIfNoCode' | 'release'> | undefined
+  readonly waitingForCode: Pick<WaitingForCode, 'storeIfNoCode' | 'release'> | undefined
   readonly overflow: Pick<Overflow, 'queueBehindOthers' | 'queueIfNoRoom' | 'release' | 'storedTime'>
   readonly waitingCommands: Pick<WaitingCommands, 'queues'>
   /** Absent if the shard has no stored input for which timers could have to wait. */

@@ -15,8 +15,8 @@ import type { WorkflowData } from '#machines/workflow/workflow-data.ts'
 import { type ActorInstance, recordBytesOf, revive } from '#runtime/core/engine/step/actor-instance.ts'
 import { applyCommand } from '#runtime/core/engine/step/apply-command.ts'
 import { Bindings } from '#runtime/core/engine/step/bindings.ts'
-import { holdInstead } from '#runtime/core/engine/step/held-commands.ts'
-import { stoppedTasks } from '#runtime/core/engine/step/stopped-calls.ts'
+import { stoppedTasks } from '#runtime/core/engine/step/calls/stopped-calls.ts'
+import { holdInstead } from '#runtime/core/engine/step/held/held-commands.ts'
 import { timerCommand } from '#runtime/core/engine/step/timer-command.ts'
 import {
   type AnyDefinition,

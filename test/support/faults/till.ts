@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { assign, emit, sendTo, setup } from 'xstate'
 import { readAttemptToken } from '#actors/model/attempt-token.ts'
-import { taskNameOf } from '#runtime/core/engine/step/attempt-commands.ts'
+import { taskNameOf } from '#runtime/core/engine/step/calls/attempt-commands.ts'
 import { activity, defineMachine, ref } from '#runtime/index.ts'
 
 /** The duration of each activity. */

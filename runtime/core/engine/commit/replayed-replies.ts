@@ -8,9 +8,9 @@
 
 import { NoReplyError } from '#actors/errors/errors.ts'
 import type { Outcome } from '#actors/model/command.ts'
-import type { CallOutcome } from '../step/call-outcome.ts'
-import { type ActorCall, outcomeIn, resultOfCall } from '../step/callers.ts'
-import { entriesOf, replayerTowards } from '../step/history.ts'
+import type { CallOutcome } from '../step/calls/call-outcome.ts'
+import { type ActorCall, outcomeIn, resultOfCall } from '../step/calls/callers.ts'
+import { entriesOf, replayerTowards } from '../step/history/history.ts'
 import type { OpenCommit } from './open-commit.ts'
 
 /** How many entries after a call are searched for its reply. The search blocks the loop. */

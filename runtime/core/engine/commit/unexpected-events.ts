@@ -5,12 +5,12 @@
  * Suppose `CONFIRM` arrives while a booking still charges its deposit. That event is **early**: the machine is busy,
  * and only a later state takes the event.
  * 1. If the charge is being retried, or the event comes from a backlog, the machine is **late**. Without that trouble
- *    the machine would have taken the event, so it defers the event (step/deferred-events.ts).
+ *    the machine would have taken the event, so it defers the event (step/held/deferred-events.ts).
  * 2. Otherwise the event is refused. So is an event that the state before the charge takes too, since only its sender
  *    knows whether it is a second click.
  *
  * A client gets a refusal as an error. If nobody waits, the event keeps its entry with the outcome `unhandled`, and
- * also becomes a dead letter (extensions/unexpected-letters.ts). The same happens to such an event if it is not early,
+ * also becomes a dead letter (fate/unexpected-letters.ts). The same happens to such an event if it is not early,
  * but only another state takes it, and to any deferred event that has no effect in the end.
  */
 
@@ -23,9 +23,9 @@ import type { Delivery } from '#actors/ports/inbox.ts'
 import { itemIn, itemsOf } from '#actors/util/shared-list.ts'
 import { type BusyMachine, guardsFor, isStatechart, knowsEvent, namesEvent } from '#machines/index.ts'
 import { type ActorInstance, isDelayedEvent, snapshotOf } from '../step/actor-instance.ts'
-import { deferrableEventOf, earlyFor } from '../step/busy-machine.ts'
 import { clientLearnsOfRefusal } from '../step/command-origin.ts'
-import { deferIfRoom, heldForm } from '../step/deferred-events.ts'
+import { deferrableEventOf, earlyFor } from '../step/held/busy-machine.ts'
+import { deferIfRoom, heldForm } from '../step/held/deferred-events.ts'
 import type { Applied, StepResult } from '../step/step-result.ts'
 import {
   addUnexpectedLetter,

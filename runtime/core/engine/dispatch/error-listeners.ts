@@ -6,8 +6,8 @@ import { errorOf } from '#actors/errors/wire-error.ts'
 import { identityOf } from '#actors/model/address.ts'
 import { inEmptyContext } from '../../util/async-context.ts'
 import type { FailureReport } from '../commit/failure-report.ts'
-import type { HourlyReports } from '../extensions/stuck-calls.ts'
 import type { ShardOptions } from '../ports/shard-options.ts'
+import type { HourlyReports } from './stuck-calls.ts'
 
 export function reportFailure(
   { message, fields, address, error, ...about }: FailureReport,

@@ -11,7 +11,7 @@ import { type Address, isBuiltIn, typeOf } from '#actors/model/address.ts'
 import type { InvocationToken } from '#actors/model/command.ts'
 import type { Clock } from '#actors/ports/clock.ts'
 import { Queue } from '../../util/queue.ts'
-import { nameOf, type PoolKind } from '../step/attempt-commands.ts'
+import { nameOf, type PoolKind } from '../step/calls/attempt-commands.ts'
 import type { Attempt } from './attempt.ts'
 
 /** The longest time that a plain promise, or a function that has timed out, keeps its slot. It may never return. */

@@ -1,5 +1,5 @@
 /**
- * Finds the waiting actors to which an edit has added a timer or an `invoke` (step/added-work.ts). An idle actor gets no
+ * Finds the waiting actors to which an edit has added a timer or an `invoke` (step/code-changes/added-work.ts). An idle actor gets no
  * command that would bring it up to date, so the scan sends it the operation `adoptEdit`. It writes nothing for any
  * other actor.
  *
@@ -14,8 +14,8 @@ import type { ActorRecord } from '#actors/model/record.ts'
 import type { ListedActor } from '#actors/ports/journal.ts'
 import type { Chooser, Extension, Host } from '../commit/extension.ts'
 import type { ShardOptions } from '../ports/shard-options.ts'
-import { unadoptedWorkOf } from '../step/added-work.ts'
-import { loadActor } from '../step/outdated-actors.ts'
+import { unadoptedWorkOf } from '../step/code-changes/added-work.ts'
+import { loadActor } from '../step/code-changes/outdated-actors.ts'
 import { operationAfter } from '../step/own-operation.ts'
 import { lastSourceChange } from '../verify/allowed-changes.ts'
 import { listAll } from '../verify/list-all.ts'

@@ -11,7 +11,7 @@ import type { Command, Outcome } from '#actors/model/command.ts'
 import type { Commit, DeadLetter } from '#actors/model/commit.ts'
 import type { Journal } from '#actors/ports/journal.ts'
 import type { ActorInstance } from '../step/actor-instance.ts'
-import type { AttemptRequest } from '../step/attempt-commands.ts'
+import type { AttemptRequest } from '../step/calls/attempt-commands.ts'
 import type { RunTracer, StepResult } from '../step/step-result.ts'
 import type { QueuedActivity } from './queues.ts'
 

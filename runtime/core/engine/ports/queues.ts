@@ -11,7 +11,7 @@ import type { Command, InvocationToken } from '#actors/model/command.ts'
 import type { ActivityPolicy } from '#actors/model/logic.ts'
 import type { Invocation, InvocationChange } from '#actors/model/record.ts'
 import type { Delivery } from '#actors/ports/inbox.ts'
-import type { ActorWork } from '../step/crash-counts.ts'
+import type { ActorWork } from '../step/calls/crash-counts.ts'
 
 /** The owner of this shard runs the coordinator. */
 export const COORDINATOR_SHARD = 0

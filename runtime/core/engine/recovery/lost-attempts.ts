@@ -28,8 +28,8 @@ import type { Extension } from '../commit/extension.ts'
 import type { OpenCommit } from '../commit/open-commit.ts'
 import type { ShardOptions } from '../ports/shard-options.ts'
 import { currentTask } from '../step/apply-result.ts'
-import { isHere } from '../step/attempt-operations.ts'
-import { type ActorWork, policyOf, withLosses } from '../step/crash-counts.ts'
+import { isHere } from '../step/calls/attempt-operations.ts'
+import { type ActorWork, policyOf, withLosses } from '../step/calls/crash-counts.ts'
 import { ownOperation } from '../step/own-operation.ts'
 
 type LossesDeps = Pick<ShardOptions, 'journal' | 'limits' | 'wasStoppedCleanly' | 'format'>

@@ -230,7 +230,7 @@ export class PoisonDetector implements Extension, Chooser {
       return open.pending.replace([this.#mark(head), ...rest])
     }
 
-    // A step may take pending commands (commit/tree-timers.ts), but no other suspect.
+    // A step may take pending commands (stored-input/tree-timers.ts), but no other suspect.
     const others = rest.splice(0, progress.suspects - 1)
     open.pending.replace(rest)
     const collected = stepper.collectReleased()

@@ -5,9 +5,9 @@ import type { Address } from '#actors/model/address.ts'
 import type { ActorEvent, InvocationToken } from '#actors/model/command.ts'
 import type { QueuedPlace } from '#actors/model/commit.ts'
 import { type ActorInstance, isRunning } from '../step/actor-instance.ts'
-import { taskNameOf } from '../step/attempt-commands.ts'
-import { Readiness } from '../step/busy-machine.ts'
-import { hasFailedForGood } from '../step/held-commands.ts'
+import { taskNameOf } from '../step/calls/attempt-commands.ts'
+import { Readiness } from '../step/held/busy-machine.ts'
+import { hasFailedForGood } from '../step/held/held-commands.ts'
 import { hasRoom } from './room.ts'
 
 export interface QueuedEvent extends QueuedPlace {

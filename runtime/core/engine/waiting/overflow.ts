@@ -31,14 +31,14 @@ import { required } from '#actors/util/invariant.ts'
 import { withoutDeployFields } from '../commit/command-fields.ts'
 import type { Extension, Host, Steps } from '../commit/extension.ts'
 import type { OpenCommit } from '../commit/open-commit.ts'
-import { BEFORE_TIMERS, fireEarlierTimers, storedTimeOf } from '../commit/stored-time.ts'
 import { addDeadLetter, orphanedEventError, refuse } from '../commit/unapplied.ts'
 import type { ShardOptions } from '../ports/shard-options.ts'
 import { type ActorInstance, isRunning } from '../step/actor-instance.ts'
 import { commandOrigin } from '../step/command-origin.ts'
 import { implicitStartFor, mayReopen } from '../step/create-actor.ts'
+import { suspendCommand } from '../step/held/suspension.ts'
 import { eventChecks, parseCommand } from '../step/parse-command.ts'
-import { suspendCommand } from '../step/suspension.ts'
+import { BEFORE_TIMERS, fireEarlierTimers, storedTimeOf } from '../stored-input/stored-time.ts'
 import { awaitsType, isAnsweredAtOnce, mayQueue, mustWaitForRoom } from './admission.ts'
 import { type EventQueue, mayMatch, type QueuedEvent } from './event-queue.ts'
 import { hasRoom } from './room.ts'
@@ -97,7 +97,7 @@ export class Overflow implements Extension {
   }
 
   /**
-   * Whether the timers of a shard that catches up must wait (extensions/catch-up.ts). An event that was queued before
+   * Whether the timers of a shard that catches up must wait (stored-input/catch-up.ts). An event that was queued before
    * the downtime may cause a message that is in time for another actor's deadline.
    */
   get isBehind(): boolean {

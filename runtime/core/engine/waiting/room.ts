@@ -13,7 +13,7 @@ const EVENTS_SHARE = 7 / 8
 
 /**
  * The share of a record that queued events may fill as deferred events. It is less than a step allows
- * (step/deferred-events.ts), since a schema may make an event larger.
+ * (step/held/deferred-events.ts), since a schema may make an event larger.
  */
 const DEFERRED_EVENTS_SHARE = 1 / 2
 

@@ -1,6 +1,6 @@
 /**
  * The index of the commands that wait outside the records of their actors. There are two reasons to wait:
- * - `code`: the shard's owner lacks the actor's code (held-for-code.ts).
+ * - `code`: the shard's owner lacks the actor's code (waiting-for-code.ts).
  * - `room`: the actor has no room for another event (overflow.ts).
  *
  * The journal stores each of these commands, so they move with their shard, and are part of checkpoints, backups and

@@ -1,7 +1,7 @@
 /** The sentence about a suspension blames a bug only if its error shows one. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { missingVersion } from '#runtime/core/engine/step/outdated-actors.ts'
+import { missingVersion } from '#runtime/core/engine/step/code-changes/outdated-actors.ts'
 import { sentenceOf } from '#runtime/core/views/wait-sentence.ts'
 
 for (const [name, sentence] of [

@@ -1,7 +1,7 @@
 /** Long outages with default options: the pause after 23 hours, `lookup`, the backoff after a bug, and the reports. */
 import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
-import { detachCommand, memberGoneCommand } from '#runtime/core/engine/step/attempt-commands.ts'
+import { detachCommand, memberGoneCommand } from '#runtime/core/engine/step/calls/attempt-commands.ts'
 import {
   type ActivityArguments,
   type ActivityOptions,

@@ -22,7 +22,7 @@ import { PendingWorkScan } from '#runtime/core/engine/recovery/pending-work-scan
 import type { ActorInstance } from '#runtime/core/engine/step/actor-instance.ts'
 import { applyCommand } from '#runtime/core/engine/step/apply-command.ts'
 import { Bindings } from '#runtime/core/engine/step/bindings.ts'
-import type { ActorWork } from '#runtime/core/engine/step/crash-counts.ts'
+import type { ActorWork } from '#runtime/core/engine/step/calls/crash-counts.ts'
 import { runs } from '#test/support/effort.ts'
 
 const run = () => new Promise<never>(() => {})

@@ -8,7 +8,7 @@ import { plainRecord } from '#actors/model/record.ts'
 import type { ActorInstance } from '#runtime/core/engine/step/actor-instance.ts'
 import { applyCommand } from '#runtime/core/engine/step/apply-command.ts'
 import { Bindings } from '#runtime/core/engine/step/bindings.ts'
-import { replay } from '#runtime/core/engine/step/history.ts'
+import { replay } from '#runtime/core/engine/step/history/history.ts'
 import { workerOf } from '#test/support/engine-worker.ts'
 
 const target = 'worker/w'

@@ -1,0 +1,179 @@
+/**
+ * Loads active actors whose code has changed since their last step: their definition was edited under its version, or
+ * that version is no longer registered. Such an **outdated** actor can be read at once. Before its next command it is
+ * upgraded, or else suspended (commit/code-changes.ts).
+ */
+
+import { toErrorValue } from '#actors/codec/codec.ts'
+import { UnavailableError } from '#actors/errors/errors.ts'
+import { typeOf } from '#actors/model/address.ts'
+import { type ActorRecord, plainRecord } from '#actors/model/record.ts'
+import { startSnapshotIn } from '#actors/model/start-snapshot.ts'
+import type { AddedTimer } from '#actors/model/work-mark.ts'
+import type { Journal } from '#actors/ports/journal.ts'
+import {
+  type EditedParts,
+  editedRecord,
+  type FieldEdit,
+  fieldShapes,
+  inputReads,
+  type KeptStart,
+  missedEdits,
+  outlinedCode,
+  outlinedLogic,
+} from '#machines/index.ts'
+import { type ActorInstance, revive } from '../actor-instance.ts'
+import type { Bindings } from '../bindings.ts'
+import { seedOf } from '../draft.ts'
+import { entryFrom, type ReplayDeps } from '../history/history.ts'
+import { timersOfEditedMachine } from './added-work.ts'
+import { withoutCode } from './without-code.ts'
+
+export type VersionedParts = EditedParts & Pick<ActorRecord, 'version' | 'generation'>
+
+/**
+ * Makes an instance from an actor's current record. An outdated actor is fitted to the present code.
+ * @throws UnavailableError if the actor lacks its code and is not outdated
+ */
+export function loadActor(stored: ActorRecord, journal: Journal, bindings: Bindings): ActorInstance {
+  if (!bindings.isOutdated(stored)) return revive(stored, bindings.of(stored))
+  const { address, version, generation } = stored
+  const srcs = stored.child?.srcs ?? []
+  const fit = fittedRecord(stored, { journal, bindings })
+  if (fit instanceof Error) return unfitActor(stored, fit, journal, bindings)
+  const binding = bindings.find(typeOf(address), version, srcs, address)
+  // For reads, the actor gets the fitted state, and keeps its old generation. Its timers, invocations and children stay
+  // as they are stored, since a commit may write only their changes. The whole fitted record waits in `upgrade`.
+  return revive(
+    { ...stored, state: fit.record.state },
+    { ...binding, generation, upgrade: { ...fit, binding } },
+  )
+}
+
+/** Calls `fitted` for a record of the journal. */
+export function fittedRecord(
+  stored: ActorRecord,
+  { journal, bindings }: Omit<ReplayDeps, 'limits'>,
+): Fitted<ActorRecord> | Error {
+  return fitted(plainRecord(stored), stored.child?.srcs ?? [], bindings, () => keptStart(stored, journal))
+}
+
+/**
+ * Returns the input, time and randomness with which the actor started. Undefined if its first entry is not kept, or has
+ * no input for its present version, as after an import, a fork or `migrate`.
+ */
+export function keptStart(
+  { address, incarnation, seq, version }: ActorRecord,
+  journal: Journal,
+): KeptStart | undefined {
+  const entry = entryFrom(journal, address, incarnation, seq)
+  if (entry?.position !== incarnation) return undefined
+  const { command, at, entropy } = entry
+  const isSpawn = command.kind === 'operator' && command.order.type === 'spawn'
+  const { input, version: first = version } = Object(isSpawn ? command.order : command)
+  if (!(isSpawn || command.kind === 'start') || first !== version || startSnapshotIn(input)) return undefined
+  return { input, at, seed: seedOf(incarnation, entry.seq), ...(entropy !== undefined && { entropy }) }
+}
+
+interface Fitted<Parts> {
+  readonly record: Parts
+  readonly missed: readonly string[]
+  readonly timers: readonly AddedTimer[]
+}
+
+/**
+ * Returns the record as the present code continues it, or the reason why it cannot. Loading, `why`, `verify` and the
+ * trial at a deploy all ask this function, so that they agree.
+ *
+ * Invocations and timers that an edit has added to an active state are not begun, but noted in the record's `marks`.
+ * `timers` has those that the upgrade begins, and `missed` describes all else that the actor misses of the edit.
+ * @param srcs the path of source names to a child's logic; empty for a root
+ * @param start reads the actor's start, if the value of a new field must be computed from its input
+ */
+export function fitted<Parts extends VersionedParts>(
+  record: Parts,
+  srcs: readonly string[],
+  bindings: Bindings,
+  start: FieldEdit['start'],
+): Fitted<Parts> | Error {
+  const { address, version } = record
+  const type = typeOf(address)
+  if (!bindings.hasVersion(type, version)) return missingVersion(type, version)
+  try {
+    const { logic, behavior, parser } = bindings.find(type, version, srcs, address)
+    const [was, is] = [bindings.outlineOf(record), behavior.outline()].map(root => outlinedCode(root, srcs))
+    const known = knownFields(record, srcs.join('/'), bindings)
+    const notes: string[] = []
+    const fields = known && { ...known, address, parser, start, note: (text: string) => notes.push(text) }
+    const edited = editedRecord(record, logic, was, is, bindings.isRolledBack(record), fields)
+    return {
+      record: edited,
+      timers: timersOfEditedMachine(edited, logic, srcs, bindings),
+      missed: [...notes, ...new Set(was && is ? missedEdits(record, was, is) : [])],
+    }
+  } catch (cause) {
+    return new Error(
+      `it does not fit the edited ${type}@${version}: ${toErrorValue(cause).message}. ` +
+        "Undo the edit, or give it a new version with 'previous' or 'migrate'",
+    )
+  }
+}
+
+/**
+ * Returns what is known about the fields of the context, in the actor's build and in the present one. Undefined unless
+ * both builds have recorded the fields for that path of sources.
+ */
+function knownFields(
+  { address, version, generation }: VersionedParts,
+  path: string,
+  bindings: Bindings,
+): Pick<FieldEdit, 'was' | 'is' | 'builds' | 'isReturn' | 'reads' | 'shapes'> | undefined {
+  // `builds` has the definitions with which this version has run, oldest first. The last is the present one, and `own`
+  // is the index of the last build of the actor's generation that has recorded its fields.
+  const { builds = [], generation: present } = bindings.stateOf(typeOf(address), version) ?? {}
+  const fields = builds.map(build => build.fields?.[path])
+  const generations = builds.map(build => build.generation)
+  const own = fields.findLastIndex((shown, index) => shown && generations[index] === generation)
+  const was = fields[own]
+  const is = fields.at(-1)
+  if (was === undefined || is === undefined) return undefined
+  const since = Math.min(generations.indexOf(generation), generations.indexOf(present))
+  // The present generation was deployed before the actor's too, as after a rollback. So the actor may have run it.
+  const isReturn = generations.indexOf(present) < generations.lastIndexOf(generation)
+  const reads = { was: inputReads(builds[own]!.fields, path), is: inputReads(builds.at(-1)!.fields, path) }
+  const shapes = { was: fieldShapes(builds[own]!.fields, path), is: fieldShapes(builds.at(-1)!.fields, path) }
+  return { was, is, reads, shapes, builds: fields.slice(since).flatMap(shown => shown ?? []), isReturn }
+}
+
+export function missingVersion(type: string, version: string): Error {
+  return new Error(
+    `it runs ${type}@${version}, which is missing: list that version under 'previous', or upgrade the actor`,
+  )
+}
+
+/**
+ * Makes an instance for an actor that does not fit the present code. It can hold commands, and be terminated, reset or
+ * upgraded. An upgrade finds the old code's outline in its behavior.
+ */
+function unfitActor(
+  record: ActorRecord,
+  problem: Error,
+  journal: Journal,
+  bindings: Bindings,
+): ActorInstance {
+  const { binding } = withoutCode(record, journal, bindings)
+  const refuse = (): never => {
+    throw new UnavailableError(problem.message, record.address, false)
+  }
+  // A logic with the method `cancel` counts as having a clean-up. So the actor holds a stop by its parent, instead of
+  // ending at once without that clean-up.
+  const logic = { ...binding.logic, cancel: refuse, isCleaningUp: () => record.cancelled !== undefined }
+  const old = outlinedCode(bindings.outlineOf(record))
+  const { migration } = binding.behavior
+  const behavior = {
+    ...binding.behavior,
+    ...(old && { kind: old.kind, logic: outlinedLogic(logic, old) }),
+    migration: old?.kind === 'workflow' ? migration : { ...migration, workflow: undefined },
+  }
+  return revive(record, { ...binding, behavior, logic, problem })
+}
