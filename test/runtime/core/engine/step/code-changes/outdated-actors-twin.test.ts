@@ -117,11 +117,13 @@ async function start(
 
 async function play(site: Deploys, ...moves: readonly (string | number)[]): Promise<void> {
   // An early event that is refused counts as one that the twin ignores.
-  const unlessEarly = (error: Error) => assert.equal(error.name, 'UnexpectedEvent', error)
+  // A field of another shape may make a NaN, which is refused too. `judge` checks that `verify` has named that field.
+  const unlessExpected = (error: Error) =>
+    assert.ok(error.name === 'UnexpectedEvent' || error.message.includes('context.paid would be NaN'), error)
   await site.runtime.advance(0)
   for (const move of moves) {
     if (typeof move === 'string')
-      await site.actor('k').send({ type: move }, { id: site.id }).catch(unlessEarly)
+      await site.actor('k').send({ type: move }, { id: site.id }).catch(unlessExpected)
     await site.runtime.advance(Number(move) || 0)
   }
 }
