@@ -7,6 +7,7 @@
  * parentheses, respells literals, numbers the variables that shadow others, and wraps functions to keep their names.
  */
 import tokensOf, { type Token } from 'js-tokens'
+import { BoundedMap } from '#actors/util/bounded-map.ts'
 
 const IGNORED = /^(WhiteSpace|LineTerminatorSequence|\w+Comment)$/
 const UNDEFINED: Token = { type: 'IdentifierName', value: 'undefined' }
@@ -49,7 +50,14 @@ interface Group {
   weakest: number
 }
 
+/** Definitions share most of their functions, such as the one that XState makes for each `assign`. */
+const known = new BoundedMap<string, string>(2_000)
+
 export function normalizedSource(text: string): string {
+  return known.get(text) ?? known.keep(text, normalize(text))
+}
+
+function normalize(text: string): string {
   const tokens = tokensIn(text)
   const words = tokens.map((token, index) => wordOf(token, tokens[index - 1], tokens[index + 1]))
   const outer: Group[] = []
