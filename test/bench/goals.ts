@@ -1,6 +1,8 @@
 /** The example's goal service over HTTP, against a model that takes 30 to 200 ms, fails 5 % of its calls and rate-limits 2 %. */
+
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { pathToFileURL } from 'node:url'
 import { AGENT_TYPES } from '#examples/agents/goal-service/agents.ts'
 import {
   type Answer,
@@ -12,8 +14,9 @@ import {
 } from '#examples/agents/model-server.ts'
 import { scriptedAnswer } from '#examples/agents/scripted-answers.ts'
 import { Random } from '#test/simulation/random.ts'
-import { GoalService } from '#test/support/goal-service.ts'
+import { GOAL_SERVICE, GoalService } from '#test/support/goal-service.ts'
 import { until } from '#test/support/until.ts'
+import { buildAsShipped } from './as-shipped.ts'
 import type { Bench, Line } from './bench.ts'
 import { Latencies } from './statistics.ts'
 
@@ -74,7 +77,8 @@ class UnreliableModel {
 async function measure(run: Run, path: string): Promise<Line> {
   const model = new UnreliableModel()
   await using server = await startModelServer(request => model.answer(request))
-  await using service = new GoalService(path, server.url)
+  const program = pathToFileURL(await buildAsShipped(GOAL_SERVICE))
+  await using service = new GoalService(path, server.url, {}, program)
   await service.request('goals/none')
   const submitting = Promise.all(
     Array.from({ length: run.goals }, (_, index) => submit(service, index, index * run.spacingMs)),

@@ -4,8 +4,8 @@
  * measures the runtime.
  */
 
-import { activity, defineMachine } from 'perdure'
 import { assign, setup } from 'xstate'
+import { activity, defineMachine } from '#runtime/index.ts'
 import { scattered } from './scattered.ts'
 
 export interface BenchOrder {

@@ -7,6 +7,7 @@ import { once } from 'node:events'
 import { mkdtempSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
+import { pathToFileURL } from 'node:url'
 import { commandAsEvent } from '#actors/contract/command-as-event.ts'
 import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
 import { activity, createRuntime, defineWorkflow, type Runtime } from '#runtime/index.ts'
@@ -18,6 +19,7 @@ import { historyOf } from '#test/support/engine-fixture.ts'
 import { startPythonWorker } from '#test/support/python-worker.ts'
 import { mostInASecond } from '#test/support/queued-job.ts'
 import { until } from '#test/support/until.ts'
+import { buildAsShipped } from './as-shipped.ts'
 import type { Bench, BenchOptions, Line } from './bench.ts'
 import { inFlight } from './in-flight.ts'
 import { scattered } from './scattered.ts'
@@ -135,8 +137,9 @@ async function filledQueue(
   }
 }
 
-function startWorker(options: object): Promise<ChildProgram> {
-  return ChildProgram.start(new URL('./queue-worker.ts', import.meta.url), [JSON.stringify(options)])
+async function startWorker(options: object): Promise<ChildProgram> {
+  const program = await buildAsShipped(new URL('./queue-worker.ts', import.meta.url))
+  return ChildProgram.start(pathToFileURL(program), [JSON.stringify(options)])
 }
 
 async function emptied(runtime: Runtime, count: number): Promise<void> {

@@ -4,9 +4,11 @@
  *
  *   node test/bench/sale.ts [--members 2] [--times 10 | --rate N] [--seconds 20] [--checkout DIR]
  */
+
 import { Agent, request } from 'node:http'
 import { join, resolve } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
+import { pathToFileURL } from 'node:url'
 import { parseArgs } from 'node:util'
 import { startNatsServer } from '#runtime/tools/testing/index.ts'
 import { freePort } from '#runtime/tools/testing/nats-server/start-server.ts'
@@ -14,6 +16,7 @@ import { Providers } from '#test/scenarios/order-service/providers.ts'
 import { temporaryDirectory } from '#test/support/journal-files.ts'
 import { OrderService } from '#test/support/order-service.ts'
 import { until } from '#test/support/until.ts'
+import { buildAsShipped } from './as-shipped.ts'
 import { NODE_FLAGS } from './service-client.ts'
 
 const { values: flags } = parseArgs({
@@ -100,17 +103,14 @@ async function runSale(path: string): Promise<void> {
   const env = { SHOP_WEBHOOK_URL, SHOP_WEBHOOK_SECRET, NATS_URL: nats?.url, SHARDS: '1' }
   const reportMemory =
     "data:text/javascript,process.on('exit',()=>console.log('maxRSS',process.resourceUsage().maxRSS))"
+  const checkout = resolve(flags.checkout)
+  const program = await buildAsShipped(pathToFileURL(join(checkout, 'apps/orders/service/main.ts')), checkout)
   const probeUrls: string[] = []
   do {
     const PROBE_PORT = String(await freePort())
     const service = new OrderService({ ...env, PROBE_PORT, PERDURE_PATH: join(path, PROBE_PORT) })
     services.push(service)
-    await service.start([
-      ...NODE_FLAGS,
-      '--import',
-      reportMemory,
-      resolve(flags.checkout, 'dist/apps/orders/service/main.js'),
-    ])
+    await service.start([...NODE_FLAGS, '--import', reportMemory, program])
     await until(async () => (await ask(`${service.url}/readyz`)).status === 200 || undefined)
     probeUrls.push(`http://127.0.0.1:${PROBE_PORT}/healthz`)
   } while (services.length < Number(flags.members))

@@ -7,8 +7,10 @@ import { LIVE_SETTINGS, type OrderService } from '#test/support/order-service.ts
 import { root } from '#test/support/root.ts'
 import { until } from '#test/support/until.ts'
 
-export const MAIN = new URL('../../apps/orders/service/main.ts', import.meta.url)
-/** The flags with which the service's `npm start` runs Node.js, other than those that load its source. */
+/** The order service as the package has it, which runs on the bundle. */
+export const ORDERS_BUILD = join(root, 'dist/orders')
+export const MAIN = join(ORDERS_BUILD, 'service/main.js')
+/** The flags with which the service's `npm start` runs Node.js, other than the one that loads its settings. */
 export const NODE_FLAGS: readonly string[] = readFileSync(join(root, 'apps/orders/package.json'), 'utf8')
   .match(/"start": "node (.*?) --import/)![1]!
   .split(' ')

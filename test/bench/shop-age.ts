@@ -4,7 +4,7 @@ import { execFile } from 'node:child_process'
 import { readFileSync, statSync, writeFileSync } from 'node:fs'
 import { Agent } from 'node:http'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { generatePurchases } from '#apps/demo/purchases.ts'
 import { startNatsServer } from '#runtime/tools/testing/index.ts'
@@ -12,15 +12,15 @@ import { OrderService } from '#test/support/order-service.ts'
 import { buildAsShipped } from './as-shipped.ts'
 import type { Bench, Line } from './bench.ts'
 import { cpuSeconds } from './cluster/cluster.ts'
-import { cpuMsWhenIdle, idleOf, MAIN, post, SIGNAL_KEY, SIGNALS } from './service-client.ts'
+import { cpuMsWhenIdle, idleOf, MAIN, ORDERS_BUILD, post, SIGNAL_KEY, SIGNALS } from './service-client.ts'
 import { round } from './statistics.ts'
 
 const ORDERS = 20_000
 const ORDERS_IN_FLIGHT = 128
 const ORDERS_OF_ERASED_CUSTOMER = 40
 const CLI = fileURLToPath(new URL('../../dist/bundle/main.js', import.meta.url))
-const DEFINITIONS = fileURLToPath(new URL('definitions.js', MAIN))
-const ORDERS_READER = new URL('../training/from-service.js', MAIN)
+const DEFINITIONS = join(ORDERS_BUILD, 'service/definitions.js')
+const ORDERS_READER = new URL('../../apps/orders/training/from-service.ts', import.meta.url)
 /** A module that makes a process append its CPU time to a file as it exits. Child processes inherit the module. */
 const REPORT_CPU_TIME = `data:text/javascript,${encodeURIComponent(`
   import { appendFileSync } from 'node:fs'
@@ -35,13 +35,12 @@ export const shopAgeBench: Bench = {
   async *run({ actors: orders = ORDERS, directory, progress }): AsyncGenerator<Line> {
     const path = join(directory, 'data')
     const backup = join(directory, 'backup')
-    const program = await buildAsShipped(MAIN)
     const setup = { bench: 'shop-age', orders }
     const lineOf = (work: string, cpuMs: number) => ({ ...setup, work, cpuMsEach: round(cpuMs / orders) })
     const cpuMsOfNode = (...args: string[]) => measureProcess(args, join(directory, 'cpu-times'))
 
     progress(`shop-age: storing ${orders} orders`)
-    await using service = await new OrderService({ PERDURE_PATH: path, SIGNAL_KEY }).start([program])
+    await using service = await new OrderService({ PERDURE_PATH: path, SIGNAL_KEY }).start([MAIN])
     await storeOrders(service, orders)
     await idleOf(service)
     // The size is read before the erasure, which rewrites the journal.
@@ -52,8 +51,9 @@ export const shopAgeBench: Bench = {
 
     progress('shop-age: the commands')
     yield lineOf('verify', await cpuMsOfNode(CLI, 'verify', path, '--actors', DEFINITIONS, '--waiting'))
+    const reader = pathToFileURL(await buildAsShipped(ORDERS_READER))
     const readOrders = `
-      const { ordersOfService } = await import(${JSON.stringify(ORDERS_READER)})
+      const { ordersOfService } = await import(${JSON.stringify(reader)})
       for await (const order of ordersOfService(${JSON.stringify(path)}));`
     yield lineOf('read for training', await cpuMsOfNode('--input-type=module', '--eval', readOrders))
     yield lineOf('backup', await cpuMsOfNode(CLI, 'backup', backup, '--retire', '--path', path))
@@ -63,7 +63,7 @@ export const shopAgeBench: Bench = {
     yield lineOf('restore into NATS', await cpuMsOfNode(CLI, 'restore', backup, '--move', ...cluster))
     const env = { PERDURE_PATH: join(directory, 'member'), NATS_URL: nats.url, SIGNAL_KEY }
     // Otherwise the member would also publish all that the orders did before the move.
-    await using member = await new OrderService({ ...env, PUBLISH_FROM: 'move' }).start([program])
+    await using member = await new OrderService({ ...env, PUBLISH_FROM: 'move' }).start([MAIN])
     await idleOf(member)
     // The member's metrics leave out the CPU time of its start.
     yield lineOf('start a member with an empty disk', 1_000 * cpuSeconds(member.pid!))

@@ -11,23 +11,25 @@ interface GoalReply {
   readonly history?: readonly { readonly at: string; readonly step?: unknown }[]
 }
 
-const PROGRAM = new URL('../../examples/agents/goal-service/main.ts', import.meta.url)
+export const GOAL_SERVICE = new URL('../../examples/agents/goal-service/main.ts', import.meta.url)
 
 export class GoalService implements AsyncDisposable {
+  readonly #program: URL
   readonly #args: readonly string[]
   readonly #env: Record<string, string>
   #child: ChildProgram
 
-  constructor(path: string, modelUrl: string, env: Record<string, string> = {}) {
+  constructor(path: string, modelUrl: string, env: Record<string, string> = {}, program = GOAL_SERVICE) {
+    this.#program = program
     this.#env = env
     this.#args = ['--data', path, '--model-url', modelUrl, '--port', '0']
-    this.#child = new ChildProgram(PROGRAM, this.#args, { env })
+    this.#child = new ChildProgram(program, this.#args, { env })
   }
 
   /** Sends SIGKILL, and resolves when a new process listens. */
   async crash(): Promise<void> {
     await this.#child.end()
-    this.#child = new ChildProgram(PROGRAM, this.#args, { env: this.#env })
+    this.#child = new ChildProgram(this.#program, this.#args, { env: this.#env })
     await this.#child.ready()
   }
 

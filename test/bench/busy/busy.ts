@@ -2,6 +2,7 @@
  * The busy bench: what one small event costs a machine that never ends, at a steady rate. Few events share a commit then,
  * so each costs far more than under full load. An aged actor's record holds all the ids that it has room for.
  */
+
 import assert from 'node:assert/strict'
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
@@ -10,6 +11,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { limits } from '#actors/limits/limits.ts'
 import { serverFor } from '#test/support/nats/nats-fixture.ts'
 import { rawStream } from '#test/support/source-fixture.ts'
+import { buildAsShipped } from '../as-shipped.ts'
 import type { Bench, Line } from '../bench.ts'
 import { round } from '../statistics.ts'
 import {
@@ -104,7 +106,7 @@ async function startFleet(setting: Omit<Setting, 'servers'>, scope: Scope): Prom
 
 /** Starts the process of the runtime, and returns a function that sends it a request. */
 async function startRuntime(setting: Setting, scope: Scope): Promise<(request: Request) => Promise<Usage>> {
-  const child = fork(PROGRAM, [JSON.stringify(setting)], { serialization: 'advanced' })
+  const child = fork(await buildAsShipped(PROGRAM), [JSON.stringify(setting)], { serialization: 'advanced' })
   const exited = once(child, 'exit')
   scope.after(async () => {
     if (child.connected) child.disconnect()

@@ -3,7 +3,7 @@ import { connect } from '#runtime/index.ts'
 import { Clients } from '../clients.ts'
 import { order, orderOf } from '../order-machine.ts'
 import { Latencies } from '../statistics.ts'
-import { answering } from './peer.ts'
+import { answering } from './answering.ts'
 
 export interface ClientSetting {
   readonly servers: string

@@ -3,8 +3,8 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import type * as Perdure from 'perdure'
+import { answering } from './answering.ts'
 import { defineDeployActors } from './deploy-actors.ts'
-import { answering } from './peer.ts'
 
 const { checkout, path, cluster } = JSON.parse(process.argv[2] ?? '{}')
 const perdure: typeof Perdure = await import(

@@ -3,9 +3,9 @@ import { connect, headers } from '@nats-io/transport-node'
 import { shardOf } from '#cluster/connection/names.ts'
 import { commandGroupAddress, type GroupedCommand, packCommands } from '#cluster/wire/command-message.ts'
 import { Latencies } from '../statistics.ts'
+import { answering } from './answering.ts'
 import type { ClientSample, ClientSetting } from './client.ts'
 import { ANSWERS, floorCommand, ordersAnswered } from './floor-traffic.ts'
-import { answering } from './peer.ts'
 
 const { servers, orders, shards } = JSON.parse(process.argv[2] ?? '{}') as ClientSetting
 const nc = await connect({ servers })

@@ -9,6 +9,7 @@ import { prepareStreams } from '#cluster/streams/setup.ts'
 import { StreamSession } from '#cluster/streams/stream-session.ts'
 import { unpackCommands } from '#cluster/wire/command-message.ts'
 import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import { answering } from './answering.ts'
 import {
   ANSWERS,
   COMMANDS_PER_MESSAGE,
@@ -17,7 +18,6 @@ import {
   orderOfKey,
 } from './floor-traffic.ts'
 import type { MemberSample, MemberSetting } from './member.ts'
-import { answering } from './peer.ts'
 
 const READ_AHEAD_BYTES = 2 * 1024 * 1024
 

@@ -3,7 +3,7 @@
 import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
 import { createRuntime } from '#runtime/index.ts'
 import { order } from '../order-machine.ts'
-import { answering } from './peer.ts'
+import { answering } from './answering.ts'
 
 export interface MemberSetting {
   readonly servers: string

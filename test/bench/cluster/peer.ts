@@ -1,16 +1,9 @@
 /** Requests by name from the cluster bench to its child processes, over Node's IPC channel, one at a time. */
+
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
-import { fileURLToPath } from 'node:url'
 import { halfOfTheCores } from '#runtime/tools/testing/nats-server/start-server.ts'
-
-/** Called in the child process: registers a handler for each request name. */
-export function answering(answers: Readonly<Record<string, () => unknown>>): void {
-  process.on('message', (question: string) => {
-    void Promise.resolve(answers[question]?.()).then(answer => process.send?.({ answer }))
-  })
-  process.send?.({ answer: 'ready' })
-}
+import { buildAsShipped } from '../as-shipped.ts'
 
 export class Peer {
   readonly #name: string
@@ -29,7 +22,7 @@ export class Peer {
     const profiling = profiles === undefined ? [] : ['--cpu-prof', '--cpu-prof-dir', profiles]
     // Node gives each process four helper threads for garbage collection, which on two cores compete with the other processes.
     const execArgv = [...process.execArgv, `--v8-pool-size=${halfOfTheCores()}`, ...profiling]
-    const path = fileURLToPath(new URL(program, import.meta.url))
+    const path = await buildAsShipped(new URL(program, import.meta.url))
     const peer = new Peer(
       program,
       fork(path, [JSON.stringify(setting)], { execArgv, serialization: 'advanced' }),

@@ -2,12 +2,15 @@
  * The loads bench measures typical kinds of work (cases.ts) on this build's bundle, in rounds whose order alternates. `against DIR`
  * compares them with another build in pairs. Each measurement has a new process and its own data.
  */
+
 import { execFileSync } from 'node:child_process'
 import { cpSync, existsSync, mkdtempSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
 import { ChildProgram } from '#test/support/child-program.ts'
 import { root } from '#test/support/root.ts'
+import { buildAsShipped } from '../as-shipped.ts'
 import type { Bench, BenchOptions, Line } from '../bench.ts'
 import { fill } from '../fill.ts'
 import { median, round } from '../statistics.ts'
@@ -124,7 +127,8 @@ async function measure(setting: Setting): Promise<Figures> {
 
 /** Kills the program once it has printed its figures. */
 async function runProgram(setting: Setting): Promise<Figures> {
-  const child = new ChildProgram(new URL('./program.ts', import.meta.url), [JSON.stringify(setting)])
+  const program = await buildAsShipped(new URL('./program.ts', import.meta.url), setting.build)
+  const child = new ChildProgram(pathToFileURL(program), [JSON.stringify(setting)])
   try {
     return JSON.parse(await child.ready())
   } finally {

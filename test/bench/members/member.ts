@@ -5,15 +5,15 @@
 import { type ResolveHookSync, registerHooks } from 'node:module'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { urlInBundle } from '../bundle-urls.ts'
 
-const inCheckout = (path: string): string => pathToFileURL(join(process.argv[2]!, path)).href
-const main = inCheckout('dist/apps/orders/service/main.js')
+const checkout = process.argv[2]!
+const PROBE = new URL('./probe.ts', import.meta.url).href
 
 const resolve: ResolveHookSync = (specifier, context, next) => {
-  if (!/^perdure(\/|$)/.test(specifier)) return next(specifier, context)
-  if (context.parentURL === main) return next(new URL('./probe.ts', import.meta.url).href, context)
-  return next(specifier, { ...context, parentURL: inCheckout('package.json') })
+  if (specifier === 'perdure' && context.parentURL !== PROBE) return next(PROBE, context)
+  return next(urlInBundle(specifier, '', checkout) ?? specifier, context)
 }
 registerHooks({ resolve })
 
-await import(main)
+await import(pathToFileURL(join(checkout, 'dist/orders/service/main.js')).href)

@@ -12,6 +12,8 @@ import { CLUSTER_LEASE_MS } from '#actors/limits/limits.ts'
 import { toMs } from '#actors/options/duration.ts'
 import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
 
+export * from 'perdure'
+
 /** The totals of a member since its start, and the number of shards that it owns now. */
 export interface Probe {
   readonly owned: number

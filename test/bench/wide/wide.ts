@@ -23,6 +23,7 @@ export const wideBench: Bench = {
   name: 'wide',
   question: 'which operations cost more as the data grows, or far more than their baseline',
   async *run({ directory, groups, scale = 1, progress }) {
+    process.env.BENCH_COMMAND_LINE = new URL('../../../dist/bundle/main.js', import.meta.url).href
     const columns = ['µs, small', 'µs, large', 'growth', 'to its baseline', 'remark']
     const lines = columns.map(figure => ({ bench: 'wide', figure }) as Record<string, string | number>)
     for (const group of GROUPS.filter(({ name }) => groups?.includes(name) ?? true)) {

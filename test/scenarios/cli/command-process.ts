@@ -12,7 +12,8 @@ export interface Request {
   readonly isTerminal: boolean
 }
 
-const MAIN = new URL('../../../runtime/tools/cli/main.ts', import.meta.url)
+/** The wide bench names the bundle's main module, while tests run the source. */
+const MAIN = process.env.BENCH_COMMAND_LINE ?? new URL('../../../runtime/tools/cli/main.ts', import.meta.url)
 let count = 0
 
 process.on('message', async ({ args, env, cwd, isTerminal }: Request) => {

@@ -31,7 +31,11 @@ const READS =
 const FITTED = /^(history|list|dead list)$/
 const SUBJECTS = ['cart/retrying', 'cart/failed', 'chat/long']
 
+export const ACTORS_MODULE = new URL('./actors.ts', import.meta.url)
+
 interface Scene {
+  /** The built form of `ACTORS_MODULE`, for `verify`. Default: one that contains the source of Perdure. */
+  readonly actorsModule: string | undefined
   readonly runtime: EmbeddedRuntime
   readonly path: string
   readonly scale: number
@@ -46,12 +50,12 @@ interface Scene {
 export async function* measureCommands(
   directory: string,
   scale: number,
-  { isInProcess = false } = {},
+  { isInProcess = false, actorsModule }: { isInProcess?: boolean; actorsModule?: string } = {},
 ): AsyncGenerator<Measured> {
   const path = join(directory, `data-${scale}`)
   const options = { path, limits: testLimits, logger: { warn() {}, error() {} } }
   await using runtime = await createRuntime({ ...options, actors: [cart, row, chat], queues: 'elsewhere' })
-  const scene: Scene = { runtime: runtime as EmbeddedRuntime, path, scale }
+  const scene: Scene = { runtime: runtime as EmbeddedRuntime, path, scale, actorsModule }
   await fill(scene)
   // Fills the compile cache.
   await measure(scene, 'stats', ['stats'], false)
@@ -115,7 +119,7 @@ async function argumentsOf(scene: Scene, name: string, command: Command): Promis
     start: () => [[input]],
     'schedule set': () => [[input, '--missed=last']],
     list: () => [[], ['--why']],
-    verify: () => [['--actors', bundled(new URL('./actors.ts', import.meta.url))]],
+    verify: () => [['--actors', scene.actorsModule ?? bundled(ACTORS_MODULE)]],
     restore: () => [[`${path}-restored`]],
     'dead retry': () => [['--all']],
     'dead drop': () => [['--all']],
