@@ -4,7 +4,7 @@
  * 2. `#answerWithoutStep` checks its conditions, and carries out the operations that need more than their actor.
  * 3. `prepare` steps what the actor must get first, and `#stopBeforeStep` makes the last checks.
  * 4. `#apply` calls the pure function `applyCommand`. If the actor must start first, `#startAndApply` does both.
- * 5. If the actor has not taken the command, `#decideUnhandled` says what becomes of it.
+ * 5. If the actor has not taken the command, `carryOutFate` does what the table in fate/fate.ts says.
  * 6. `record` adds the result to the commit.
  *
  * The stepper enters itself, because some commands must be stepped right before or after another:
@@ -33,28 +33,20 @@ import {
   withoutSeen,
 } from './commit/command-fields.ts'
 import { refuseIfUnmet } from './commit/conditions.ts'
-import { reportIfDoubleClick } from './commit/double-clicks.ts'
 import type { Collected, Steps } from './commit/extension.ts'
-import { applySuspensionRules } from './commit/failed-commands.ts'
 import { stepFailures, suspensionFailure } from './commit/failure-report.ts'
-import { addLettersOfEndedRun, mailboxLetters } from './commit/lost-messages.ts'
 import type { OpenCommit } from './commit/open-commit.ts'
 import { staleDecision } from './commit/stale-decisions.ts'
-import {
-  addDeadLetter,
-  holdOrRefuse,
-  recordUnapplied,
-  refuse,
-  refusedBy,
-  withoutErased,
-} from './commit/unapplied.ts'
-import { type EventArrival, orUnexpected } from './commit/unexpected-events.ts'
+import { addDeadLetter, recordUnapplied, refuse, refusedBy, withoutErased } from './commit/unapplied.ts'
 import { checkAsk, extendIfDefault, type IsQueued, refuseIfStopped } from './dispatch/overdue-asks.ts'
 import type { PausedLookups } from './dispatch/paused-lookups.ts'
 import type { Settlements } from './dispatch/settlements.ts'
 import { reportIfPaused } from './dispatch/stuck-calls.ts'
 import type { TimersFirst } from './dispatch/timers-first.ts'
+import { carryOutFate } from './fate/carry-out.ts'
 import { resolveDeadLetter } from './fate/dead-letters.ts'
+import { addLettersOfEndedRun, mailboxLetters } from './fate/mailbox-letters.ts'
+import type { EventArrival } from './fate/sender.ts'
 import type { RemovedIds } from './maintenance/removed-ids.ts'
 import type { ShardOptions } from './ports/shard-options.ts'
 import type { LostAttempts } from './recovery/lost-attempts.ts'
@@ -68,7 +60,7 @@ import { implicitStartFor, NotStarted } from './step/create-actor.ts'
 import { markIfDeferrable, nextUndefer } from './step/held/deferred-events.ts'
 import { heldOutcome } from './step/held/held-commands.ts'
 import { repetition } from './step/recent-commands.ts'
-import type { Applied, StepDeps, StepResult } from './step/step-result.ts'
+import { type Applied, isHandled, type StepDeps, type StepResult } from './step/step-result.ts'
 import type { CatchUp } from './stored-input/catch-up.ts'
 import type { SourceIntake } from './stored-input/source-intake.ts'
 import { BEFORE_TIMERS, fireEarlierTimers } from './stored-input/stored-time.ts'
@@ -77,7 +69,6 @@ import type { Overflow } from './waiting/overflow.ts'
 import type { WaitingCommands } from './waiting/waiting-commands.ts'
 import type { WaitingForCode } from './waiting/waiting-for-code.ts'
 
-/** How a command has reached its step. */
 interface Arrival extends EventArrival {
   /** The version on which a new actor starts; by default the newest. */
   readonly version?: string
@@ -245,8 +236,8 @@ export class Stepper implements Steps {
       result = this.#finishStarted(command, started)
     }
 
-    const isHandled = result.kind === 'applied' && result.entry.outcome === 'applied'
-    if (!isHandled) result = this.#decideUnhandled(result, command, withCondition, arrival)
+    if (!isHandled(result))
+      result = carryOutFate(this, result, command, { ...arrival, condition: withCondition.onlyIf })
     this.record(result, command, delivery, started?.creation)
   }
 
@@ -318,36 +309,6 @@ export class Stepper implements Steps {
     }
     // `explore` delays commands of its choice. It is last, so that it sees only commands that would be stepped.
     return withholds?.(command, address => open.tryActor(address)?.record) === true
-  }
-
-  /**
-   * Returns the result to record for a command that its actor has not handled. The command may be held or refused
-   * instead, or be reported as a double click or as unexpected.
-   * @param withCondition `given` with its `onlyIf`, if it has one
-   */
-  #decideUnhandled(
-    stepResult: StepResult,
-    given: Command,
-    withCondition: Command,
-    arrival: Arrival,
-  ): StepResult {
-    const { delivery, sentAt } = arrival
-    const { open } = this
-    const actor = open.tryActor(given.target)
-    // An event of the machine's `defer` list is marked with its time of arrival, which it keeps while it is held.
-    const mark = (command: Command): Command =>
-      actor?.binding.defer ? markIfDeferrable(command, actor, open.stepDeps(), sentAt) : command
-    const command = mark(given)
-    // A command that a quarantine or a suspension holds keeps its condition, which is checked again at the release.
-    const toHold = withCondition.onlyIf ? mark(withCondition) : command
-    const result =
-      applySuspensionRules(this, stepResult, toHold, delivery) ??
-      holdOrRefuse(open, stepResult, stepResult.kind === 'refused' ? toHold : command, delivery)
-    if (actor === undefined) return result
-    return (
-      reportIfDoubleClick(open, actor, result, command, delivery) ??
-      orUnexpected(open, actor, result, command, arrival)
-    )
   }
 
   /**

@@ -16,7 +16,7 @@ import { type ActorInstance, recordBytesOf, revive } from '#runtime/core/engine/
 import { applyCommand } from '#runtime/core/engine/step/apply-command.ts'
 import { Bindings } from '#runtime/core/engine/step/bindings.ts'
 import { stoppedTasks } from '#runtime/core/engine/step/calls/stopped-calls.ts'
-import { holdInstead } from '#runtime/core/engine/step/held/held-commands.ts'
+import { cannotWaitForRelease, holdIfRoom } from '#runtime/core/engine/step/held/held-commands.ts'
 import { timerCommand } from '#runtime/core/engine/step/timer-command.ts'
 import {
   type AnyDefinition,
@@ -267,7 +267,8 @@ export class EngineSystem implements System {
       digest: false,
     }
     let application = applyCommand(before, command, deps)
-    if (before?.record.quarantine) application = holdInstead(application, before, command, undefined, deps)
+    if (before?.record.quarantine && application.kind === 'refused' && !cannotWaitForRelease(command))
+      application = holdIfRoom(before, command, deps) ?? application
     if (application.kind === 'dropped') return
     if (application.kind === 'startFailed') return this.#fail(application.error)
     if (application.kind !== 'applied')

@@ -12,16 +12,18 @@ import { stepFailed } from '#actors/errors/wire-error.ts'
 import type { Command, InvocationToken } from '#actors/model/command.ts'
 import type { CommandOutcome } from '#actors/ports/inbox.ts'
 import { defined } from '#actors/util/defined.ts'
-import { doubleClickError } from '../commit/double-clicks.ts'
 import type { Steps } from '../commit/extension.ts'
 import type { OpenCommit } from '../commit/open-commit.ts'
-import { addDeadLetter, holdOrRefuse, refusedBy } from '../commit/unapplied.ts'
-import { orUnexpected } from '../commit/unexpected-events.ts'
+import { addDeadLetter, refusedBy } from '../commit/unapplied.ts'
 import type { DeadLetterCommand } from '../step/apply-operation.ts'
 import { awaits } from '../step/apply-result.ts'
 import { isDoubleClick, markIfDeferrable } from '../step/held/deferred-events.ts'
 import { repetition } from '../step/recent-commands.ts'
-import type { StepResult } from '../step/step-result.ts'
+import { isHandled, type StepResult } from '../step/step-result.ts'
+import { carryOutFate } from './carry-out.ts'
+import { doubleClickError } from './errors.ts'
+
+const RETRY = { wasHeld: false, isRetry: true } as const
 
 /** Drops or redrives a dead letter, and returns the reply. If the redriven command is refused, the letter stays. */
 export function resolveDeadLetter(request: DeadLetterCommand, stepper: Steps): CommandOutcome {
@@ -67,10 +69,7 @@ export function resolveDeadLetter(request: DeadLetterCommand, stepper: Steps): C
   const isOfPresent = marked.kind === 'message' && open.options.time !== 'event'
   const command = stepper.observe({ ...(isOfPresent ? timeless : marked), redriven: letter.id })
   const stepped = stepAgain(command, stepper)
-  // A command that the actor does not handle may still be held, or be refused as lost or as unexpected.
-  const kept = stepped.kind === 'refused' ? stepped : holdOrRefuse(open, stepped, command)
-  const before = open.tryActor(target)
-  const stepResult = before ? orUnexpected(open, before, kept, command, { wasHeld: false }) : kept
+  const stepResult = isHandled(stepped) ? stepped : carryOutFate(stepper, stepped, command, RETRY)
   if (stepResult.kind === 'refused') {
     open.observer?.stepped(command, stepResult)
     return { ok: false, error: stepResult.error }
@@ -81,7 +80,7 @@ export function resolveDeadLetter(request: DeadLetterCommand, stepper: Steps): C
   if (stepResult.kind === 'startFailed') return { ok: false, error: stepFailed(target, 1, stepResult.error) }
   if (stepResult.kind === 'applied' && stepResult.thrown !== undefined)
     return { ok: false, error: stepFailed(target, stepResult.entry.seq, stepResult.thrown) }
-  const handled = stepResult.kind === 'applied' && stepResult.entry.outcome === 'applied'
+  const handled = isHandled(stepResult)
   const held = stepResult.kind === 'applied' && stepResult.entry.outcome === 'held'
   return { ok: true, letter: { commandId, position: open.position, handled, ...(held && { held }) } }
 }

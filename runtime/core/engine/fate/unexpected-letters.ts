@@ -1,7 +1,6 @@
 /**
- * Makes the dead letters of events that a machine takes only in another state, or has deferred in vain
- * (commit/unexpected-events.ts). Also makes those of a `sendTo` whose receiver has ended or has no code for it, and of
- * the mailbox that a workflow leaves at its end (commit/lost-messages.ts).
+ * Makes the dead letters of events that also have an entry (the fate `both` in fate.ts), and of the mailbox that a
+ * workflow leaves at its end (mailbox-letters.ts).
  *
  * A fleet's heartbeats could make such letters without end, so each actor type has at most `unexpectedLettersMax` in a
  * shard. Further events are only counted. The count is stored in one more dead letter, which is replaced as the count
@@ -18,10 +17,10 @@ import { causeOf, type ProblemGroup } from '#actors/model/problem.ts'
 import { runToCompletion } from '#journal/index.ts'
 import type { Extension } from '../commit/extension.ts'
 import { deadLetterFailure } from '../commit/failure-report.ts'
-import { UNEXPECTED_EVENT } from '../commit/lost-messages.ts'
 import type { OpenCommit } from '../commit/open-commit.ts'
 import { addDeadLetter } from '../commit/unapplied.ts'
 import type { ShardOptions } from '../ports/shard-options.ts'
+import { UNEXPECTED_EVENT } from './errors.ts'
 
 /** The stored name of the error of the letter that has the count. */
 const TOO_MANY = 'TooManyUnexpectedEvents'
@@ -36,6 +35,12 @@ interface Tally {
   readonly readAt: number
   /** Whether letters may have been removed since the read. */
   mayBeTooHigh: boolean
+}
+
+/** Makes a dead letter with the error's name `UnexpectedEvent`, unless the actor's type has too many of those. */
+export function addUnexpectedLetter(open: OpenCommit, command: Command, error: PerdureError): void {
+  const value = { ...toErrorValue(error), name: UNEXPECTED_EVENT }
+  open.unexpectedEvents.push({ position: open.position, at: open.now, command, error: value })
 }
 
 export class UnexpectedLetters implements Extension {

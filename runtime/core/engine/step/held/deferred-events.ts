@@ -5,7 +5,7 @@
  * 2. If a busy machine does not take that event, `deferIfBusy` holds the command in `ActorRecord.earlyEvents`.
  * 3. After each step the stepper asks `nextUndefer` for a command that need not wait any longer, and steps it.
  *
- * A machine that is late also defers some events that are not listed, and have no mark (commit/unexpected-events.ts).
+ * A machine that is late also defers some events that are not listed, and have no mark (fate/late-machines.ts).
  *
  * Invariants: an event that the state takes is never held. A replay does not read the options, since the history has
  * all three decisions: the mark, the entry with the outcome `held`, and the operation `undefer`.

@@ -1,12 +1,12 @@
 /**
  * Commands that an actor holds in its record until it can take them. They move and are restored with the actor, and
  * need no action by their senders. `hold` stores them, and they are stepped before any other command when a step
- * releases them (`Applied.released`).
+ * releases them (`Applied.released`). fate/fate.ts says which commands are held.
  *
  * The record has four fields for them:
  * - `quarantine`: a quarantined actor holds the commands of streams, actors and batches, and the results of its own
  *   work, until its release. A client gets an error at once, and so does an ask or call with little time. Timers and
- *   attempts are already in the record. A suspension uses the same field, with the rules of commit/failed-commands.ts.
+ *   attempts are already in the record. A suspension uses the same field.
  * - `earlyEvents`: a busy machine holds the events that it defers (deferred-events.ts).
  * - `successor`: a parent may start a child at the address of one that is still running its clean-up. Until the old
  *   child has ended, its record holds the `spawn` operation and the messages for the new child.
@@ -22,19 +22,16 @@
 
 import { toErrorValue } from '#actors/codec/codec.ts'
 import { endRequestIn } from '#actors/contract/command-verbs.ts'
-import { PerdureError } from '#actors/errors/errors.ts'
 import { ERASED } from '#actors/model/audit.ts'
-import { type Command, isPatientBatchEvent } from '#actors/model/command.ts'
+import type { Command } from '#actors/model/command.ts'
 import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import { type ActorRecord, isInstance } from '#actors/model/record.ts'
 import { holdsTermination, wasStoppedByWaiter } from '#actors/model/revision.ts'
-import type { AppliedCommand, Delivery } from '#actors/ports/inbox.ts'
+import type { AppliedCommand } from '#actors/ports/inbox.ts'
 import type { ActorInstance } from '../actor-instance.ts'
 import { parkResult } from '../apply-result.ts'
-import { isReplyAwaited } from '../command-origin.ts'
 import { Draft } from '../draft.ts'
 import { failedStart } from '../failed-step.ts'
-import { repetitionOfHeld } from '../recent-commands.ts'
 import type { Applied, StepDeps, StepResult } from '../step-result.ts'
 import { deferEvent } from './deferred-events.ts'
 import { checkHeldSize, reserveToHold } from './full-record.ts'
@@ -76,42 +73,6 @@ export function holdForSuccessor(before: ActorInstance, command: Command, deps: 
     const deadLetter = { position: deps.position, at: command.at ?? deps.now, command, error }
     return failedStart(command, deadLetter, error, command.order.token)
   }
-}
-
-/**
- * Lets the actor hold a command that was refused by a quarantine, or that had no effect because the actor has
- * ended. Returns `stepResult` unchanged if the actor does not hold such commands.
- */
-export function holdInstead(
-  stepResult: StepResult,
-  before: ActorInstance,
-  command: Command,
-  delivery: Delivery | undefined,
-  deps: StepDeps,
-): StepResult {
-  const { record } = before
-  const waits = isReplyAwaited(command, delivery)
-  const isAsk = command.kind === 'message' && command.ask !== undefined
-  if (stepResult.kind === 'refused') {
-    // A quarantine has refused the command. A sender that waits gets that refusal, unless it would not send the command
-    // again, as with a result or the event of a batch.
-    const isKept = waits
-      ? command.kind === 'result' || isPatientBatchEvent(command)
-      : !cannotWaitForRelease(command)
-    const isHeld = isKept && record.quarantine !== undefined
-    return (isHeld ? holdIfRoom(before, command, deps) : undefined) ?? stepResult
-  }
-  // The command had no effect. A failed actor holds events, cancellations and terminations for its retry. An actor that
-  // was stopped by its parent or starter holds only the last two.
-  if (!mayHold(record)) return stepResult
-  const isEvent = command.kind === 'message' && !isAsk && record.status === 'error'
-  if (!isEvent && !isEndRequest(command)) return stepResult
-  const repeated = repetitionOfHeld(record, command)
-  if (repeated !== undefined) return repeated
-  // A sender that waits for the outcome learns that its event was not handled, and can send it again. A sender with
-  // `holdIfFailed` waits only until the event is stored.
-  if (isEvent && ((waits && delivery?.holdIfFailed !== true) || command.isCall === true)) return stepResult
-  return holdIfRoom(before, command, deps) ?? noRoom(record)
 }
 
 /**
@@ -159,16 +120,9 @@ export function holdIfRoom(before: ActorInstance, command: Command, deps: StepDe
 }
 
 /** A cancellation or termination from outside. */
-function isEndRequest(command: Command): boolean {
+export function isEndRequest(command: Command): boolean {
   const request = endRequestIn(command)
   return request !== undefined && command.sender === undefined && request.reason !== ERASED
-}
-
-function noRoom({ address: actorId, undelivered = [] }: ActorRecord): StepResult {
-  const message =
-    `${actorId} has failed, and has no room for more than the ${undelivered.length} commands that it holds: ` +
-    'retry or reset it, then send this one again'
-  return { kind: 'refused', error: new PerdureError('NotHandled', message, { actorId }) }
 }
 
 /** Whether the command is for the child that follows this one at its address. */

@@ -4,7 +4,7 @@
  * and each held command has its time of arrival in `at`.
  *
  * The step that has failed leaves no entry. The history has the operation `suspend` instead, so it replays under the
- * fixed code too. commit/failed-commands.ts suspends actors and holds their commands, and recovery/suspended-actors.ts
+ * fixed code too. fate/failed-steps.ts suspends actors, and recovery/suspended-actors.ts
  * resumes them.
  */
 

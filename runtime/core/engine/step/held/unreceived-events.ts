@@ -19,7 +19,7 @@ const LOGGED_TYPES_MAX = 20
 export function reportUnreceived(before: ActorRecord, draft: Draft, entry: Writable<JournalEntry>): number {
   const events = hasEnded(before, draft, entry.command) ? leftBy(before, draft, entry.command) : undefined
   if (events === undefined || events.length === 0) return 0
-  // The commit decides whether a mailbox becomes dead letters (commit/lost-messages.ts), so that needs no warning.
+  // The commit decides whether a mailbox becomes dead letters (fate/mailbox-letters.ts), so that needs no warning.
   const logged = draft.lostEvents === undefined ? events : events.slice(draft.unreceived?.length)
   if (logged.length > 0) {
     const types = [...new Set(logged.map(({ type }) => type))].slice(0, LOGGED_TYPES_MAX)
