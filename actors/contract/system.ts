@@ -163,6 +163,17 @@ const CatchUpView = object(
 )
 export type CatchUpView = Described<typeof CatchUpView>
 
+const DeployPassView = object({
+  since: number,
+  visited: integer,
+  total: described(integer, 'The root actors that were active when the pass began.'),
+  elsewhere: described(
+    array(string),
+    'The versions whose actors are not visited yet, because only another member has that version.',
+  ),
+})
+export type DeployPassView = Described<typeof DeployPassView>
+
 export const SystemView = object(
   {
     at: number,
@@ -187,6 +198,10 @@ export const SystemView = object(
     ),
     sources: described(array(SourceView), 'Absent if there are none.'),
     catchingUp: described(array(CatchUpView), 'One for each shard whose timers wait for stored input.'),
+    deployPasses: described(
+      array(DeployPassView),
+      'One for each shard that is still checking its waiting actors.',
+    ),
   },
 )
 export type SystemView = Described<typeof SystemView>

@@ -24,11 +24,6 @@ function nameOfProbe(): string {
   return ProbeError.name
 }
 
-/** Whether Perdure is bundled by a build that restores the names of classes, for which it adds them as strings. */
-export function restoresClassNames(): boolean {
-  return /["'`]ProbeError/.test(String(nameOfProbe))
-}
-
 /**
  * Returns the warning for a program that is about to start. Subclasses of `NonRetryableError` are not registered
  * anywhere, so only the listed classes and the probe can show a minifier.

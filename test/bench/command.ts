@@ -19,6 +19,7 @@ import { sizingBench } from './cluster/sizing.ts'
 import { commandsBench } from './commands.ts'
 import { conversationBench } from './conversation.ts'
 import { decisionBench } from './decision.ts'
+import { passBench } from './deploy-pass.ts'
 import { executorBench } from './executor.ts'
 import { fraudBench } from './fraud/fraud.ts'
 import { goalsBench } from './goals.ts'
@@ -62,6 +63,7 @@ const benches: readonly Bench[] = [
   historyBench,
   idsBench,
   recoveryBench,
+  passBench,
   onSource(growthBench),
   onSource(executorBench),
   childrenBench,
@@ -106,7 +108,7 @@ const program = new Command('bench')
   )
   .option(
     '--actors <n>',
-    'actors that are there (idle, search: 1000000; mentions: 200000, busy: 1000, shop-age: 20000), children of one parent (children), orders of which a tenth is live (cold: 1000000, order, cluster: 0), orders that are measured (sizing: 10000, cells: 256 for each cell)',
+    'actors that are there (idle, search: 1000000; mentions: 200000, pass: 100000, busy: 1000, shop-age: 20000), children of one parent (children), orders of which a tenth is live (cold: 1000000, order, cluster: 0), orders that are measured (sizing: 10000, cells: 256 for each cell)',
     positive,
   )
   .option('--entries <n>', 'entries of one actor (history, ids), events (source)', positive, 1_000_000)

@@ -49,6 +49,14 @@ test('and for a timer that an edit adds to a state in which an actor waits', asy
   )
 })
 
+test('and for an idle run that a deploy breaks', async () => {
+  const order = { type: 'order', key: 'a', program: nodes('wait') } as const
+  assert.match(
+    await played(order, ['start', 'listedRun'], 0, { host: 'virtual' }),
+    /is listed until the rollback/,
+  )
+})
+
 test('and for a store that changes its context in place', async () => {
   assert.match(
     await played({ type: 'order', key: 'a', program: nodes('wait') }, ['start', 'changeInPlace']),

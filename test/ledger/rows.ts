@@ -26,6 +26,7 @@ import type { ClusterHost, DirectoryHost, HostKind } from './hosts.ts'
 import { inviteTwice } from './invitations.ts'
 import { keptRecordRow } from './kept-records.ts'
 import { sendLate } from './late-events.ts'
+import { listedRunRow } from './listed-runs.ts'
 import { localConsumersRow } from './local-consumers.ts'
 import { messageRows } from './messages.ts'
 import { moveRow } from './moves.ts'
@@ -723,6 +724,7 @@ const table = {
   beginsWork,
   repeatAfterErasure: repeatAfterErasureRow(machine.crash.run),
   gainsTimer,
+  listedRun: listedRunRow(machine.crash.run),
   changeInPlace,
   rescheduledTimer: rescheduledTimerRow('renewal', deploys.newVersion.run, machine.crash.run),
   correctedSleep: rescheduledTimerRow('lease', deploys.newVersion.run, machine.crash.run),

@@ -19,7 +19,7 @@ export function parcelWith(before: readonly StepName[], after: readonly StepName
       begun++
       steps.log.warn('a parcel has begun')
       for (const name of before) yield* steps[name]()
-      // Without a timer, each start would replay a few of the runs to look for an added timeout.
+      // Without a timer, the deploy pass would replay each run a second time to look for an added timeout.
       yield* steps.receive('SHIPPED', { timeoutMs: '3650d' })
       for (const name of after) yield* steps[name]()
       return steps.key

@@ -5,7 +5,7 @@
 
 import type { Address } from '#actors/model/address.ts'
 import { STORED_NAME } from '#actors/model/stored-names.ts'
-import type { AttributeIndexProgress } from '#actors/ports/journal.ts'
+import type { AttributeIndexProgress, PassProgress } from '#actors/ports/journal.ts'
 import { emptyMetadata, type JournalMetadata } from '../../common/commits.ts'
 import type { Connection } from '../../files/database.ts'
 import { userVersionOf } from './legacy-schemas.ts'
@@ -33,6 +33,8 @@ export const FACT = {
   idsNextCutoff: 'ids_next_cutoff',
   /** The address after which rows may have no kind yet (writer/legacy-backfill.ts). */
   kindsAfter: 'kinds',
+  /** `PassProgress` as JSON, while a deploy pass is unfinished. */
+  deployPass: 'deploy_pass',
 } as const
 
 export function readFact<Value = number>(db: Connection, name: string): Value | undefined {
@@ -102,6 +104,16 @@ export function writeAttributeProgress(
 
 function attributesFact(type: string, version: string): string {
   return `attributes ${type}@${version}`
+}
+
+export function readPassProgress(db: Connection): PassProgress | undefined {
+  const written = readFact<string>(db, FACT.deployPass)
+  return written === undefined ? undefined : (JSON.parse(written) as PassProgress)
+}
+
+export function writePassProgress(db: Connection, progress: PassProgress | undefined): void {
+  if (progress === undefined) db.run('DELETE FROM fact WHERE name = ?', FACT.deployPass)
+  else writeFact(db, FACT.deployPass, JSON.stringify(progress))
 }
 
 export interface FingerprintRow {

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { activity, defineWorkflow } from '#runtime/index.ts'
 import { deployments, owningAll } from '#test/support/deployments.ts'
 import { parcelWith, shipped, startParcels } from '#test/support/parcels.ts'
-import { until } from '#test/support/until.ts'
+import { untilEqual } from '#test/support/until.ts'
 
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f']
 
@@ -30,7 +30,7 @@ test('a member whose code breaks waiting runs is refused unless it accepts that;
   assert.deepEqual(await shipped(back, first, KEYS.slice(1)), KEYS.slice(1))
 })
 
-test('the first member of a stopped cluster starts, and names the runs that its functions break', async t => {
+test('the first member of a stopped cluster starts, and suspends the runs that its functions break', async t => {
   const deploy = await deployments(t)
   const { parcel } = parcelWith(['charge'])
   const old = await deploy('only', [parcel])
@@ -46,10 +46,6 @@ test('the first member of a stopped cluster starts, and names the runs that its 
       yield* mail()
     },
   })
-  const named = new Set<string>()
-  const error = ({ runs = [] }: { runs?: { actor: string }[] }) => {
-    for (const { actor } of runs) named.add(actor)
-  }
-  await deploy('only', [edited], { options: { logger: { warn() {}, error } } })
-  await until(() => named.size === KEYS.length || undefined)
+  const member = await deploy('only', [edited])
+  await untilEqual(async () => (await member.problems()).map(({ count }) => count), [KEYS.length])
 })

@@ -18,6 +18,7 @@ import type { Bindings } from '#runtime/core/engine/index.ts'
 import { unservedText } from '#runtime/core/views/wait-sentence.ts'
 import { PENDING_MAX } from '#runtime/features/consumer-groups/group-offsets.ts'
 import { catchUpFindings } from './catching-up.ts'
+import { passFindings } from './deploy-passes.ts'
 import { type BatchState, batchFindings, recentBatches } from './failed-batches.ts'
 import { queuedEventFindings } from './queued-events.ts'
 import { sourceFindings } from './sources.ts'
@@ -265,7 +266,7 @@ function queueFinding(queue: UnservedQueue): Finding {
 
 /**
  * Returns all findings that come from the verb `system`: the consumer groups that hold back retention, the sources,
- * queued events, and timers that wait for input. Never rejects.
+ * queued events, timers that wait for input, and the deploy pass. Never rejects.
  */
 export async function groupFindingsOf(api: Pick<Api, 'system'>): Promise<Finding[]> {
   const about = 'consumer groups'
@@ -298,6 +299,7 @@ export async function groupFindingsOf(api: Pick<Api, 'system'>): Promise<Finding
       ...sourceFindings(system),
       ...queuedEventFindings(system),
       ...catchUpFindings(system),
+      ...passFindings(system),
     ]
   } catch (error) {
     return [{ about, verdict: STORED_NAME.warning, found: `not checked: ${toErrorValue(error).message}` }]

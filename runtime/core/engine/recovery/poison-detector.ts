@@ -97,8 +97,12 @@ export class PoisonDetector implements Extension, Chooser {
   }
 
   get isActive(): boolean {
-    const { admissionsLeft, suspects, isMarked } = this.#progress
-    return admissionsLeft > 0 || suspects > 0 || isMarked
+    return this.#progress.admissionsLeft > 0 || this.hasMarkedCommands
+  }
+
+  /** Whether a crash at this moment would count against a pending command. */
+  get hasMarkedCommands(): boolean {
+    return this.#progress.suspects > 0 || this.#progress.isMarked
   }
 
   /** Whether the detector is active, or its last commit is still being written. */

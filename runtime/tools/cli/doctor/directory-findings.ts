@@ -22,6 +22,7 @@ import {
 import { ControlConnection } from '#runtime/api/control/connection.ts'
 import { runningHolder } from '#runtime/api/control/socket-path.ts'
 import { TIMERS } from '#runtime/api/verbs/system/catching-up.ts'
+import { DEPLOY_PASS } from '#runtime/api/verbs/system/deploy-passes.ts'
 import { recentBatchesIn } from '#runtime/api/verbs/system/failed-batches.ts'
 import {
   type ActorFigures,
@@ -104,7 +105,7 @@ export async function directoryFindings(path: string, actors: string | undefined
 }
 
 /** What only a running runtime knows about. Its other findings would repeat those from its files. */
-const LIVE_SUBJECTS = [REPLICA, OUTBOX, QUEUES, SOURCES, TIMERS]
+const LIVE_SUBJECTS = [REPLICA, OUTBOX, QUEUES, SOURCES, TIMERS, DEPLOY_PASS]
 
 /**
  * Asks the running runtime for the findings that cannot be read from its files.

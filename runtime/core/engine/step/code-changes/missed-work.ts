@@ -25,10 +25,6 @@ function listed(mark: WorkMark, draft: Draft): WorkMark {
   return { ...mark, listedAt: draft.record.at }
 }
 
-export function missedWarning(cause: string): string {
-  return `${cause}. 'perdure verify --waiting' names the actors`
-}
-
 /** Logs a warning for each cause of missed work that the record keeps no mark of, and that is thus not listed. */
 export function warnOfMissed(draft: Draft, unmarked: readonly string[] = []): void {
   for (const message of unmarked) log(draft, { level: 'warn', fields: {}, message, isOnce: 'type' })

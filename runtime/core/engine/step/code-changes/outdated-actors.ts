@@ -7,6 +7,7 @@
 import { toErrorValue } from '#actors/codec/codec.ts'
 import { UnavailableError } from '#actors/errors/errors.ts'
 import { typeOf } from '#actors/model/address.ts'
+import type { ReplayProblem } from '#actors/model/logic.ts'
 import { type ActorRecord, plainRecord } from '#actors/model/record.ts'
 import { startSnapshotIn } from '#actors/model/start-snapshot.ts'
 import type { AddedTimer } from '#actors/model/work-mark.ts'
@@ -48,6 +49,25 @@ export function loadActor(stored: ActorRecord, journal: Journal, bindings: Bindi
     { ...stored, state: fit.record.state },
     { ...binding, generation, upgrade: { ...fit, binding } },
   )
+}
+
+/**
+ * Returns why a loaded actor cannot continue with the present code. A workflow is replayed for that, and its problem
+ * has `isWarning` if it continues but misses a part of an edit.
+ */
+export function problemOfLoaded({ record, binding, state }: ActorInstance): ReplayProblem | undefined {
+  if (binding.problem !== undefined) return binding.problem
+  return binding.logic.replayProblem?.(
+    state,
+    record.address,
+    false,
+    new Set(record.timers.map(({ id }) => id)),
+  )
+}
+
+/** Whether the actor is suspended because its visit by the deploy pass has killed the process again and again. */
+export function hasKilledProcess({ quarantine }: ActorRecord): boolean {
+  return quarantine?.suspension?.error.name === 'Poisonous'
 }
 
 /** Calls `fitted` for a record of the journal. */

@@ -10,7 +10,6 @@ import { SystemClock } from '#runtime/core/util/system-clock.ts'
 import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
 import {
   type AnyDefinition,
-  activity,
   createRuntime,
   defineMachine,
   defineWorkflow,
@@ -20,7 +19,7 @@ import {
 } from '#runtime/index.ts'
 import { parcelWith, shipped, startParcels } from '#test/support/parcels.ts'
 import { createRuntime as createRuntimeHere } from '#test/support/runtime-here.ts'
-import { until } from '#test/support/until.ts'
+import { until, untilEqual } from '#test/support/until.ts'
 
 /** Runtimes on one directory, and what they log. */
 function directory(t: TestContext) {
@@ -30,7 +29,7 @@ function directory(t: TestContext) {
     for (const runtime of runtimes) await runtime.stop()
     rmSync(path, { recursive: true, force: true })
   })
-  const logged: { message: string; runs?: { actor: string }[] }[] = []
+  const logged: { message: string }[] = []
   const note = (fields: object, message: string) => logged.push({ ...fields, message })
   const logger = { info: note, warn: note, error: note }
   const starter = (create: typeof createRuntimeHere, base: Partial<RuntimeOptions>) => {
@@ -40,10 +39,9 @@ function directory(t: TestContext) {
     }
   }
   return {
-    take: starter(createRuntime, { ifHeld: 'take' }),
+    take: starter(createRuntime, { ifHeld: 'take', authorize: () => true }),
     start: starter(createRuntimeHere, {}),
     logged,
-    named: () => logged.splice(0).flatMap(({ runs = [] }) => runs.map(({ actor }) => actor)),
   }
 }
 
@@ -95,57 +93,34 @@ test('the log says so if the owner cannot replay the runs that the new code brea
   assert.deepEqual(reasons, ['no reply'])
 })
 
-test('a takeover with code that fits is accepted; with the same definitions nothing is replayed', async t => {
-  const { take, named } = directory(t)
+test('a takeover with code that fits is accepted', async t => {
+  const { take } = directory(t)
   const [before, after] = [parcelWith(['charge']), parcelWith(['charge'], ['mail'])]
   await startParcels(await take(before.parcel), before.parcel, ['a'])
-  const begun = before.begun()
-  await take(before.parcel)
-  assert.equal(before.begun(), begun)
-  assert.deepEqual(await shipped(await take(after.parcel), after.parcel, ['a']), ['a'])
-  assert.deepEqual([after.calls, named()], [['mail'], []])
+  const runtime = await take(after.parcel)
+  assert.deepEqual([await shipped(runtime, after.parcel, ['a']), after.calls], [['a'], ['mail']])
 })
 
-test('a forced takeover names its runs, which block no later deploy; it can be rolled back', async t => {
-  const { take, named } = directory(t)
+test('a forced takeover suspends its runs, which block no later deploy; it can be rolled back', async t => {
+  const { take } = directory(t)
   const [first, second] = [parcelWith(['charge']).parcel, parcelWith(['mail', 'charge']).parcel]
   await startParcels(await take(first), first, ['a', 'b', 'c'])
-  await startParcels(await take(second, { acceptBrokenRuns: true }), second, ['d'])
-  assert.deepEqual(named(), ['parcel/a', 'parcel/b', 'parcel/c'])
+  const forced = await take(second, { acceptBrokenRuns: true })
+  await startParcels(forced, second, ['d'])
+  await untilEqual(() => suspendedIn(forced), ['parcel/a', 'parcel/b', 'parcel/c'])
 
   await take(parcelWith(['mail', 'charge'], ['mail']).parcel)
-  assert.deepEqual(named(), ['parcel/a', 'parcel/b', 'parcel/c'])
   await assert.rejects(take(parcelWith(['mail', 'mail']).parcel), /1 of 4 waiting runs/)
 
   const back = await take(first)
-  assert.deepEqual(named(), ['parcel/d'])
   assert.deepEqual(await shipped(back, first, ['a', 'b', 'c']), ['a', 'b', 'c'])
+  await untilEqual(() => suspendedIn(back), ['parcel/d'])
 })
 
-test('a plain start names the runs that changed functions break, and replays nothing otherwise', async t => {
-  const { start, named } = directory(t)
-  const { parcel, begun } = parcelWith(['charge'])
-  let edits = 0
-  const edited = defineWorkflow({
-    type: 'parcel',
-    version: '1',
-    actors: { charge: activity(async () => {}), mail: activity(async () => {}) },
-    *run({ mail }) {
-      edits++
-      yield* mail()
-    },
-  })
-  const first = await start(parcel)
-  await startParcels(first, parcel, ['a', 'b'])
-  await first.stop()
-  await (await start(parcel)).stop()
-  assert.deepEqual([begun(), named()], [2, []])
-
-  await (await start(edited)).stop()
-  assert.deepEqual([edits, named()], [2, ['parcel/a', 'parcel/b']])
-  await (await start(edited)).stop()
-  assert.deepEqual([edits, named()], [2, []])
-})
+async function suspendedIn(runtime: Runtime): Promise<string[]> {
+  const response = await runtime.fetch(new Request('http://localhost/actors?quarantined=true'))
+  return Object(await response.json()).actors.map(({ id }: { id: string }) => id)
+}
 
 function shopWith(child: AnyDefinition) {
   const machine = setup({ actors: { parcels: each(child as never) } }).createMachine({

@@ -55,7 +55,6 @@ test('a pending command survives a runtime that lacks the version of its actor',
   await without.actor(second, 'another').ask({ type: 'GO' }, { until: s => s.value === 'told' })
   await without.stop()
   assert.deepEqual(warnings, [
-    "active actors run a version that is missing, and are suspended at their next command: list it under 'previous', or upgrade them",
     "commands wait for a version that is not registered: list it under 'previous' in the definition",
   ])
 
@@ -63,7 +62,7 @@ test('a pending command survives a runtime that lacks the version of its actor',
   const runtime = await createRuntime({ actors: [both], path, logger })
   await runtime.actor(both, 'f').waitFor(s => s.value === 'told')
   await runtime.stop()
-  assert.equal(warnings.length, 2, 'with both versions there is nothing to warn of')
+  assert.equal(warnings.length, 1, 'with both versions there is nothing to warn of')
   const journal = openJournal({ path, readOnly: true })
   assert.deepEqual([journal.pending(), journal.deadLetters(undefined, 10)], [[], []])
   journal.close()

@@ -165,6 +165,6 @@ test('`why` and `begin` fit an actor as its next command would', async t => {
   await site.deploy(build({ on: { HOLD: 'paid' } }))
   assert.match(await why(), /HOLD/)
   await site.deploy(build({ after: {} }))
-  assert.match(await why(), /since it does not fit/)
+  assert.match(await why(), /is suspended until its code is fixed/)
   await assert.rejects(begin(), /does not fit/)
 })

@@ -303,7 +303,8 @@ test('other changes of shape are named, unless the stored value fits', async t =
     const context = await under(site, paidAs(was), { sellers: { paid: held } })
     assert.equal(site.waiting(paidAs(is)).missed.length, named)
     assert.deepEqual(await under(site, paidAs(is)), context)
-    assert.equal(site.logged.filter(line => line.includes("'sellers.paid'")).length, named)
+    // The deploy pass names the field, and so does the actor's upgrade.
+    assert.equal(site.logged.filter(line => line.includes("'sellers.paid'")).length, 2 * named)
   }
 })
 
@@ -316,7 +317,7 @@ test('a new field that the stored input leaves undefined is named', async t => {
   }))
   assert.equal((await under(site, edited)).price.cents, 900)
   assert.deepEqual(
-    site.logged.map(line => /new field '(.+)' .* is undefined/.exec(line)?.[1]),
+    [...new Set(site.logged.map(line => /new field '(.+?)' .* is undefined/.exec(line)?.[1]))],
     ['isVip', 'price.currency'],
   )
 })

@@ -5,8 +5,7 @@ import { type TestContext, test } from 'node:test'
 import Database from 'better-sqlite3'
 import { type AnyStateMachine, createMachine, fromPromise } from 'xstate'
 import { behavior } from '#actors/model/definition.ts'
-import type { Journal } from '#actors/ports/journal.ts'
-import { AddedWorkScan } from '#runtime/core/engine/maintenance/added-work-scan.ts'
+import { DeployPass } from '#runtime/core/engine/maintenance/deploy-pass.ts'
 import { packOutline, unpackOutline } from '#runtime/core/engine/verify/version-history.ts'
 import { type AnyDefinition, activity, defineMachine, defineWorkflow } from '#runtime/index.ts'
 import { Deploys, HOUR_MS } from '#test/support/edited-code.ts'
@@ -95,7 +94,7 @@ async function leaveAs17(site: Deploys): Promise<void> {
 
 /** Keeps all runtimes from searching their waiting actors, until the result is disposed of. */
 function withoutScan(t: TestContext): Disposable {
-  const { mock } = t.mock.getter(AddedWorkScan.prototype, 'canAdvance', () => false)
+  const { mock } = t.mock.getter(DeployPass.prototype, 'canAdvance', () => false)
   return { [Symbol.dispose]: () => mock.restore() }
 }
 
@@ -351,18 +350,4 @@ test('an event that comes in time cancels an added timeout', async t => {
   await site.runtime.advance('1d')
   await site.send('old', 'SHIP')
   assert.deepEqual([(await site.state('old')).output, site.differences()], ['shipped', []])
-})
-
-test('a start reads no actors once a scan after the rollout has found nothing', async t => {
-  const site = await edited(t, offer(), offer(EXPIRY))
-  const journals: Journal = Object.getPrototypeOf(site.runtime.engine.shard.journal)
-  const list = t.mock.method(journals, 'list')
-  const isScanned = async (): Promise<boolean> => {
-    list.mock.resetCalls()
-    await site.deploy(offer(EXPIRY))
-    return list.mock.calls.some(({ arguments: [query] }) => query.type === 'offer' && query.after === '')
-  }
-  assert.deepEqual([await isScanned(), await isScanned()], [true, true])
-  await site.runtime.advance(HOUR_MS)
-  assert.deepEqual([await isScanned(), await isScanned()], [true, false])
 })

@@ -1,0 +1,69 @@
+/** Examines one actor for the deploy pass (deploy-pass.ts), and collects the warnings of that pass. */
+
+import { toErrorValue } from '#actors/codec/codec.ts'
+import type { Address } from '#actors/model/address.ts'
+import type { ActorRecord } from '#actors/model/record.ts'
+import type { HostLogger } from '../../util/default-logger.ts'
+import type { ShardOptions } from '../ports/shard-options.ts'
+import type { ActorInstance } from '../step/actor-instance.ts'
+import { unadoptedWorkOf } from '../step/code-changes/added-work.ts'
+import { hasKilledProcess, loadActor, problemOfLoaded } from '../step/code-changes/outdated-actors.ts'
+import { notesOfLoaded } from '../verify/waiting-run.ts'
+
+type VisitDeps = Pick<ShardOptions, 'journal' | 'bindings'>
+
+const CAUSES_MAX = 100
+const NAMED_ACTORS_MAX = 20
+
+/** What actors miss of an edit although they continue. Each cause is logged once, with the number of its actors. */
+export class PassWarnings {
+  readonly #byCause = new Map<string, { affected: number; readonly actors: Address[] }>()
+
+  add(address: Address, cause: string): void {
+    if (this.#byCause.size >= CAUSES_MAX && !this.#byCause.has(cause)) return
+    const found = this.#byCause.getOrInsert(cause, { affected: 0, actors: [] })
+    if (++found.affected <= NAMED_ACTORS_MAX) found.actors.push(address)
+  }
+
+  log(logger: HostLogger): void {
+    for (const [cause, found] of this.#byCause)
+      logger.warn(found, `${cause}. 'perdure verify --waiting' names the actors`)
+    this.#byCause.clear()
+  }
+}
+
+/**
+ * Returns the actor's record if the actor needs the operation `adoptEdit`. It reads the journal, so that it fills no
+ * cache.
+ * @param isSuspect whether a visit may have killed the process. No code of the actor runs here then.
+ */
+export function visit(
+  address: Address,
+  deps: VisitDeps,
+  isSuspect: boolean,
+  warnings: PassWarnings,
+): ActorRecord | undefined {
+  try {
+    const stored = deps.journal.read(address)
+    if (stored?.record.status !== 'active' || hasKilledProcess(stored.record)) return undefined
+    const { record, stale } = stored
+    // If the newest record is damaged, only a step can rebuild it from the entries.
+    if (isSuspect || stale !== undefined) return record
+    const actor = loadActor(record, deps.journal, deps.bindings)
+    return needsAdoption(actor, deps, warnings) ? record : undefined
+  } catch (error) {
+    warnings.add(address, `an actor cannot be loaded: ${toErrorValue(error).message}`)
+    return undefined
+  }
+}
+
+function needsAdoption(actor: ActorInstance, deps: VisitDeps, warnings: PassWarnings): boolean {
+  const { record, binding } = actor
+  const problem = problemOfLoaded(actor)
+  // An actor that is suspended or quarantined is listed already.
+  if (problem !== undefined && problem.isWarning !== true) return record.quarantine === undefined
+  for (const note of notesOfLoaded(actor, problem, deps.journal)) warnings.add(record.address, note)
+  const hasOtherMarks =
+    binding.upgrade !== undefined && (record.marks ?? binding.upgrade.record.marks) !== undefined
+  return hasOtherMarks || unadoptedWorkOf(actor, deps.bindings) !== undefined
+}
