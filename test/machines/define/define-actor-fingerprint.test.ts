@@ -47,7 +47,7 @@ test('a machine has the fingerprint that the first release gave it, whatever the
   const plain = invoking(each(fromPromise(nothing)) as never)
   assert.equal(plain[behavior].fingerprint, 'bb5ec7489b7c79c50aaefab21d31f65f')
   // This hash includes the source text of functions, none of which is user code here.
-  assert.equal(invoking(activity(nothing))[behavior].sources, '47b528ded0981d482b07cd0226050809')
+  assert.equal(invoking(activity(nothing))[behavior].sources, '1a79d32b1034c54db0b809c33cfb0f27')
 })
 
 test('an option added after the first release changes the fingerprint only when it is set', () => {

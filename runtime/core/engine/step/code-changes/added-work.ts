@@ -77,7 +77,7 @@ export function addedWorkOf(
   const definition = bindings.definitionOf(typeOf(record.address), record.version)
   // A timeout may end a `race`, or the whole run, and so stop a call that was made without a limit.
   const isCalling = record.invocations.length + record.children.length > 0
-  const mayBegin = !isCalling && isEditedUnder2(definition, bindings)
+  const mayBegin = !isCalling && mayBeginTimeouts(definition, bindings)
   for (const timeout of missingTimeoutsOf(record, logic, state)) {
     const known = record.marks?.find(({ id }) => id === timeout.id)
     if (known?.status === 'dismissed') continue
@@ -102,15 +102,16 @@ function timeoutMark({ id, types }: MissingTimeout): WorkMark {
 }
 
 /**
- * Whether a workflow's missing timeout counts as added under 2.0. No outline shows its timeouts. So if an earlier
- * release has run the version, the first code that runs at format 13 only marks the runs that lack a timeout, and any
- * later code begins the timeouts that have no mark.
+ * Whether a workflow's missing timeouts may begin by themselves. No outline shows when a timeout was added. So if a
+ * release before 2.0 has run the version, the first code that runs under 3.0 only marks the runs that lack a timeout,
+ * and any later code begins the timeouts that have no mark. The marks of 2.0 cannot be relied on, since 2.0 made none
+ * under a hold at format 12, and may have stopped before it had reached every run.
  */
-function isEditedUnder2({ type, version, sources }: Behavior, bindings: Bindings): boolean {
-  const { builds = [], isBeforeAddedWork } = bindings.stateOf(type, version) ?? {}
-  if (isBeforeAddedWork) return false
-  const lastOld = lastBuildBefore2(builds)
-  return lastOld === -1 || builds[lastOld + 1]?.sources !== sources
+function mayBeginTimeouts(definition: Behavior, bindings: Bindings): boolean {
+  const { builds = [] } = bindings.stateOf(definition.type, definition.version) ?? {}
+  if (lastBuildBefore2(builds) === -1) return true
+  const firstOf3 = builds.find(({ normalizedSources }) => normalizedSources !== undefined)
+  return firstOf3?.normalizedSources !== definition.normalizedSources()
 }
 
 /** Returns the added work of an actor if that work changes its record: by a timer, or among the problems. */

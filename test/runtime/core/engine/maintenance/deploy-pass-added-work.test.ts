@@ -4,7 +4,6 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import Database from 'better-sqlite3'
 import { type AnyStateMachine, createMachine, fromPromise } from 'xstate'
-import { behavior } from '#actors/model/definition.ts'
 import { DeployPass } from '#runtime/core/engine/maintenance/deploy-pass.ts'
 import { packOutline, unpackOutline } from '#runtime/core/engine/verify/version-history.ts'
 import { type AnyDefinition, activity, defineMachine, defineWorkflow } from '#runtime/index.ts'
@@ -78,13 +77,13 @@ async function assertExpiresInAnHour(site: Deploys): Promise<void> {
 const unbegun = async (site: Deploys): Promise<string> =>
   (await site.problems()).filter(line => /not begun|cannot be told/.test(line)).join('\n')
 
-/** Stops the runtime, and leaves the histories of versions as release 1.7 writes them. */
-async function leaveAs17(site: Deploys): Promise<void> {
+/** Stops the runtime, and leaves the histories of versions as that release writes them. */
+async function leaveAs(release: '1.7' | '2.0', site: Deploys): Promise<void> {
   await site.runtime.stop()
   const db = new Database(join(site.path, 'journal.db'))
   db.function('without_sources', (packed: string) => {
-    const { sources: _, ...stored } = unpackOutline(packed)
-    return packOutline(stored)
+    const { sources, normalizedSources: _, ...stored } = unpackOutline(packed)
+    return packOutline(release === '2.0' && sources !== undefined ? { ...stored, sources } : stored)
   })
   db.exec(
     "UPDATE fingerprint SET fingerprint = without_sources(fingerprint) WHERE version LIKE '% outline %'",
@@ -110,7 +109,7 @@ async function editedUnder17(
   await site.deploy(first)
   await site.send('old')
   for (const edit of edits) await site.deploy(edit)
-  await leaveAs17(site)
+  await leaveAs('1.7', site)
   site.format = 13
   return site
 }
@@ -190,22 +189,19 @@ for (const { kind, without, withTimer, rewritten } of KINDS) {
   })
 }
 
-for (const nextCode of ['the same code', 'other code']) {
-  test(`a timeout that was added under 1.7 is listed after several deploys under a hold, and then ${nextCode}`, async t => {
+for (const [code, deployed] of [
+  ['the same code', () => approval(HOUR)],
+  ['other code', rewrittenApproval],
+] as const) {
+  test(`a timeout that was added under 1.7, and that 2.0 has not marked, is listed when 3.0 runs ${code}`, async t => {
     const site = await editedUnder17(t, approval(), approval(HOUR))
-    const noScan = withoutScan(t)
-    const underHold = [approval(HOUR), ...(nextCode === 'the same code' ? [rewrittenApproval()] : [])]
-    for (const definition of underHold) {
-      await site.deploy(definition)
-      // Release 2.0 has noted this for each deploy under a hold at format 12.
-      const { type, version, sources } = definition[behavior]
-      site.runtime.engine.shard.journal.putMetadataOnce(type, `${version} early ${sources}`, '')
+    {
+      // The runtime of 2.0 is held at format 12, or stops before it has reached the run.
+      using _ = withoutScan(t)
+      await site.deploy(approval(HOUR))
+      await leaveAs('2.0', site)
     }
-    // The journal gets format 13 before any scan has marked the runs.
-    await site.send('new')
-    await site.runtime.stop()
-    noScan[Symbol.dispose]()
-    await site.deploy(rewrittenApproval())
+    await site.deploy(deployed())
     await site.runtime.advance('1d')
     assert.equal(await hasExpired(site), false)
     assert.match(await unbegun(site), /^approval\/old: .* has not begun/)
