@@ -8,9 +8,11 @@ import { copyKnown } from '#actors/codec/codec.ts'
 import { isPlainObject } from '#actors/codec/error-fields.ts'
 import type { Address } from '#actors/model/address.ts'
 import type { ActorLogic, Parser } from '#actors/model/logic.ts'
-import { defaultedFields, gainedIn, type Shapes, shapesOf } from '../workflow/added-defaults.ts'
+import type { KeptStart } from '#actors/model/own-fields.ts'
+import { type Shapes, shapesOf } from '../common/json-shapes.ts'
+import { defaultedFields, gainedIn } from '../workflow/added-defaults.ts'
 import { initialContext, standIn } from './context-fields.ts'
-import { type KeptStart, withDefaults } from './edited-context.ts'
+import { withDefaults } from './input-defaults.ts'
 
 interface WaitingActor {
   readonly address: Address
@@ -37,8 +39,9 @@ function missedSinceStart(
   logic: ActorLogic,
   parser: Parser,
 ): string[] | undefined {
-  const parsed = start && withDefaults(start, parser)
-  if (start === undefined || parsed === undefined) return undefined
+  if (start === undefined || start.isForeign) return undefined
+  const parsed = withDefaults(start, parser)
+  if (parsed === undefined) return undefined
   if (gainedIn(start.input, parsed.input, 'input').length === 0) return []
   const [was, is] = [start, parsed].map(kept => initialContext(logic, 1, copyKnown(kept), address))
   const lacking = gainedIn(context, is, 'context')

@@ -8,17 +8,20 @@ import { copyKnown, normalize, toErrorValue } from '#actors/codec/codec.ts'
 import { PerdureError, stateTooLarge } from '#actors/errors/errors.ts'
 import type { UpgradeOperation } from '#actors/model/command.ts'
 import { type OldActor, upgradesByReplay } from '#actors/model/definition.ts'
+import type { KeptStart } from '#actors/model/own-fields.ts'
 import { plainRecord } from '#actors/model/record.ts'
+import { startSnapshotIn } from '#actors/model/start-snapshot.ts'
 import { defined } from '#actors/util/defined.ts'
 import { required } from '#actors/util/invariant.ts'
 import { itemsOf } from '#actors/util/shared-list.ts'
-import { runDeterministically } from '#machines/index.ts'
+import { assertOmitsNoField, runDeterministically } from '#machines/index.ts'
 import { type ActorInstance, type Binding, isDelayedEvent, revive } from '../actor-instance.ts'
 import { applyEffects, stepLogic } from '../apply-effects.ts'
 import { Draft, log, timeOf } from '../draft.ts'
 import type { Revised, Revision } from '../history/restored-work.ts'
 import { beginWork } from './begin-work.ts'
 import { assertRepeatsNothing } from './migrated-calls.ts'
+import { recordOwnFields } from './own-fields.ts'
 import {
   convertDeferred,
   convertDelayed,
@@ -43,7 +46,7 @@ export function upgraded(
 ): Revised {
   const { command, deps } = revision
   const { order: operation, target: address } = command
-  const { attributes: _, ...record } = plainRecord(before.record)
+  const { attributes: _, ownFields: __, ...record } = plainRecord(before.record)
   const { status } = record
   if (status !== 'active')
     throw new PerdureError('NotHandled', `${address} is ${status}: only an active actor can be upgraded`, {
@@ -121,6 +124,11 @@ function byMigrate(
   const { context } = draft
   const run = (): unknown => normalize(migration.run(old, copyKnown(operation.start)))
   const migrated = 'migrated' in operation ? operation.migrated : runDeterministically(context, run)
+  const start = foreignStart(before, operation, draft)
+  if (deps.isReplay !== true && migration.workflow === undefined) {
+    const oldFields = deps.bindings.fieldsOf(binding.behavior.type, old.record.version)
+    assertOmitsNoField(Object(migrated).context, oldFields, binding.behavior, start)
+  }
   // The new schemas parse the events that are still to come: those in a workflow's mailbox, and the delayed ones.
   const record = {
     ...old.record,
@@ -149,6 +157,7 @@ function byMigrate(
   draft.lostEvents = resumed.lostEvents
   draft.setFailedTask(resumed.failedTask)
   applyEffects(draft, effects)
+  recordOwnFields(draft, start)
   if (deps.isReplay === true) return { draft, migrated }
   if (!operation.rerun) assertRepeatsNothing(before, draft)
   const notes = resumed.notes?.({
@@ -156,4 +165,16 @@ function byMigrate(
     isSentByClient: isDelayedEvent,
   })
   return { draft, migrated, notes }
+}
+
+/** Returns the input that the actor was given on an older version, if that is still known. */
+function foreignStart(
+  { record }: ActorInstance,
+  { start }: UpgradeOperation,
+  draft: Draft,
+): KeptStart | undefined {
+  const known = record.ownFields?.start ?? start
+  if (known === undefined || startSnapshotIn(known.input) !== undefined) return undefined
+  const { at, seed } = draft.context
+  return { input: known.input, at, seed, isForeign: true }
 }

@@ -8,36 +8,47 @@ import { toErrorValue } from '#actors/codec/codec.ts'
 import { UnavailableError } from '#actors/errors/errors.ts'
 import { typeOf } from '#actors/model/address.ts'
 import type { ReplayProblem } from '#actors/model/logic.ts'
+import type { KeptStart, Outline } from '#actors/model/own-fields.ts'
 import { type ActorRecord, plainRecord } from '#actors/model/record.ts'
 import { startSnapshotIn } from '#actors/model/start-snapshot.ts'
 import type { AddedTimer } from '#actors/model/work-mark.ts'
 import type { Journal } from '#actors/ports/journal.ts'
+import { defined } from '#actors/util/defined.ts'
 import {
   type EditedParts,
   editedRecord,
   type FieldEdit,
+  type FieldPath,
   fieldShapes,
+  fieldsBeyond,
   inputReads,
-  type KeptStart,
   missedEdits,
   outlinedCode,
   outlinedLogic,
+  reshapedFields,
+  shownBy,
 } from '#machines/index.ts'
 import { type ActorInstance, revive } from '../actor-instance.ts'
 import type { Bindings } from '../bindings.ts'
 import { seedOf } from '../draft.ts'
-import { entryFrom, type ReplayDeps } from '../history/history.ts'
+import { entryFrom, type ReplayDeps, startOf } from '../history/history.ts'
 import { timersOfEditedMachine } from './added-work.ts'
+import { type ActorPast, compareOwnFields, type OwnComparison } from './own-fields.ts'
 import { withoutCode } from './without-code.ts'
 
-export type VersionedParts = EditedParts & Pick<ActorRecord, 'version' | 'generation'>
+/** What tells which code an actor has last run. */
+type LastCode = Pick<ActorRecord, 'address' | 'version' | 'generation' | 'ownFields'>
+
+export type VersionedParts = EditedParts & LastCode
+
+type Deps = Omit<ReplayDeps, 'limits'>
 
 /**
  * Makes an instance from an actor's current record. An outdated actor is fitted to the present code.
  * @throws UnavailableError if the actor lacks its code and is not outdated
  */
 export function loadActor(stored: ActorRecord, journal: Journal, bindings: Bindings): ActorInstance {
-  if (!bindings.isOutdated(stored)) return revive(stored, bindings.of(stored))
+  if (!needsFitting(stored, { journal, bindings })) return revive(stored, bindings.of(stored))
   const { address, version, generation } = stored
   const srcs = stored.child?.srcs ?? []
   const fit = fittedRecord(stored, { journal, bindings })
@@ -70,29 +81,101 @@ export function hasKilledProcess({ quarantine }: ActorRecord): boolean {
   return quarantine?.suspension?.error.name === 'Poisonous'
 }
 
+/** Whether the actor is outdated, as its generation or its own fields show. */
+export function needsFitting(stored: ActorRecord, deps: Deps): boolean {
+  return deps.bindings.isOutdated(stored) || (stored.status === 'active' && isFromOtherFields(stored, deps))
+}
+
+/** Calls `hasOtherOwnFields` for a record of the journal. */
+export function isFromOtherFields(stored: ActorRecord, { journal, bindings }: Deps): boolean {
+  if (!bindings.hasEarlierCode(stored.address)) return false
+  return hasOtherOwnFields(stored, stored.child?.srcs ?? [], bindings, pastOf(stored, journal))
+}
+
+/** Whether an actor of the present generation needs other own fields than it has stored (own-fields.ts). */
+export function hasOtherOwnFields(
+  record: LastCode,
+  srcs: readonly string[],
+  bindings: Bindings,
+  past: ActorPast,
+): boolean {
+  if (!bindings.hasEarlierCode(record.address) || !bindings.hasCode(record)) return false
+  try {
+    const compared = comparedFields(record, srcs, bindings, past)
+    return compared !== undefined && compared.own !== record.ownFields
+  } catch {
+    // `fitted` gives the reason.
+    return true
+  }
+}
+
+/** Returns the own fields that the present code has added since the record was written. */
+export function addedOwnFields(stored: ActorRecord, { journal, bindings }: Deps): readonly FieldPath[] {
+  try {
+    const compared = comparedFields(stored, stored.child?.srcs ?? [], bindings, pastOf(stored, journal))
+    return fieldsBeyond(compared?.own.fields, compared?.was)
+  } catch {
+    // The actor's version is missing, or the actor does not fit that version's present code.
+    return []
+  }
+}
+
+function comparedFields(
+  record: LastCode,
+  srcs: readonly string[],
+  bindings: Bindings,
+  past: ActorPast,
+): OwnComparison | undefined {
+  const { address, version, generation } = record
+  const binding = bindings.find(typeOf(address), version, srcs, address)
+  if (binding.shownFields === undefined && record.ownFields === undefined) return undefined
+  const path = srcs.join('/')
+  const { fields } =
+    bindings
+      .stateOf(typeOf(address), version)
+      ?.builds?.findLast(build => build.generation === generation && build.fields?.[path]) ?? {}
+  return compareOwnFields(
+    record,
+    binding,
+    past,
+    fields && { fields: fields[path]!, shown: shownBy(fields, path) },
+  )
+}
+
 /** Calls `fitted` for a record of the journal. */
-export function fittedRecord(
-  stored: ActorRecord,
-  { journal, bindings }: Omit<ReplayDeps, 'limits'>,
-): Fitted<ActorRecord> | Error {
-  return fitted(plainRecord(stored), stored.child?.srcs ?? [], bindings, () => keptStart(stored, journal))
+export function fittedRecord(stored: ActorRecord, { journal, bindings }: Deps): Fitted<ActorRecord> | Error {
+  return fitted(plainRecord(stored), stored.child?.srcs ?? [], bindings, pastOf(stored, journal))
+}
+
+function pastOf(record: ActorRecord, journal: Journal): ActorPast {
+  return { start: () => keptStart(record, journal), format: journal.format }
 }
 
 /**
- * Returns the input, time and randomness with which the actor started. Undefined if its first entry is not kept, or has
- * no input for its present version, as after an import, a fork or `migrate`.
+ * Returns the input, time and randomness with which the actor started. Undefined if the actor was imported, or if
+ * `keep` has removed its first entry and its record has no copy.
  */
-export function keptStart(
-  { address, incarnation, seq, version }: ActorRecord,
-  journal: Journal,
-): KeptStart | undefined {
+export function keptStart(record: ActorRecord, journal: Journal): KeptStart | undefined {
+  const { ownFields } = record
+  const start = ownFields?.start ?? startInHistory(record, journal)
+  if (start === undefined || ownFields === undefined) return start
+  // A fork's history does not say for which version its original's input was meant, but its own fields do.
+  const { isForeign: _, ...given } = start
+  return { ...given, ...defined({ isForeign: ownFields.isForeign }) }
+}
+
+function startInHistory(record: ActorRecord, journal: Journal): KeptStart | undefined {
+  const { address, incarnation, seq, version } = record
   const entry = entryFrom(journal, address, incarnation, seq)
   if (entry?.position !== incarnation) return undefined
   const { command, at, entropy } = entry
   const isSpawn = command.kind === 'operator' && command.order.type === 'spawn'
-  const { input, version: first = version } = Object(isSpawn ? command.order : command)
-  if (!(isSpawn || command.kind === 'start') || first !== version || startSnapshotIn(input)) return undefined
-  return { input, at, seed: seedOf(incarnation, entry.seq), ...(entropy !== undefined && { entropy }) }
+  const isFork = !isSpawn && command.kind !== 'start'
+  const given = isFork ? startOf(record, journal) : Object(isSpawn ? command.order : command)
+  if (given === undefined || startSnapshotIn(given.input)) return undefined
+  const isForeign = isFork || (given.version ?? version) !== version
+  const start = { input: given.input, at, seed: seedOf(incarnation, entry.seq), ...defined({ entropy }) }
+  return isForeign ? { ...start, isForeign } : start
 }
 
 interface Fitted<Parts> {
@@ -108,13 +191,12 @@ interface Fitted<Parts> {
  * Invocations and timers that an edit has added to an active state are not begun, but noted in the record's `marks`.
  * `timers` has those that the upgrade begins, and `missed` describes all else that the actor misses of the edit.
  * @param srcs the path of source names to a child's logic; empty for a root
- * @param start reads the actor's start, if the value of a new field must be computed from its input
  */
 export function fitted<Parts extends VersionedParts>(
   record: Parts,
   srcs: readonly string[],
   bindings: Bindings,
-  start: FieldEdit['start'],
+  past: ActorPast,
 ): Fitted<Parts> | Error {
   const { address, version } = record
   const type = typeOf(address)
@@ -122,12 +204,16 @@ export function fitted<Parts extends VersionedParts>(
   try {
     const { logic, behavior, parser } = bindings.find(type, version, srcs, address)
     const [was, is] = [bindings.outlineOf(record), behavior.outline()].map(root => outlinedCode(root, srcs))
-    const known = knownFields(record, srcs.join('/'), bindings)
+    const ofBuilds = knownFields(record, srcs.join('/'), bindings)
+    const compared = comparedFields(record, srcs, bindings, past)
+    const known =
+      compared?.was === undefined ? ofBuilds : ownEdit(compared.was, compared.own.fields, ofBuilds)
+    const { start } = past
     const notes: string[] = []
     const fields = known && { ...known, address, parser, start, note: (text: string) => notes.push(text) }
     const edited = editedRecord(record, logic, was, is, bindings.isRolledBack(record), fields)
     return {
-      record: edited,
+      record: compared ? { ...edited, ownFields: compared.own } : edited,
       timers: timersOfEditedMachine(edited, logic, srcs, bindings),
       missed: [...notes, ...new Set(was && is ? missedEdits(record, was, is) : [])],
     }
@@ -139,6 +225,16 @@ export function fitted<Parts extends VersionedParts>(
   }
 }
 
+type KnownEdit = Pick<FieldEdit, 'was' | 'is' | 'builds' | 'isReturn' | 'reads' | 'shapes'>
+
+/** Describes an edit of an actor's own fields. The builds add what they know about the fields that they show. */
+function ownEdit(was: Outline, is: Outline, ofBuilds: KnownEdit | undefined): KnownEdit {
+  const { reads = { was: 0, is: 0 }, shapes } = ofBuilds ?? {}
+  const areReshaped = shapes !== undefined && reshapedFields(shapes.was, shapes.is).length > 0
+  // Nothing records which code the actor has run before, so any edit may be a return to that code.
+  return { was, is, reads, shapes: areReshaped ? shapes : { was, is }, builds: [], isReturn: true }
+}
+
 /**
  * Returns what is known about the fields of the context, in the actor's build and in the present one. Undefined unless
  * both builds have recorded the fields for that path of sources.
@@ -147,7 +243,7 @@ function knownFields(
   { address, version, generation }: VersionedParts,
   path: string,
   bindings: Bindings,
-): Pick<FieldEdit, 'was' | 'is' | 'builds' | 'isReturn' | 'reads' | 'shapes'> | undefined {
+): KnownEdit | undefined {
   // `builds` has the definitions with which this version has run, oldest first. The last is the present one, and `own`
   // is the index of the last build of the actor's generation that has recorded its fields.
   const { builds = [], generation: present } = bindings.stateOf(typeOf(address), version) ?? {}

@@ -196,6 +196,9 @@ function restore(
   const { record } = draft
   // `keys` has the seed and the counts from which idempotency keys derive. Calls after a reset get new keys.
   delete record.keys
+  // The own fields belong to the restored context.
+  if (point.ownFields !== undefined) record.ownFields = point.ownFields
+  else delete record.ownFields
   for (const { id, epoch } of present) if (!running.has(epoch) || !then.has(epoch)) stop(draft, id)
   // Restore the names of the invocations, which an upgrade since the restore point may have changed.
   record.invocations = itemsOf(record.invocations).map(invocation => {

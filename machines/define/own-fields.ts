@@ -1,0 +1,154 @@
+/**
+ * Finds out which fields a context function gives to one actor, by calling the function with that actor's input. This
+ * serves the functions whose fields a stand-in does not show (context-fields.ts), and the check of `migrate`.
+ *
+ * Invariant: a default that reaches the context only through a spread or returned input is no field. Filling it in
+ * could change the price of a waiting order.
+ */
+
+import { copyKnown } from '#actors/codec/codec.ts'
+import { isPlainObject } from '#actors/codec/error-fields.ts'
+import type { Behavior, ContextFields } from '#actors/model/definition.ts'
+import type { ActorLogic, Parser } from '#actors/model/logic.ts'
+import type { KeptStart, Outline } from '#actors/model/own-fields.ts'
+import { unrepeatableSeed } from '../common/random-pools.ts'
+import {
+  type FieldPath,
+  fieldsBeyond,
+  fieldsIn,
+  hashOf,
+  initialContext,
+  SHAPES,
+  STAND_IN_MS,
+  VARIES,
+  valueAt,
+} from './context-fields.ts'
+import { inputWithDefaults } from './input-defaults.ts'
+import { partOf } from './outline.ts'
+
+interface Code {
+  readonly logic: ActorLogic
+  readonly parser?: Parser | undefined
+}
+
+/** An inner object with more keys than this is a table of data, whose keys are no fields. */
+const INNER_FIELDS_MAX = 32
+/** How many objects within an input are searched for the origin of a default. */
+const INPUT_OBJECTS_MAX = 32
+const NULL = hashOf(null)
+
+/**
+ * Outlines the fields that the context function makes of an actor's input. Returns undefined if the function throws.
+ * @param known the fields that the actor has had so far. Without it, no default is left out.
+ */
+export function ownFields(code: Code, start: KeptStart, known?: Outline): Outline | undefined {
+  const makeInput = acceptedInput(code, start)
+  if (makeInput === undefined) return undefined
+  const context = contextOf(code.logic, makeInput(), start.at)
+  // A key that depends on the time or on chance is data, so only the keys of both calls count.
+  const other = contextOf(code.logic, makeInput(), start.at + STAND_IN_MS) ?? context
+  const fields = withoutData(fieldsIn(context, other))
+  for (const path of fieldsBeyond(fields, known))
+    if (isUnnamedDefault(path, code.logic, makeInput, start.at))
+      delete Object(partOf(fields, ...path.slice(0, -1)))[path.at(-1)!]
+  return fields
+}
+
+/** The seed is random, because a library for ids may keep the random values that it draws for later calls. */
+function contextOf(logic: ActorLogic, input: unknown, at: number): unknown {
+  return initialContext(logic, 1, { input, at, seed: unrepeatableSeed() })
+}
+
+/**
+ * Returns a function that copies the actor's input in a form that the context function takes. That is the stored form
+ * if possible. Otherwise the input gets the defaults that its schema has gained, but a spread does not copy them.
+ */
+function acceptedInput({ logic, parser }: Code, start: KeptStart): (() => unknown) | undefined {
+  const stored = () => copyKnown(start.input)
+  if (contextOf(logic, stored(), start.at) !== undefined) return stored
+  if (parser === undefined) return undefined
+  const { input } = inputWithDefaults(start, parser)
+  const completed = () => withAdditionsHidden(copyKnown(input), start.input)
+  return contextOf(logic, completed(), start.at) === undefined ? undefined : completed
+}
+
+/** Makes the properties that `stored` lacks non-enumerable, in place. */
+function withAdditionsHidden(input: unknown, stored: unknown): unknown {
+  if (!isPlainObject(input) || !isPlainObject(stored)) return input
+  for (const name of Object.keys(input)) {
+    if (Object.hasOwn(stored, name)) withAdditionsHidden(input[name], stored[name])
+    else Object.defineProperty(input, name, { enumerable: false })
+  }
+  return input
+}
+
+/**
+ * Keeps the hash of a value only if it is a usual initial value, such as 0 or an empty list. Any other value may come
+ * from the input, and so counts as data that a rename would lose.
+ */
+function withoutData(fields: Outline, isInner = false): Outline {
+  if (typeof fields !== 'object') return SHAPES.has(fields) || fields === NULL ? fields : VARIES
+  const parts = Object.entries(fields)
+  if (isInner && parts.length > INNER_FIELDS_MAX) return VARIES
+  return Object.fromEntries(parts.map(([name, part]) => [name, withoutData(part, true)]))
+}
+
+/**
+ * Whether a new field is the default of a schema that the function itself parses and spreads, as in
+ * `{ ...schema.parse(input) }`.
+ *
+ * Such a schema takes an input in which the field is undefined, and refuses one in which it is a symbol. The same holds
+ * for `{ fee: schema.parse(input).fee }`, so only the function's text shows whether it names the field.
+ */
+function isUnnamedDefault(path: FieldPath, logic: ActorLogic, makeInput: () => unknown, at: number): boolean {
+  const name = path.at(-1)!
+  if (new RegExp(`(?<![\\w$])${RegExp.escape(name)}(?![\\w$])`).test(logic.contextText ?? '')) return false
+  const accepts = (parentPath: FieldPath, value: unknown): boolean => {
+    const input = makeInput() ?? {}
+    Object.defineProperty(valueAt(input, parentPath), name, { value, enumerable: true, configurable: true })
+    return contextOf(logic, input, at) !== undefined
+  }
+  const stored = makeInput() ?? {}
+  return objectPathsIn(stored)
+    .take(INPUT_OBJECTS_MAX)
+    .filter(parentPath => valueAt(stored, [...parentPath, name]) === undefined)
+    .some(parentPath => accepts(parentPath, undefined) && !accepts(parentPath, Symbol(name)))
+}
+
+function* objectPathsIn(value: unknown, path: FieldPath = []): Generator<FieldPath> {
+  if (!isPlainObject(value)) return
+  yield path
+  for (const [name, part] of Object.entries(value)) yield* objectPathsIn(part, [...path, name])
+}
+
+/**
+ * Throws if the result of `migrate` lacks a field with which a new actor begins. No value is filled in, since the field
+ * may be an old one under a new name.
+ * @param start has the input of the old version, if that is known
+ */
+export function assertOmitsNoField(
+  context: unknown,
+  oldFields: ContextFields | undefined,
+  to: Behavior,
+  start: KeptStart | undefined,
+): void {
+  const shown = to.fields?.()?.['']
+  const own = start && ownFields(to, start, {})
+  const outermost = [shown, own].flatMap(fields => fieldsBeyond(fields, {}))
+  // An inner object may lose keys in an actor's life, so an inner field counts only if the old version had none.
+  const inner = fieldsBeyond(shown, oldFields?.[''])
+  // A field is optional if a new actor with this input would begin with undefined there.
+  const input = start && (to.parser ? inputWithDefaults(start, to.parser) : start).input
+  const initial = (start && contextOf(to.logic, copyKnown(input), start.at)) ?? initialContext(to.logic, 1)
+  const omitted = [...outermost, ...inner].filter(path => {
+    const parent = valueAt(context, path.slice(0, -1))
+    const isMissing = isPlainObject(parent) && !Object.hasOwn(parent, path.at(-1)!)
+    return isMissing && valueAt(initial, path) !== undefined
+  })
+  if (omitted.length === 0) return
+  const names = [...new Set(omitted.map(path => `'${path.join('.')}'`))].join(', ')
+  throw new Error(
+    `migrate returned a context without ${names}. An actor may lack a field in old.context if an edit has added ` +
+      'that field while the actor waited: give the field a value in migrate, or undefined',
+  )
+}
