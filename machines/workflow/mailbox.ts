@@ -63,6 +63,7 @@ export class Mailbox {
   /** The keys of the claimed items, by the ids of their `receive` steps. */
   #claimed: Map<string, number> | undefined
   #lastKey = 0
+  #received: ActorEvent[] | undefined
 
   constructor({ events, held, callIds, calls }: MailboxData) {
     if (calls !== undefined) this.#calls = new Calls(calls)
@@ -151,8 +152,18 @@ export class Mailbox {
   consume(claims: readonly Claim[]): void {
     for (const { id } of claims) {
       const item = this.#unclaim(id)
-      if (item !== undefined) this.#items?.delete(item.key)
+      if (item === undefined) continue
+      this.#items?.delete(item.key)
+      this.#received ??= []
+      this.#received.push(item.event)
     }
+  }
+
+  /** Returns the events that the code has received since the last call. */
+  takeReceived(): readonly ActorEvent[] | undefined {
+    const received = this.#received
+    this.#received = undefined
+    return received
   }
 
   /** Frees claimed events, so that another `receive` can take them. */

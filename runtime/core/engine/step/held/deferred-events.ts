@@ -27,6 +27,7 @@ import { operationAfter } from '../own-operation.ts'
 import { contentHash } from '../recent-commands.ts'
 import type { Applied, StepDeps, StepResult } from '../step-result.ts'
 import { busyFor, deferrableEventOf, Readiness } from './busy-machine.ts'
+import { noteDeferred } from './stored-events.ts'
 
 const DOUBLE_CLICK_MS = 10_000
 /** Deferred events may fill the record up to this share. The rest is left to the machine's own steps. */
@@ -147,6 +148,7 @@ export function deferEvent(before: ActorInstance, command: Command, deps: StepDe
   record.earlyEvents = earlyEvents.toSpliced(index, 0, kept)
   if (command.kind === 'timer') record.timers = record.timers.filter(({ number }) => number !== command.timer)
   recordDeferrable(draft, command)
+  noteDeferred(draft, command)
   draft.addSize(kept)
   return draft.finish(draft.entry(command, 'held'))
 }

@@ -39,6 +39,7 @@ export function fork(revision: Revision<OperationOf<'fork'>>): Revised {
   const record = firstRecord(command.target, point.version, last, deps)
   const archive = deps.format >= PAST_FORMAT_OF.forkedArchives ? archiveOf(point) : undefined
   const revised = restore(record, { ...point, state: (archive ?? point).state }, binding, revision)
+  if (point.parsedEvents !== undefined) revised.draft.record.parsedEvents = point.parsedEvents
   if (archive !== undefined) copyArchive(revised.draft, archive)
   return revised
 }

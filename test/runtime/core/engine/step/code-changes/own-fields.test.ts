@@ -1,6 +1,7 @@
 /** Edits of a context whose fields a stand-in does not show. Each edit is in a helper, so no source text changes. */
 
 import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
 import { type AnyStateMachine, assign, createMachine } from 'xstate'
 import { z } from 'zod'
@@ -16,13 +17,14 @@ const schema = z.object({ cents: z.int() })
 function machineWith(context: (args: { input: Fields }) => object, options: object = {}): AnyDefinition {
   const machine: AnyStateMachine = createMachine({
     id: 'order',
-    context: context as never,
+    context: context as () => Fields,
     on: { SET: { actions: assign(({ event }) => event.fields) } },
   })
   return defineMachine({ machine, version: '1', ...options })
 }
 
-const orderWith = (context: ContextOf, options?: object) => machineWith(({ input }) => context(input), options)
+const orderWith = (context: ContextOf, options?: object) =>
+  machineWith(({ input }) => context(input), options)
 
 function storeWith(context: ContextOf): AnyDefinition {
   const on = { SET: (_: Fields, { fields }: { fields: Fields }) => fields }
@@ -33,8 +35,12 @@ function storeWith(context: ContextOf): AnyDefinition {
 const HIDING = {
   parses: more => input => ({ cents: schema.parse(input).cents, ...more }),
   'parses and spreads': more => input => ({ ...schema.parse(input), ...more }),
-  'parses strictly': more => input => ({ ...z.strictObject({ cents: z.int() }).parse({ cents: input.cents }), ...more }),
-  'uses Temporal': more => input => Temporal.PlainDate.from(input.day as string) && { cents: input.cents, ...more },
+  'parses strictly': more => input => ({
+    ...z.strictObject({ cents: z.int() }).parse({ cents: input.cents }),
+    ...more,
+  }),
+  'uses Temporal': more => input =>
+    Temporal.PlainDate.from(input.day as string) && { cents: input.cents, ...more },
   branches: more => input => (input.kind === 'gift' ? { cents: input.cents, ...more } : { cents: 0 }),
   'branches on a size': more => input => (Number(input.cents) > 100 ? { cents: input.cents, ...more } : {}),
 } satisfies Record<string, (more: object) => ContextOf>
@@ -74,14 +80,20 @@ test('a renamed field with data suspends the actor, as verify has said', async t
   const site = await started(t, parsing({ balance: 0 }))
   await set(site, { balance: 50 })
   const renamed = parsing({ points: 0 })
-  assert.match(site.waiting(renamed).differences[0]!.what, /'balance', which may have been renamed to 'points'/)
+  assert.match(
+    site.waiting(renamed).differences[0]!.what,
+    /'balance', which may have been renamed to 'points'/,
+  )
   assert.match(site.differences(renamed)[0]!, /may have been renamed/)
   await site.deploy(renamed)
   assert.match(await set(site), /may have been renamed/)
 })
 
 test('a renamed field whose data came from the input suspends the actor', async t => {
-  const site = await started(t, orderWith(input => ({ day: input.day, ...schema.parse(input) })))
+  const site = await started(
+    t,
+    orderWith(input => ({ day: input.day, ...schema.parse(input) })),
+  )
   await site.deploy(orderWith(input => ({ date: input.date, ...schema.parse(input) })))
   assert.match(await set(site), /'day', which may have been renamed to 'date'/)
 })
@@ -100,7 +112,10 @@ test('a field that the actor has deleted does not come back with an edit', async
 
 test('the edit that makes a function throw on a stand-in adds its fields, and no keys of a table', async t => {
   const pending = (input: Fields) => ({ pending: { [String(input.kind)]: true } })
-  const site = await started(t, orderWith(input => ({ cents: input.cents, ...pending(input) })))
+  const site = await started(
+    t,
+    orderWith(input => ({ cents: input.cents, ...pending(input) })),
+  )
   await set(site, { pending: {} })
   await site.deploy(orderWith(input => ({ ...schema.parse(input), ...pending(input), fee: 5 })))
   assert.deepEqual(await set(site), { cents: 800, pending: {}, fee: 5 })
@@ -108,8 +123,14 @@ test('the edit that makes a function throw on a stand-in adds its fields, and no
 
 test('a default is filled in only if the function names it', async t => {
   const withFee = schema.extend({ fee: z.int().default(50) })
-  const site = await started(t, orderWith(input => schema.parse(input)))
-  for (const spreading of [orderWith(input => withFee.parse(input)), orderWith(input => ({ ...withFee.parse(input) }))]) {
+  const site = await started(
+    t,
+    orderWith(input => schema.parse(input)),
+  )
+  for (const spreading of [
+    orderWith(input => withFee.parse(input)),
+    orderWith(input => ({ ...withFee.parse(input) })),
+  ]) {
     await site.deploy(spreading)
     assert.deepEqual(await set(site), { cents: 800 })
   }
@@ -156,9 +177,14 @@ test('a fork, a reset and an actor with a pruned history get the added field', a
 test('a schema with a transform gives the defaults that JSON describes, and no others', async t => {
   const fields = { cents: z.int(), day: z.iso.date().transform(text => new Date(text)) }
   const named = (more: object, name: string) =>
-    orderWith(input => ({ cents: input.cents, [name]: input[name] }), { input: z.object({ ...fields, ...more }) })
-  const site = await started(t, orderWith(input => ({ cents: input.cents }), { input: z.object(fields) }))
-  const uncertain = [z.array(z.date()).default([new Date(5)]), z.string().default(() => crypto.randomUUID())]
+    orderWith(input => ({ cents: input.cents, [name]: input[name] }), {
+      input: z.object({ ...fields, ...more }),
+    })
+  const site = await started(
+    t,
+    orderWith(input => ({ cents: input.cents }), { input: z.object(fields) }),
+  )
+  const uncertain = [z.array(z.date()).default([new Date(5)]), z.string().default(() => randomUUID())]
   for (const extra of uncertain)
     assert.match(site.waiting(named({ extra }, 'extra')).differences[0]!.what, /cannot be computed/)
   await site.deploy(named({ fee: z.int().nullable().default(7) }, 'fee'))
@@ -166,7 +192,9 @@ test('a schema with a transform gives the defaults that JSON describes, and no o
 })
 
 for (const [how, contextWith] of Object.entries({
-  shown: (more: object): ContextOf => input => ({ cents: input.cents, ...more }),
+  shown:
+    (more: object): ContextOf =>
+    input => ({ cents: input.cents, ...more }),
   hidden: HIDING.parses,
 }))
   test(`an upgrade is refused if migrate omits a ${how} field, as its preview says`, async t => {
@@ -188,9 +216,14 @@ for (const [how, contextWith] of Object.entries({
   })
 
 test('an upgrade is refused if migrate omits an inner field that the old version did not have', async t => {
-  const site = await started(t, orderWith(() => ({ cents: 0, price: { net: 1, coupon: 1 } })))
+  const site = await started(
+    t,
+    orderWith(() => ({ cents: 0, price: { net: 1, coupon: 1 } })),
+  )
   await set(site, { price: { net: 1 } })
   const migrate = (old: { context: object }) => ({ context: old.context })
-  await site.deploy(orderWith(() => ({ cents: 0, price: { net: 1, coupon: 1, tax: 1 } }), { version: '2', migrate }))
+  await site.deploy(
+    orderWith(() => ({ cents: 0, price: { net: 1, coupon: 1, tax: 1 } }), { version: '2', migrate }),
+  )
   await assert.rejects(site.actor('k').upgrade({ id: site.id }), /without 'price\.tax'\./)
 })
