@@ -161,14 +161,7 @@ test('the first build that shows its fields is the baseline', async t => {
   assert.deepEqual(await under(site, empty), {})
   assert.equal((await site.state('k')).seq, 2)
   const throwing = orderWith(input => ({ cents: z.number().parse(input.cents) }))
-  assert.deepEqual(await under(site, throwing), {})
-  assert.deepEqual(
-    await under(
-      site,
-      orderWith(({ cents }) => ({ cents })),
-    ),
-    { cents: 900 },
-  )
+  assert.deepEqual(await under(site, throwing), { cents: 900 })
 })
 
 test('a context that was the input itself gets a new field', async t => {

@@ -5,6 +5,7 @@ import { randomUUID } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
 import { type AnyStateMachine, assign, createMachine } from 'xstate'
 import { z } from 'zod'
+import { behavior } from '#actors/model/definition.ts'
 import { type AnyDefinition, defineMachine, defineStore } from '#runtime/index.ts'
 import { Deploys } from '#test/support/edited-code.ts'
 
@@ -157,6 +158,15 @@ test('an actor from before format 14 gets no field of an earlier edit, and gets 
   assert.deepEqual(await set(site), { cents: 800 })
   await site.deploy(parsing({ fee: 5, tax: 1 }))
   assert.deepEqual(await set(site), { cents: 800, tax: 1 })
+})
+
+test('an edit that 2.0 has missed, because it made the function throw, gives no field either', async t => {
+  // Release 2.0 has stored the fields of the first build, and nothing of the second.
+  const first = orderWith(input => ({ cents: input.cents }))
+  const fields = () => ({ '': first[behavior].fields!()!['']! })
+  const site = await started(t, { ...first, [behavior]: { ...first[behavior], fields } })
+  await site.deploy(parsing({ fee: 5 }))
+  assert.deepEqual(await set(site), { cents: 800 })
 })
 
 test('a fork, a reset and an actor with a pruned history get the added field', async t => {
