@@ -31,7 +31,7 @@ export class SchemaClock {
   }
 
   #attached(original: Behavior): Behavior {
-    const { parser, previous } = original
+    const { parser, eventCheck, previous } = original
     return {
       ...original,
       checkInput: (input, logger) => this.#run(() => original.checkInput(input, logger)),
@@ -40,6 +40,10 @@ export class SchemaClock {
         ...parser,
         checkInput: (input, isCopy) => this.#run(() => parser.checkInput(input, isCopy)),
         checkEvent: (event, isCopy) => this.#run(() => parser.checkEvent(event, isCopy)),
+      },
+      eventCheck: eventCheck && {
+        ...eventCheck,
+        checkEvent: (event, isCopy) => this.#run(() => eventCheck.checkEvent(event, isCopy)),
       },
       previous: previous.map(older => this.#attached(older)),
     }

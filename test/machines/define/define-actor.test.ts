@@ -285,3 +285,19 @@ for (const [what, definition, message] of refused)
         error instanceof SetupError && error.code === 'InvalidDefinition' && message.test(error.message),
     )
   })
+
+test('migrate may rename one state of a machine that has nested states', () => {
+  const open = { initial: 'first', states: { first: {}, second: {} } } as const
+  const old = setup({}).createMachine({ id: 'claim', initial: 'review', states: { review: {}, open } })
+  const machine = setup({}).createMachine({ id: 'claim', initial: 'checking', states: { checking: {}, open } })
+  const previous = [defineMachine({ machine: old, version: '1' })] as const
+  const claim = defineMachine({
+    machine,
+    version: '2',
+    previous,
+    migrate: ({ value, context }) => ({ value: value === 'review' ? 'checking' : value, context }),
+  })
+  assert.equal(claim.version, '2')
+  // @ts-expect-error the new machine has no state 'review'
+  defineMachine({ machine, version: '2', previous, migrate: ({ value, context }) => ({ value, context }) })
+})

@@ -24,11 +24,15 @@ export function isModulePath(text: string): boolean {
 }
 
 /**
- * All definitions that a module exports, without older versions that another definition lists as `previous`.
+ * All definitions that a module exports, by themselves or in a list named `actors`. Older versions that another
+ * definition lists as `previous` are left out.
  * @throws SetupError `InvalidDefinition` when it cannot be loaded or exports none.
  */
 export async function definitionsOf(module: string): Promise<readonly Definition[]> {
-  const found = new Set(exportedValues(await load(module)).filter(isDefinition))
+  const exported = await load(module)
+  const named = exportedValues(exported).filter(isDefinition)
+  const listed = [exported.actors ?? Object(exported.default).actors].flat().filter(isDefinition)
+  const found = new Set([...named, ...listed])
   if (found.size === 0)
     throw new SetupError(
       'InvalidDefinition',
@@ -38,7 +42,11 @@ export async function definitionsOf(module: string): Promise<readonly Definition
       },
     )
   const older = new Set([...found].flatMap(definition => definition[behavior].previous))
-  return [...found].filter(definition => !older.has(definition[behavior]))
+  const isNewest = (definition: Definition) => !older.has(definition[behavior])
+  // If the list has another definition of the same type, the one that is exported by itself wins.
+  const own = new Set(named.filter(isNewest))
+  const ownTypes = new Set(Array.from(own, ({ type }) => type))
+  return [...own, ...new Set(listed.filter(definition => isNewest(definition) && !ownTypes.has(definition.type)))]
 }
 
 /**

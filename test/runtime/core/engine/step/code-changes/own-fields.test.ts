@@ -1,7 +1,6 @@
 /** Edits of a context whose fields a stand-in does not show. Each edit is in a helper, so no source text changes. */
 
 import assert from 'node:assert/strict'
-import { randomUUID } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
 import { type AnyStateMachine, assign, createMachine } from 'xstate'
 import { z } from 'zod'
@@ -194,7 +193,7 @@ test('a schema with a transform gives the defaults that JSON describes, and no o
     t,
     orderWith(input => ({ cents: input.cents }), { input: z.object(fields) }),
   )
-  const uncertain = [z.array(z.date()).default([new Date(5)]), z.string().default(() => randomUUID())]
+  const uncertain = [z.array(z.date()).default([new Date(5)]), z.int().default(() => Date.now())]
   for (const extra of uncertain)
     assert.match(site.waiting(named({ extra }, 'extra')).differences[0]!.what, /cannot be computed/)
   await site.deploy(named({ fee: z.int().nullable().default(7) }, 'fee'))
