@@ -57,6 +57,13 @@ test('and for an idle run that a deploy breaks', async () => {
   )
 })
 
+test('and for a field that an edit adds to a context whose function parses its input', async () => {
+  assert.match(
+    await played({ type: 'order', key: 'a', program: nodes('wait') }, ['start', 'editedFields']),
+    /waits through an edit, .* and it pays 1005/,
+  )
+})
+
 test('and for a store that changes its context in place', async () => {
   assert.match(
     await played({ type: 'order', key: 'a', program: nodes('wait') }, ['start', 'changeInPlace']),

@@ -18,6 +18,7 @@ import { flood, make, newRequest, publish, transact } from './clients.ts'
 import { correctionRows } from './corrections.ts'
 import { DROPPING, dropDebts } from './debts.ts'
 import { earlyEventsRow } from './early-events.ts'
+import { editedFieldsRow } from './edited-fields.ts'
 import { equalPaymentsRow } from './equal-payments.ts'
 import { failedEventRow } from './failed-events.ts'
 import { groupResetRow } from './group-resets.ts'
@@ -743,6 +744,7 @@ const table = {
   ...growthRows,
   earlyEvents: earlyEventsRow(machine.crash.run),
   equalPayments: equalPaymentsRow(machine.crash.run),
+  editedFields: editedFieldsRow(deploys.editedMachine.run, machine.crash.run),
   busyActor: busyActorRow(machine.crash.run),
   keptRecord: keptRecordRow(machine.crash.run),
   failedEvent: failedEventRow(machine.crash.run),

@@ -32,6 +32,7 @@ import {
   types,
 } from './parts.ts'
 import { payroll } from './payroll.ts'
+import { premiumOf } from './premium.ts'
 import type { RootType } from './programs.ts'
 import { leaseOf, renewalOf } from './renewal.ts'
 import { tabMachine } from './tab.ts'
@@ -44,6 +45,7 @@ export type Definitions = Record<
   | 'job'
   | 'letter'
   | 'basket'
+  | 'premium'
   | 'errand'
   | 'trip'
   | 'echo'
@@ -146,6 +148,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
       payroll: payroll(outside.bank, settings, after('payroll')),
       tab: tabOf({ ...after('tab'), ...migrate }),
       basket: basketOf(after('basket')),
+      premium: premiumOf(after('premium'), code.isEdited === true),
       voucher: voucherOf({ ...after('voucher'), ...migrate }),
       parcel: defineMachine({ ...after('parcel'), ...migrate, machine: parcelMachine(outside, code) }),
       renewal: renewalOf(after('renewal'), outside),

@@ -289,7 +289,11 @@ for (const [what, definition, message] of refused)
 test('migrate may rename one state of a machine that has nested states', () => {
   const open = { initial: 'first', states: { first: {}, second: {} } } as const
   const old = setup({}).createMachine({ id: 'claim', initial: 'review', states: { review: {}, open } })
-  const machine = setup({}).createMachine({ id: 'claim', initial: 'checking', states: { checking: {}, open } })
+  const machine = setup({}).createMachine({
+    id: 'claim',
+    initial: 'checking',
+    states: { checking: {}, open },
+  })
   const previous = [defineMachine({ machine: old, version: '1' })] as const
   const claim = defineMachine({
     machine,

@@ -46,7 +46,10 @@ export async function definitionsOf(module: string): Promise<readonly Definition
   // If the list has another definition of the same type, the one that is exported by itself wins.
   const own = new Set(named.filter(isNewest))
   const ownTypes = new Set(Array.from(own, ({ type }) => type))
-  return [...own, ...new Set(listed.filter(definition => isNewest(definition) && !ownTypes.has(definition.type)))]
+  return [
+    ...own,
+    ...new Set(listed.filter(definition => isNewest(definition) && !ownTypes.has(definition.type))),
+  ]
 }
 
 /**

@@ -6,7 +6,11 @@ import { createTestRuntime } from '#runtime/tools/testing/index.ts'
 
 const store = {
   context: { balance: 100 },
-  on: { withdraw: ({ balance }: { balance: number }, _: { amount?: number; cents?: number }) => ({ balance: balance - 1 }) },
+  on: {
+    withdraw: ({ balance }: { balance: number }, _: { amount?: number; cents?: number }) => ({
+      balance: balance - 1,
+    }),
+  },
 }
 const positive = z.looseObject({ amount: z.number().positive() })
 const OLDER = { synchronous: positive, asynchronous: positive.refine(async () => true) }

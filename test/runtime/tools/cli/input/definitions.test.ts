@@ -25,6 +25,9 @@ test('a module may export its definitions in a list named actors', async () => {
 
 test('a definition that is exported by itself wins over the list, unless it is an older version', async () => {
   const named = "export const a = store('a', '1');"
-  assert.deepEqual(await foundIn(`${named} export const actors = [store('a', '2'), store('b', '1')]`), ['a@1', 'b@1'])
+  assert.deepEqual(await foundIn(`${named} export const actors = [store('a', '2'), store('b', '1')]`), [
+    'a@1',
+    'b@1',
+  ])
   assert.deepEqual(await foundIn(`${named} export const actors = [store('a', '2', [a])]`), ['a@2'])
 })
