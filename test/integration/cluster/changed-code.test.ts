@@ -62,7 +62,12 @@ test('a member without `previous` is refused unless it has `migrate`, which work
   await owningAll(old)
   await old.actor(before, 'o').start(undefined)
   await assert.rejects(deploy('new', [orderWith({ options: { version: '2' } })]), /order@1, which is missing/)
-  const after = orderWith({ options: { version: '2', migrate: () => ({ value: 'paid', context: {} }) } })
+  const after = orderWith({
+    options: {
+      version: '2',
+      migrate: (old: { context: object }) => ({ value: 'paid', context: old.context }),
+    },
+  })
   const member = await deploy('new', [after])
   await old.stop()
   await owningAll(member)

@@ -97,7 +97,11 @@ test('a mark follows its work into a new version', async t => {
   for (const isAtOnce of [true, false]) {
     const { site, calls, build, edit, begin } = await waitingIn(t)
     await edit(MAIL)
-    const options = { version: '2', previous: [build(MAIL)], migrate: () => ({ context: {} }) }
+    const options = {
+      version: '2',
+      previous: [build(MAIL)],
+      migrate: (old: { context: object }) => ({ context: old.context }),
+    }
     await site.deploy(build({ invoke: { ...MAIL.invoke, id: 'receipt' } }, options))
     if (!isAtOnce) await site.actor('k').upgrade({ id: site.id })
     await site.runtime.advance(0)
