@@ -18,6 +18,7 @@ import {
   fieldsIn,
   hashOf,
   initialContext,
+  PROBE_KEY,
   SHAPES,
   STAND_IN_MS,
   VARIES,
@@ -134,7 +135,8 @@ export function assertOmitsNoField(
 ): void {
   const shown = to.fields?.()?.['']
   const own = start && ownFields(to, start, {})
-  const outermost = [shown, own].flatMap(fields => fieldsBeyond(fields, {}))
+  const copied = start ? keysCopiedFromInput(to.logic, start) : []
+  const outermost = [...fieldsBeyond(shown, {}), ...fieldsBeyond(own, {}).filter(([name]) => !copied.includes(name!))]
   // An inner object may lose keys in an actor's life, so an inner field counts only if the old version had none.
   const inner = fieldsBeyond(shown, oldFields?.[''])
   // A field is optional if a new actor with this input would begin with undefined there.
@@ -151,4 +153,11 @@ export function assertOmitsNoField(
     `migrate returned a context without ${names}. An actor may lack a field in old.context if an edit has added ` +
       'that field while the actor waited: give the field a value in migrate, or undefined',
   )
+}
+
+/** If the function spreads or returns its input, the keys of an old version's input are no fields of the new version. */
+function keysCopiedFromInput(logic: ActorLogic, { input, at }: KeptStart): readonly string[] {
+  if (!isPlainObject(input)) return []
+  const context = contextOf(logic, { ...copyKnown(input), [PROBE_KEY]: 1 }, at)
+  return valueAt(context, [PROBE_KEY]) === undefined ? [] : Object.keys(input)
 }
