@@ -136,7 +136,10 @@ export function assertOmitsNoField(
   const shown = to.fields?.()?.['']
   const own = start && ownFields(to, start, {})
   const copied = start ? keysCopiedFromInput(to.logic, start) : []
-  const outermost = [...fieldsBeyond(shown, {}), ...fieldsBeyond(own, {}).filter(([name]) => !copied.includes(name!))]
+  const outermost = [
+    ...fieldsBeyond(shown, {}),
+    ...fieldsBeyond(own, {}).filter(([name]) => !copied.includes(name!)),
+  ]
   // An inner object may lose keys in an actor's life, so an inner field counts only if the old version had none.
   const inner = fieldsBeyond(shown, oldFields?.[''])
   // A field is optional if a new actor with this input would begin with undefined there.

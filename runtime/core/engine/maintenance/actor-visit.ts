@@ -65,5 +65,8 @@ function needsAdoption(actor: ActorInstance, deps: VisitDeps, warnings: PassWarn
   for (const note of notesOfLoaded(actor, problem, deps.journal)) warnings.add(record.address, note)
   const hasOtherMarks =
     binding.upgrade !== undefined && (record.marks ?? binding.upgrade.record.marks) !== undefined
-  return hasOtherMarks || unadoptedWorkOf(actor, deps.bindings) !== undefined
+  // The next edit is compared with the own fields that the actor has stored by then.
+  const hasOtherFields =
+    binding.upgrade !== undefined && binding.upgrade.record.ownFields !== record.ownFields
+  return hasOtherMarks || hasOtherFields || unadoptedWorkOf(actor, deps.bindings) !== undefined
 }

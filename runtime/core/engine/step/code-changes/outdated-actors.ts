@@ -82,7 +82,7 @@ export function hasKilledProcess({ quarantine }: ActorRecord): boolean {
 }
 
 /** Whether the actor is outdated, as its generation or its own fields show. */
-export function needsFitting(stored: ActorRecord, deps: Deps): boolean {
+function needsFitting(stored: ActorRecord, deps: Deps): boolean {
   return deps.bindings.isOutdated(stored) || (stored.status === 'active' && isFromOtherFields(stored, deps))
 }
 

@@ -153,8 +153,9 @@ test('an actor from before format 14 gets no field of an earlier edit, and gets 
   assert.equal(site.runtime.engine.shard.journal.read('order/k')?.record.ownFields, undefined)
   site.format = 14
   await site.actor('other').start(INPUT, { id: site.id })
+  // The actor gets no command under this build, and only the deploy pass visits it.
   await site.deploy(parsing({ fee: 5 }))
-  assert.deepEqual(await set(site), { cents: 800 })
+  await site.runtime.advance('1m')
   await site.deploy(parsing({ fee: 5, tax: 1 }))
   assert.deepEqual(await set(site), { cents: 800, tax: 1 })
 })
