@@ -4,7 +4,7 @@ import { until } from '#test/support/until.ts'
 import { type Credit, type Payment, REFUNDS, RELIABLE } from './actors.ts'
 import type { Host } from './hosts.ts'
 
-type Place = 'account' | 'refund' | 'dead letter' | 'unreceived'
+type Place = 'account' | 'refund' | 'dead letter'
 interface Found {
   readonly id: string
   readonly cents: number
@@ -27,7 +27,7 @@ const ENDING = [
 
 /** Audits before and after an operator retries all dead letters. @returns how many payments were in each place at first */
 export async function audit(host: Host, payments: readonly Payment[]): Promise<Record<Place, number>> {
-  const counts = { account: 0, refund: 0, 'dead letter': 0, unreceived: 0 }
+  const counts = { account: 0, refund: 0, 'dead letter': 0 }
   for (const { place } of await balanced(host, payments)) counts[place]++
   const letters: string[] = []
   for await (const { id } of host.client.deadLetters.list()) letters.push(id)
@@ -84,16 +84,10 @@ async function booked({ client, bank }: Host): Promise<Found[]> {
   return found
 }
 
-async function reported({ client, bank }: Host, payments: readonly Payment[]): Promise<Found[]> {
+async function reported({ client }: Host, payments: readonly Payment[]): Promise<Found[]> {
   const found: Found[] = []
   for await (const { command } of client.deadLetters.list())
     found.push({ ...(command as { event: Credit }).event, place: 'dead letter' })
-  // Up to format 12, an event that a workflow had not received was only listed in its history.
-  const letters = new Set(found.map(({ id }) => id))
-  for await (const { key } of client.list(bank.escrow))
-    for await (const { unreceived = [] } of client.actor(bank.escrow, key).history())
-      for (const event of unreceived as Credit[])
-        if (!letters.has(event.id)) found.push({ ...event, place: 'unreceived' })
   // An asker has got an error and has refunded, so the report of its event holds no money.
   return found.filter(({ id, cents }) => cents > 0 && payments[Number(id)]!.by !== 'ask')
 }

@@ -5,7 +5,7 @@ import type { Host } from './hosts.ts'
 
 type Kind = readonly [Payment['from'], Payment['by'], readonly Receiver[], Payment['type']?]
 
-/** Before format 13, a jar refuses payments during a bug. An escrow ends. */
+/** A jar has a bug for some time, and an escrow ends. */
 const ANY: readonly Receiver[] = [...RELIABLE, 'jar', 'escrow']
 /** A `sendTo` that finds its receiver ended is only counted, so none goes to an escrow. */
 const PLAIN: readonly Kind[] = [
