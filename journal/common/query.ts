@@ -2,7 +2,7 @@
  * What the reads of all journal implementations share: matching and ordering for lists, paging of histories, and the
  * ids of dead letters.
  */
-import { encodeToken, parentOf } from '#actors/model/address.ts'
+import { encodeToken, parentOf, typeOf } from '#actors/model/address.ts'
 import { matchesWhere } from '#actors/model/attributes.ts'
 import type { RecordIndex } from '#actors/model/commit.ts'
 import type { ActorRecord } from '#actors/model/record.ts'
@@ -22,7 +22,18 @@ export function matches(query: ListFilter, actor: ListedActor): boolean {
   // times.
   if (actor.startedAt! < query.startedFrom! || actor.startedAt! > query.startedUntil!) return false
   if (query.where !== undefined && !matchesWhere(query.where, actor.attributes)) return false
-  return query.state === undefined || statePaths(actor.value).includes(query.state)
+  return query.state === undefined || presentStates(actor, query).includes(query.state)
+}
+
+function presentStates(
+  { address, version, status, value }: ListedActor,
+  { renamedStates }: ListFilter,
+): string[] {
+  const paths = statePaths(value)
+  const renamed = status === 'active' ? renamedStates?.[`${typeOf(address)}@${version}`] : undefined
+  return renamed === undefined
+    ? paths
+    : paths.map(path => (Object.hasOwn(renamed, path) ? renamed[path]! : path))
 }
 
 export function hasKeyPrefix(address: string, prefix: string): boolean {

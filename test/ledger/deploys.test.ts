@@ -49,6 +49,13 @@ test('and for a timer that an edit adds to a state in which an actor waits', asy
   )
 })
 
+test('and for a renamed state and field, and their rollback', async () => {
+  assert.match(
+    await played({ type: 'order', key: 'a', program: nodes('wait') }, ['start', 'renamedClaim']),
+    /keeps 3 amounts through .*an edited machine: accepted.*before its edit: accepted/,
+  )
+})
+
 test('and for an idle run that a deploy breaks', async () => {
   const order = { type: 'order', key: 'a', program: nodes('wait') } as const
   assert.match(

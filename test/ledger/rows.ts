@@ -40,6 +40,7 @@ import { prunedAcrossEditRow } from './pruned-histories.ts'
 import { overflow, QUEUE_FATES } from './queued-events.ts'
 import { chargeCard } from './redaction.ts'
 import { repeatAfterErasureRow } from './removed-ids.ts'
+import { renamedClaimRow } from './renamed-claims.ts'
 import { repeatedToolCallRow } from './repeated-tool-calls.ts'
 import { rescheduledTimerRow } from './rescheduled-timers.ts'
 import { sagaRows } from './saga-trouble.ts'
@@ -725,6 +726,7 @@ const table = {
   beginsWork,
   repeatAfterErasure: repeatAfterErasureRow(machine.crash.run),
   gainsTimer,
+  renamedClaim: renamedClaimRow(deploys.editedMachine.run, machine.crash.run),
   listedRun: listedRunRow(machine.crash.run),
   changeInPlace,
   rescheduledTimer: rescheduledTimerRow('renewal', deploys.newVersion.run, machine.crash.run),

@@ -16,13 +16,17 @@ export interface Invoke extends StateWork {
  * logic by its index in the state, which another invoke may take. So the name of such an invoke also contains its id,
  * or else the number of invokes in its state.
  */
-export function invokesOf(nodes: readonly AnyStateNode[]): Invoke[] {
+export function invokesOf(
+  nodes: readonly AnyStateNode[],
+  nameState = pathOf,
+  nameSource = (src: string) => src,
+): Invoke[] {
   return nodes.flatMap(node =>
     node.invoke.map(({ id, src }, index) => {
       const hasOwnId = id !== `${index}.${node.id}`
       const isInline = String(src).startsWith('xstate.invoke.')
-      const name = isInline ? `${src} ${hasOwnId ? id : node.invoke.length}` : String(src)
-      return { id, state: pathOf(node), name, hasOwnId }
+      const name = isInline ? `${nameSource(String(src))} ${hasOwnId ? id : node.invoke.length}` : String(src)
+      return { id, state: nameState(node), name, hasOwnId }
     }),
   )
 }

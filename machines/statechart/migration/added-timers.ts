@@ -6,6 +6,7 @@ import { invokesOf, pathOf } from '../interpreter/state-work.ts'
 import { readStored, storedNodes } from '../interpreter/stored-state.ts'
 import { type AnyStateMachine, type AnyStateNode, statesById } from '../interpreter/types.ts'
 import { type Delay, delaysOf, matchDelays } from './pairing.ts'
+import { presentPathBy, type Rename } from './renamed-states.ts'
 
 type Parts = Pick<PlainRecord, 'state' | 'invocations' | 'children' | 'marks'>
 
@@ -21,16 +22,17 @@ type Parts = Pick<PlainRecord, 'state' | 'invocations' | 'children' | 'marks'>
 export function addedTimers(
   record: Parts,
   machine: AnyStateMachine,
-  earlier: readonly AnyStateMachine[],
+  earlier: readonly { readonly machine: AnyStateMachine; readonly rename: Rename }[],
 ): AddedTimer[] {
   const unbegun = (record.marks ?? []).filter(({ status }) => status === 'unbegun')
   if (unbegun.length === 0) return []
   const nodes = storedNodes(machine, readStored(record.state).value)
   const paths = new Set(nodes.map(pathOf))
   const delays = delaysOf(nodes, machine.implementations.delays)
-  const addedSince = earlier.map(old => {
-    const oldNodes = [...statesById(old).values()].filter(node => paths.has(pathOf(node)))
-    return matchDelays(delaysOf(oldNodes, old.implementations.delays), delays).added
+  const addedSince = earlier.map(({ machine: old, rename }) => {
+    const presentPath = presentPathBy(rename)
+    const oldNodes = [...statesById(old).values()].filter(node => paths.has(presentPath(node)))
+    return matchDelays(delaysOf(oldNodes, old.implementations.delays, presentPath), delays).added
   })
   const openCalls = new Set([...record.invocations, ...record.children, ...unbegun].map(({ id }) => id))
   return delays.flatMap(delay => {

@@ -47,17 +47,18 @@ export interface Delay extends StateWork {
 export function delaysOf(
   nodes: readonly AnyStateNode[],
   named: Readonly<Record<string, unknown>> = {},
+  nameState = pathOf,
 ): Delay[] {
   return nodes.flatMap(node =>
     [...new Map(node.after.map(({ eventType, delay }) => [eventType, delay]))].map(([id, key]) => {
       const transitions = node.after.filter(({ eventType }) => eventType === id)
-      const targets = transitions.flatMap(({ target = [] }) => target.map(pathOf)).join()
+      const targets = transitions.flatMap(({ target = [] }) => target.map(node => nameState(node))).join()
       const actions = transitions
         .flatMap(transition => transition.actions)
         .flatMap(action => (typeof action === 'string' ? action : (Object(action).type ?? [])))
         .join()
       const ms = Number(typeof key === 'string' ? named[key] : key)
-      return { id, state: pathOf(node), name: `${key} ${targets} ${actions}`, key, ms, targets, actions }
+      return { id, state: nameState(node), name: `${key} ${targets} ${actions}`, key, ms, targets, actions }
     }),
   )
 }

@@ -6,12 +6,15 @@ import type { Input } from '#actors/contract/contract.ts'
 import type { ListedView } from '#actors/contract/views.ts'
 import { InvalidEventError, NoActorsOfTypeError, UnknownTypeError } from '#actors/errors/errors.ts'
 import type { Limits } from '#actors/limits/limits.ts'
+import { typeOf } from '#actors/model/address.ts'
 import { whereProblem } from '#actors/model/attributes.ts'
 import { orderOf, startBounds } from '#actors/model/list.ts'
 import { kindOfProblem } from '#actors/model/problem.ts'
 import type { Clock } from '#actors/ports/clock.ts'
-import type { Journal, ListFilter, TimeSliced } from '#actors/ports/journal.ts'
-import type { Bindings } from '#runtime/core/engine/index.ts'
+import type { Journal, ListedActor, ListFilter, TimeSliced } from '#actors/ports/journal.ts'
+import { defined } from '#actors/util/defined.ts'
+import { renamedValue } from '#machines/index.ts'
+import { type Bindings, renamedStatesOf } from '#runtime/core/engine/index.ts'
 import { listedView } from '#runtime/core/views/views.ts'
 import { rootsWithProblem } from './problem-roots.ts'
 import { countingWithAgents, listingWithAgents } from './waiting-agents.ts'
@@ -50,7 +53,7 @@ export async function listed(
   }
   const { pageRowsMax } = deps.limits
   const rows = Math.min(limit ?? pageRowsMax, pageRowsMax)
-  const query = { ...rootsOf(filter, deps.clock), after, withTimes: true, limit: rows }
+  const query = { ...rootsOf(filter, deps), after, withTimes: true, limit: rows }
   // Otherwise a reader of many pages would block all other work.
   if (after !== undefined) await deps.turn?.()
   const found = await deps.scan(
@@ -58,12 +61,23 @@ export async function listed(
       ? listingWithAgents(query, deps.journal)
       : rootsWithProblem(problem, query, deps.journal),
   )
-  return found.map(actor =>
-    // A suspension is stored as a kind of quarantine, and only the record tells the two apart.
-    actor.quarantined && deps.journal.read(actor.address)?.record.quarantine?.suspension
-      ? { ...listedView(actor), suspended: true }
-      : listedView(actor),
-  )
+  return found
+    .map(actor => withPresentNames(actor, query))
+    .map(actor =>
+      // A suspension is stored as a kind of quarantine, and only the record tells the two apart.
+      actor.quarantined && deps.journal.read(actor.address)?.record.quarantine?.suspension
+        ? { ...listedView(actor), suspended: true }
+        : listedView(actor),
+    )
+}
+
+/** The index may still have an idle actor under the old name of a renamed state. */
+function withPresentNames(actor: ListedActor, { renamedStates }: ListFilter): ListedActor {
+  const renamed = renamedStates?.[`${typeOf(actor.address)}@${actor.version}`]
+  if (renamed === undefined || actor.status !== 'active') return actor
+  const rename = (path: readonly string[]) =>
+    Object.hasOwn(renamed, path.join('.')) ? renamed[path.join('.')]!.split('.') : path
+  return { ...actor, value: renamedValue(actor.value, rename) }
 }
 
 /**
@@ -72,10 +86,10 @@ export async function listed(
  */
 export async function counted({ upTo, ...filter }: Input<'count'>, deps: ListingDeps): Promise<number> {
   assertKnownType(filter, deps)
-  const { journal, clock } = deps
+  const { journal } = deps
   const { type, status, version, ...rest } = filter
   if (Object.values(rest).some(value => value !== undefined))
-    return deps.scan(countingWithAgents(rootsOf(filter, clock), journal, upTo))
+    return deps.scan(countingWithAgents(rootsOf(filter, deps), journal, upTo))
   const count = journal
     .counts()
     .filter(
@@ -105,8 +119,18 @@ export function assertKnownType({ type, where, prefix }: Filter, { journal, bind
 }
 
 /** Converts a request's filter to a journal's filter of roots. Ages become points in time. */
-function rootsOf({ idleMs, olderThanMs, newerThanMs, ...same }: Filter, clock: Clock): ListFilter {
+function rootsOf(
+  { idleMs, olderThanMs, newerThanMs, ...same }: Filter,
+  { clock, bindings }: ListingDeps,
+): ListFilter {
   const now = clock.now()
   const idleSince = idleMs === undefined ? undefined : now - idleMs
-  return { ...same, ...startBounds({ olderThanMs, newerThanMs }, now), idleSince, roots: true }
+  const renamedStates = bindings && renamedStatesOf(bindings)
+  return {
+    ...same,
+    ...defined({ renamedStates }),
+    ...startBounds({ olderThanMs, newerThanMs }, now),
+    idleSince,
+    roots: true,
+  }
 }

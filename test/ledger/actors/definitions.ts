@@ -12,6 +12,7 @@ import {
 import type { Outside } from '../outside.ts'
 import { echoAgent, echoMachine, helpdeskAgent, payingAgent, refundingAgent, voucherAgent } from './agent.ts'
 import { auctionWorkflow } from './auction.ts'
+import { claimOf } from './claim.ts'
 import { errandWorkflow } from './errand.ts'
 import { billMachine, invoiceParts } from './invoice.ts'
 import {
@@ -65,6 +66,7 @@ export type Definitions = Record<
   | 'invoice'
   | 'bill'
   | 'parcel'
+  | 'claim'
   | 'renewal'
   | 'lease'
   | 'auction'
@@ -151,6 +153,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
       premium: premiumOf(after('premium'), code.isEdited === true),
       voucher: voucherOf({ ...after('voucher'), ...migrate }),
       parcel: defineMachine({ ...after('parcel'), ...migrate, machine: parcelMachine(outside, code) }),
+      claim: claimOf({ ...after('claim'), ...migrate }, outside, code),
       renewal: renewalOf(after('renewal'), outside),
       lease: leaseOf(after('lease'), outside),
       shipment: defineMachine({ ...after('shipment'), ...migrate, machine, schemas }),

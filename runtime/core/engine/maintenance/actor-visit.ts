@@ -1,8 +1,10 @@
 /** Examines one actor for the deploy pass (deploy-pass.ts), and collects the warnings of that pass. */
 
+import { isDeepStrictEqual } from 'node:util'
 import { toErrorValue } from '#actors/codec/codec.ts'
 import type { Address } from '#actors/model/address.ts'
 import type { ActorRecord } from '#actors/model/record.ts'
+import { itemsOf } from '#actors/util/shared-list.ts'
 import type { HostLogger } from '../../util/default-logger.ts'
 import type { ShardOptions } from '../ports/shard-options.ts'
 import type { ActorInstance } from '../step/actor-instance.ts'
@@ -63,10 +65,20 @@ function needsAdoption(actor: ActorInstance, deps: VisitDeps, warnings: PassWarn
   // An actor that is suspended or quarantined is listed already.
   if (problem !== undefined && problem.isWarning !== true) return record.quarantine === undefined
   for (const note of notesOfLoaded(actor, problem, deps.journal)) warnings.add(record.address, note)
-  const hasOtherMarks =
-    binding.upgrade !== undefined && (record.marks ?? binding.upgrade.record.marks) !== undefined
+  return (
+    needsUpgradeNow(record, binding.upgrade?.record) || unadoptedWorkOf(actor, deps.bindings) !== undefined
+  )
+}
+
+/** Whether the upgrade of an outdated actor cannot wait for that actor's next command. */
+function needsUpgradeNow(stored: ActorRecord, fitted: ActorRecord | undefined): boolean {
+  if (fitted === undefined) return false
+  if ((stored.marks ?? fitted.marks) !== undefined) return true
   // The next edit is compared with the own fields that the actor has stored by then.
-  const hasOtherFields =
-    binding.upgrade !== undefined && binding.upgrade.record.ownFields !== record.ownFields
-  return hasOtherMarks || hasOtherFields || unadoptedWorkOf(actor, deps.bindings) !== undefined
+  if (fitted.ownFields !== stored.ownFields) return true
+  // If a rename has changed the source of a call, no attempt can begin under the stored name.
+  const [before, after] = [stored, fitted].map(({ invocations }) =>
+    itemsOf(invocations).map(({ src }) => src),
+  )
+  return !isDeepStrictEqual(before, after)
 }

@@ -18,6 +18,7 @@ import type { ActorInstance } from '../actor-instance.ts'
 import { setTimer } from '../apply-effects.ts'
 import type { Bindings, VersionState } from '../bindings.ts'
 import type { Draft } from '../draft.ts'
+import { renamesSince } from './renames.ts'
 
 /** What the present code has added for a waiting actor. */
 export interface AddedWork {
@@ -48,9 +49,11 @@ export function timersOfEditedMachine(
   const generations = hasMissedOldEdits
     ? [fitted.generation, builds[lastOld]!.generation]
     : [fitted.generation]
-  const earlier = generations.flatMap(
-    generation => outlinedCode(bindings.outlineOf({ ...fitted, generation }), srcs)?.machine ?? [],
-  )
+  const earlier = generations.flatMap(generation => {
+    const actor = { ...fitted, generation }
+    const old = outlinedCode(bindings.outlineOf(actor), srcs)?.machine
+    return old === undefined ? [] : { machine: old, rename: renamesSince(actor, srcs, bindings).states }
+  })
   // Without an outline, nothing shows when the timer was added.
   return earlier.length < generations.length ? [] : addedTimers(fitted, machine, earlier)
 }

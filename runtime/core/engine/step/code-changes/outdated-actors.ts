@@ -34,6 +34,7 @@ import { seedOf } from '../draft.ts'
 import { entryFrom, type ReplayDeps, startOf } from '../history/history.ts'
 import { timersOfEditedMachine } from './added-work.ts'
 import { type ActorPast, compareOwnFields, type OwnComparison } from './own-fields.ts'
+import { renamesSince } from './renames.ts'
 import { withoutCode } from './without-code.ts'
 
 /** What tells which code an actor has last run. */
@@ -211,11 +212,12 @@ export function fitted<Parts extends VersionedParts>(
     const { start } = past
     const notes: string[] = []
     const fields = known && { ...known, address, parser, start, note: (text: string) => notes.push(text) }
-    const edited = editedRecord(record, logic, was, is, bindings.isRolledBack(record), fields)
+    const renames = renamesSince(record, srcs, bindings)
+    const edited = editedRecord(record, logic, was, is, bindings.isRolledBack(record), fields, renames)
     return {
       record: compared ? { ...edited, ownFields: compared.own } : edited,
       timers: timersOfEditedMachine(edited, logic, srcs, bindings),
-      missed: [...notes, ...new Set(was && is ? missedEdits(record, was, is) : [])],
+      missed: [...notes, ...new Set(was && is ? missedEdits(record, was, is, renames.states) : [])],
     }
   } catch (cause) {
     return new Error(
