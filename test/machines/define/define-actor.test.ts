@@ -41,7 +41,7 @@ test('a definition takes its type from the machine, and has a complete default b
       carried.create,
       carried.previous,
     ],
-    ['counter', '2', true, 'ignore', limits.snapshotEvery, undefined, undefined, []],
+    ['counter', '2', true, 'default', limits.snapshotEvery, undefined, undefined, []],
   )
   const { state } = carried.logic.initial(undefined, contextAt(1))
   assert.equal(carried.selectors.n?.(carried.logic.snapshot(state), 0), 0)

@@ -6,7 +6,7 @@
 import { QuarantinedError } from '#actors/errors/errors.ts'
 import { isBuiltIn, typeOf } from '#actors/model/address.ts'
 import { type Command, isOfOtherTree, type MessageCommand } from '#actors/model/command.ts'
-import type { Behavior } from '#actors/model/definition.ts'
+import { type Behavior, ignoresUnhandled } from '#actors/model/definition.ts'
 import { holdsTermination } from '#actors/model/revision.ts'
 import { guardsFor, isStatechart, knowsEvent, namesEvent } from '#machines/index.ts'
 import { isOfAction } from '../commit/failure-report.ts'
@@ -75,6 +75,7 @@ export function verdictOf(untaken: Untaken): Verdict | undefined {
   if (result.kind === 'dropped') return verdictOfEnded(untaken)
   if (result.kind !== 'applied' || result.entry.outcome !== 'unhandled' || actor === undefined)
     return undefined
+  // Only a message can be refused. A delayed event or a cancellation has the fate that it has by default.
   if (command.kind === 'message' && actor.binding.behavior.unhandled === 'refuse') return 'refused'
   return actor.record.status === 'active' ? verdictOfActive(untaken, actor) : verdictOfEnded(untaken)
 }
@@ -159,8 +160,7 @@ export function eventTypeOf(command: Command, actor: ActorInstance | undefined):
  */
 export function expectsIgnored(open: OpenCommit, { record, binding }: ActorInstance): boolean {
   const newest = open.options.bindings.current(typeOf(record.address))
-  const deciding = newest.unhandled === 'refuse' ? binding.behavior : newest
-  return deciding.expectsUnknown === true
+  return ignoresUnhandled(newest.unhandled === 'refuse' ? binding.behavior : newest)
 }
 
 /** The newest version decides on `'record'`, so that the option also reaches actors that ended before it was set. */

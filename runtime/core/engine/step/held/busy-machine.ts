@@ -75,7 +75,7 @@ export class Readiness {
   wouldDefer(type: string, parsed?: ActorEvent): boolean {
     const { defer, behavior } = this.#actor.binding
     if (listsEvent(defer, type)) return this.mustWait(type, parsed)
-    return behavior.expectsUnknown !== true && this.mustWaitUnlisted(type)
+    return behavior.unhandled === 'default' && this.mustWaitUnlisted(type)
   }
 
   /** Whether an event that `defer` does not list is early, and only a later state can be meant. */

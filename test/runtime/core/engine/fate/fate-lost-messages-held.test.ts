@@ -6,7 +6,7 @@ import { withWallets } from '#test/support/wallets.ts'
 
 for (const [options, letters] of [
   [{}, ['late', 'paid']],
-  [{ unhandled: 'refuse' }, ['late']],
+  [{ unhandled: 'refuse' }, ['late', 'paid']],
   [{ unhandled: 'ignore' }, []],
 ] as const)
   test(`a held command that is then ignored becomes a dead letter: ${JSON.stringify(options)}`, async t => {
