@@ -75,9 +75,14 @@ export function verdictOf(untaken: Untaken): Verdict | undefined {
   if (result.kind === 'dropped') return verdictOfEnded(untaken)
   if (result.kind !== 'applied' || result.entry.outcome !== 'unhandled' || actor === undefined)
     return undefined
-  // Only a message can be refused. A delayed event or a cancellation has the fate that it has by default.
-  if (command.kind === 'message' && actor.binding.behavior.unhandled === 'refuse') return 'refused'
+  if (isRefusedByOption(actor, command)) return 'refused'
   return actor.record.status === 'active' ? verdictOfActive(untaken, actor) : verdictOfEnded(untaken)
+}
+
+/** Only a message can be refused. A delayed event or a cancellation has the fate that it has by default. */
+function isRefusedByOption(actor: ActorInstance, command: Command): boolean {
+  if (command.kind !== 'message' || actor.binding.behavior.unhandled !== 'refuse') return false
+  return !awaitsRetry(actor, command)
 }
 
 /** The receiver has ended, or another actor has taken its address, or the command is obsolete for another reason. */
@@ -101,7 +106,7 @@ function verdictOfEnded({ open, command, sender, result, actor }: Untaken): Verd
 
 /** Whether the actor has failed, and a retry could give it the event. */
 function awaitsRetry(actor: ActorInstance, command: MessageCommand): boolean {
-  if (actor.record.status !== 'error' || command.ask !== undefined) return false
+  if (actor.record.status !== 'error' || command.ask !== undefined || command.isCall) return false
   // A message that must arrive is not held if no retry will come.
   return !mustArrive(command) || !(holdsTermination(actor.record) || hasFailedForGood(actor))
 }
