@@ -43,7 +43,7 @@ const IF_SENDER_WAITS: Table<WaitingSender> = {
     late:          ['deferred', 'deferred', 'deferred', 'deferred', 'answer', 'answer', 'deferred'],
     doubleClick:   ['log',      'log',      'log',      'log',      'answer', 'answer', 'error'],
     harmlessClick: ['log',      'log',      'log',      'log',      'answer', 'answer', 'error'],
-    refused:       ['error',    'error',    'error',    'error',    'letter', 'error',  'error'],
+    refused:       ['error',    'error',    'error',    'error',    'error',  'error',  'error'],
     invalid:       ['error',    'error',    'error',    'error',    'letter', 'error',  'error'],
     threw:         ['error',    'error',    'error',    'letter',   'letter', 'letter', 'letter'],
     ended:         ['error',    'error',    'error',    'error',    'error',  'error',  'error'],
