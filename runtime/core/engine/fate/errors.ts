@@ -52,7 +52,8 @@ function endedError({ command, sender, actor }: Untaken, event: string): Perdure
     const message = `${target} has ended (status '${status}'), so it cannot take '${event}'`
     return notHandled(command, message, { event, status })
   }
-  const advice = sender === 'asks' ? '' : ". If that is harmless, set unhandled: 'record'"
+  const mayRecord = sender !== 'asks' && status !== 'stopped' && status !== 'error'
+  const advice = mayRecord ? ". If that is harmless, set unhandled: 'record'" : ''
   return notHandled(command, `${target} has ended, so it cannot take '${event}'${advice}`, { event })
 }
 

@@ -6,7 +6,7 @@
 import { QuarantinedError } from '#actors/errors/errors.ts'
 import { isBuiltIn, typeOf } from '#actors/model/address.ts'
 import { type Command, isOfOtherTree, type MessageCommand } from '#actors/model/command.ts'
-import { type Behavior, ignoresUnhandled } from '#actors/model/definition.ts'
+import { ignoresUnhandled } from '#actors/model/definition.ts'
 import { holdsTermination } from '#actors/model/revision.ts'
 import { guardsFor, isStatechart, knowsEvent, namesEvent } from '#machines/index.ts'
 import { isOfAction } from '../commit/failure-report.ts'
@@ -86,13 +86,14 @@ function isRefusedByOption(actor: ActorInstance, command: Command): boolean {
 }
 
 /** The receiver has ended, or another actor has taken its address, or the command is obsolete for another reason. */
-function verdictOfEnded({ open, command, sender, result, actor }: Untaken): Verdict | undefined {
+function verdictOfEnded(untaken: Untaken): Verdict | undefined {
+  const { command, sender, result, actor } = untaken
   if (command.kind !== 'message') {
     if (actor !== undefined && mayHold(actor.record) && isEndRequest(command)) return 'failed'
     // Only a cancellation that was deferred is of interest, since its sender was told that it is kept.
     if (sender !== 'deferred' || actor?.record.status === 'active' || isSecondCancellation(command, actor))
       return undefined
-    return newestOf(open, command)?.unhandled === 'record' ? 'ignored' : 'ended'
+    return recordsLateEvent(untaken) ? 'ignored' : 'ended'
   }
   // The step has given a call an error of its own, which says why there is no reply.
   if (command.isCall) return undefined
@@ -100,8 +101,20 @@ function verdictOfEnded({ open, command, sender, result, actor }: Untaken): Verd
   // An ask is dropped only if its sender no longer waits, and a custom action reports its own failure.
   if (result.kind === 'dropped' && (command.ask !== undefined || isOfAction(command))) return undefined
   if (expectsAnyOutcome(command)) return 'ignored'
-  const isRecorded = actor?.record.status === 'done' || command.sender !== undefined
-  return isRecorded && newestOf(open, command)?.unhandled === 'record' ? 'ignored' : 'ended'
+  return recordsLateEvent(untaken) ? 'ignored' : 'ended'
+}
+
+/**
+ * Whether `unhandled: 'record'` covers a command that has come after its actor's end. The newest version decides, so
+ * that the option also reaches actors that ended before it was set.
+ */
+function recordsLateEvent({ open, command, sender, result, actor }: Untaken): boolean {
+  const { bindings } = open.options
+  const type = typeOf(command.target)
+  if (!bindings.has(type) || bindings.current(type).unhandled !== 'record') return false
+  // The option is for actors that are done, but an ask may read the last state of any actor. If the step has dropped
+  // the command, nothing tells how its actor has ended, or the command is a cancellation.
+  return actor?.record.status === 'done' || sender === 'asks' || result.kind === 'dropped'
 }
 
 /** Whether the actor has failed, and a retry could give it the event. */
@@ -166,11 +179,6 @@ export function eventTypeOf(command: Command, actor: ActorInstance | undefined):
 export function expectsIgnored(open: OpenCommit, { record, binding }: ActorInstance): boolean {
   const newest = open.options.bindings.current(typeOf(record.address))
   return ignoresUnhandled(newest.unhandled === 'refuse' ? binding.behavior : newest)
-}
-
-/** The newest version decides on `'record'`, so that the option also reaches actors that ended before it was set. */
-function newestOf({ options: { bindings } }: OpenCommit, { target }: Command): Behavior | undefined {
-  return bindings.has(typeOf(target)) ? bindings.current(typeOf(target)) : undefined
 }
 
 /**
