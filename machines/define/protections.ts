@@ -58,7 +58,7 @@ function lackedProtections(older: Behavior, newest: Behavior): Lacked[] {
     lacked.push({ option: 'internalEvents', names: exposedEvents(older, newest), waiver: '[]' })
   // A machine may rely on its answer to an ask whose event it ignores.
   if (isLacked('unhandled') && newest.unhandled === 'refuse')
-    lacked.push({ option: 'unhandled', waiver: "'ignore'" })
+    lacked.push({ option: 'unhandled', waiver: "'default'" })
   // The older version may defer other events, for which a double click means something else.
   if (isLacked('doubleClickMs') && older.defer !== undefined)
     lacked.push({ option: 'doubleClickMs', waiver: "'10s'" })

@@ -231,7 +231,7 @@ const refused: readonly [what: string, definition: object, message: RegExp][] = 
   [
     'an unknown policy',
     { machine, unhandled: 'throw' },
-    /unhandled: expected 'ignore' or 'refuse' or 'record', found 'throw'/,
+    /unhandled: expected 'ignore' or 'refuse' or 'record' or 'default', found 'throw'/,
   ],
   [
     'an unknown executor',

@@ -51,7 +51,7 @@ const REFUSED: readonly [object, object, string, object, Define?][] = [
     "'internalEvents' for PAY",
     { internalEvents: [] },
   ],
-  [{}, { unhandled: 'refuse' }, "'unhandled'", { unhandled: 'ignore' }],
+  [{}, { unhandled: 'refuse' }, "'unhandled'", { unhandled: 'default' }],
   [{ defer: ['PAY'] }, { defer: ['PAY'], doubleClickMs: 0 }, "'doubleClickMs'", { doubleClickMs: '10s' }],
   [{}, { cancelEvent: () => ({ type: 'PAY' }) }, "'cancelEvent'", { cancelEvent: { type: 'BREAK' } }],
   [{ events: {} }, { events: { PAY: schema } }, "'events' for PAY", { events: { PAY: z.object({}) } }],

@@ -57,3 +57,17 @@ test('a workflow that is done stores an event, and refuses a call, to which it c
   assert.equal(entriesAt(rt, 'job/j').at(-1)?.outcome, 'unhandled')
   await assert.rejects(actor.call(LATE), { code: 'NotHandled' })
 })
+
+test("an older version that states the default, as the refusal advises, keeps its actors' dead letters", async () => {
+  const newest = { machine, version: '2', unhandled: 'refuse' } as const
+  const previous = [defineMachine({ machine, version: '1' })]
+  assert.throws(() => defineMachine({ ...newest, previous }), /such as 'default' to leave its actors as they are/)
+  const older = defineMachine({ machine, version: '1', unhandled: 'default' })
+  await using rt = await engineFixture([older])
+  await rt.actor(older, 'o').start()
+  await rt.deploy({ actors: [defineMachine({ ...newest, previous: [older] })] })
+  const sent = { kind: 'message', commandId: 'sent', sender: 'other/o', target: 'order/o' } as const
+  rt.engine.shard.host.submit({ ...sent, mustArrive: true, event: LATE })
+  await rt.advance(0)
+  assert.match(deadLetters(rt)[0]!.error.message, /has no code for 'DELIVERED'/)
+})
