@@ -25,7 +25,7 @@ import { doubleClickError } from './errors.ts'
 
 const RETRY = { wasHeld: false, isRetry: true } as const
 
-/** Drops or redrives a dead letter, and returns the reply. If the redriven command is refused, the letter stays. */
+/** Drops or redrives a dead letter, and returns the reply. If the redriven command has no effect, the letter stays. */
 export function resolveDeadLetter(request: DeadLetterCommand, stepper: Steps): CommandOutcome {
   const { open } = stepper
   const { order: operation, target, commandId } = request

@@ -24,9 +24,11 @@ export function errorFor(verdict: Verdict, untaken: Untaken): PerdureError {
   }
   const type = eventTypeOf(command, actor) ?? commandAsEvent(command).type
   const event = type.slice(0, LOGGED_TYPE_CHARS_MAX)
+  if (sender === 'retried' && result.kind === 'dropped') return obsoleteError(command, event)
   if (actor === undefined || verdict === 'ended' || verdict === 'failed') return endedError(untaken, event)
   if (verdict === 'doubleClick' || verdict === 'harmlessClick') return doubleClickError(command, event)
   if (verdict === 'unknown') return unknownError(untaken, event)
+  if (verdict === 'guarded' && sender === 'retried') return refusedError(actor, type)
   if (verdict !== 'refused') return stateError(verdict, untaken, actor, event)
   const isClick = !isWaiting(sender) && clickVerdictOf(command, actor) !== undefined
   return isClick ? doubleClickError(command, event) : refusedError(actor, type)
@@ -55,6 +57,11 @@ function endedError({ command, sender, actor }: Untaken, event: string): Perdure
   const mayRecord = sender !== 'asks' && status !== 'stopped' && status !== 'error'
   const advice = mayRecord ? ". If that is harmless, set unhandled: 'record'" : ''
   return notHandled(command, `${target} has ended, so it cannot take '${event}'${advice}`, { event })
+}
+
+function obsoleteError(command: Command, event: string): PerdureError {
+  const message = `'${event}' can have no effect on ${command.target} now, since nothing waits for it. Unless the actor is quarantined or suspended, drop the dead letter`
+  return notHandled(command, message, { event })
 }
 
 function unknownError({ command, sender }: Untaken, event: string): PerdureError {

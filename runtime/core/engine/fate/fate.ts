@@ -36,7 +36,7 @@ const IF_SENDER_WAITS: Table<WaitingSender> = {
   senders:         ['send',     'ask',      'batch',    'crashed',  'asks',   'calls',  'retried'],
   rows: {
     ignored:       ['told',     'told',     'told',     'told',     'answer', 'answer', 'nothing'],
-    guarded:       ['told',     'told',     'told',     'told',     'answer', 'answer', 'nothing'],
+    guarded:       ['told',     'told',     'told',     'told',     'answer', 'answer', 'error'],
     unknown:       ['told',     'told',     'told',     'told',     'error',  'answer', 'error'],
     otherState:    ['told',     'told',     'told',     'told',     'answer', 'answer', 'error'],
     early:         ['error',    'error',    'error',    'error',    'answer', 'answer', 'error'],

@@ -36,7 +36,10 @@ export type SilentSender =
   | 'child'
   /** The receiver, as by a timer of its own. */
   | 'itself'
-  /** Any sender but the last two, once the machine has deferred the event. That sender was told that it is kept. */
+  /**
+   * Any sender but the last two, once the machine has deferred the event, and an operator whose retried letter the actor
+   * has held. These were told that the event is kept.
+   */
   | 'deferred'
 
 export type Sender = WaitingSender | SilentSender
@@ -73,6 +76,7 @@ export function senderOf(
   }
   const { sender, target } = command
   const isFromWithin = sender !== undefined && `${sender}/`.startsWith(`${target}/`)
+  if (command.redriven !== undefined) return 'deferred'
   if (command.deferredSeq !== undefined && !isFromWithin) return 'deferred'
   if (command.kind === 'message' && command.ask !== undefined) return command.isCall ? 'calls' : 'asks'
   if (command.kind === 'message' && mustArrive(command)) return command.mustArrive ? 'sends' : 'sendTo'

@@ -62,7 +62,7 @@ export interface Untaken {
   readonly suspended: ActorInstance | undefined
 }
 
-/** Returns undefined if there is nothing to decide, as for a duplicate, a deferred event or an obsolete result. */
+/** Returns undefined if there is nothing to decide, as for a duplicate, or an obsolete result that nobody has retried. */
 export function verdictOf(untaken: Untaken): Verdict | undefined {
   const { command, result, actor } = untaken
   if (untaken.suspended !== undefined) return 'suspended'
@@ -72,7 +72,7 @@ export function verdictOf(untaken: Untaken): Verdict | undefined {
   }
   // The dead letter of a timer, a result or an operation must stay, even if a client gets the error.
   if ('fault' in result) return command.kind === 'message' || command.kind === 'start' ? 'threw' : undefined
-  if (result.kind === 'dropped') return verdictOfEnded(untaken)
+  if (result.kind === 'dropped') return verdictOfEnded(untaken) ?? (untaken.sender === 'retried' ? 'ended' : undefined)
   if (result.kind !== 'applied' || result.entry.outcome !== 'unhandled' || actor === undefined)
     return undefined
   if (isRefusedByOption(actor, command)) return 'refused'
@@ -96,7 +96,7 @@ function verdictOfEnded(untaken: Untaken): Verdict | undefined {
     return recordsLateEvent(untaken) ? 'ignored' : 'ended'
   }
   // The step has given a call an error of its own, which says why there is no reply.
-  if (command.isCall) return undefined
+  if (command.isCall && sender !== 'retried') return undefined
   if (actor !== undefined && awaitsRetry(actor, command)) return 'failed'
   // An ask is dropped only if its sender no longer waits, and a custom action reports its own failure.
   if (result.kind === 'dropped' && (command.ask !== undefined || isOfAction(command))) return undefined
@@ -150,8 +150,7 @@ function verdictOfActive(untaken: Untaken, actor: ActorInstance): Verdict | unde
   const { value } = snapshotOf(actor)
   if (!namesEvent(logic, value, type))
     return isKnown && !expectsAnyOutcome(command) ? 'otherState' : 'guarded'
-  if (guardsFor(logic, value, type).length === 0) return 'ignored'
-  return sender === 'retried' && command.deferredSeq !== undefined ? 'otherState' : 'guarded'
+  return guardsFor(logic, value, type).length === 0 ? 'ignored' : 'guarded'
 }
 
 /**

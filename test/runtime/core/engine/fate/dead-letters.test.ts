@@ -183,7 +183,7 @@ suite('a redriven dead letter', () => {
     assertReplays(rt)
   })
 
-  test('that its actor no longer waits for is removed and reported as not handled', async () => {
+  test('that its actor no longer waits for stays, and its retry fails', async () => {
     await using rt = await fixture()
     const one = rt.actor(fragile, 'a')
     await one.start(undefined)
@@ -192,13 +192,13 @@ suite('a redriven dead letter', () => {
     const letter = only(rt)
     await one.terminate('enough')
     fixed = true
-    assert.equal((await settle(rt, { type: 'redrive', letter })).handled, false)
-    assert.deepEqual(deadLetters(rt), [])
+    await assert.rejects(settle(rt, { type: 'redrive', letter }), { code: 'NotHandled', message: /drop the dead letter/ })
+    assert.equal(only(rt), letter)
     assertReplays(rt)
   })
 })
 
-test('redriving an ask does nothing once the asking actor has stopped waiting', async () => {
+test('redriving an ask fails once the asking actor has stopped waiting', async () => {
   await using rt = await fixture()
   const one = rt.actor(dependent, 'd')
   await one.start(undefined)
@@ -207,9 +207,9 @@ test('redriving an ask does nothing once the asking actor has stopped waiting', 
   assert.equal((await one.getSnapshot())?.value, 'resigned')
   const letter = only(rt)
   fixed = true
-  assert.equal((await settle(rt, { type: 'redrive', letter })).handled, false)
+  await assert.rejects(settle(rt, { type: 'redrive', letter }), { code: 'NotHandled', message: /drop the dead letter/ })
   await rt.advance(0)
-  assert.deepEqual(deadLetters(rt), [])
+  assert.equal(only(rt), letter)
   assert.deepEqual(
     rt.engine.shard.journal.list({ limit: 10 }).map(({ address }) => address),
     ['dependent/d'],
