@@ -79,7 +79,7 @@ export const ProblemView = object(
     type: string,
     /** Name of the error. */
     name: string,
-    /** Number of actors, of dead letters, or of calls in doubt. */
+    /** Number of actors, of dead letters, or of calls in doubt. For notices, how often their trouble has occurred. */
     count: integer,
     /** Milliseconds since 1970. For a retrying activity the first time is when it was invoked. */
     firstAt: number,

@@ -1,5 +1,6 @@
 /** The verbs that summarize many actors of one journal: `problems`, `problemMembers`, `states` and `suggest`. */
 
+import { isNotice } from '#actors/errors/notices.ts'
 import type { Input } from '#actors/contract/contract.ts'
 import type { ProblemMember, ProblemsReply, StateCount, Suggestions } from '#actors/contract/problems.ts'
 import { shownOutput } from '#actors/contract/withheld-inputs.ts'
@@ -40,10 +41,16 @@ export async function problemsOf({ type }: Input<'problems'>, deps: ListingDeps)
   if (problems.length === 0) assertKnownType({ type }, deps)
   const views = mapped(problems, ({ example, ...group }) => ({
     ...group,
+    ...(group.kind === 'deadLetter' && isNotice(group) && { count: countInNotice(group, example, journal) }),
     example: memberView(group.id, example, journal, true),
   }))
   const consumerGroups = await scan(stuckGroups(journal, type))
   return { problems: await scan(views), more, ...(consumerGroups.length > 0 && { consumerGroups }) }
+}
+
+/** Only the newest actors have a notice. The last notice has the count of the trouble for all actors. */
+function countInNotice({ count }: { readonly count: number }, { letter }: Occurrence, journal: Journal): number {
+  return Math.max(count, Object(journal.deadLetter(letter)?.error.details).count ?? 0)
 }
 
 /** @throws InvalidEventError for a malformed id */

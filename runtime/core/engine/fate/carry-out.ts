@@ -102,7 +102,7 @@ function warn(verdict: Verdict, untaken: Untaken): StepResult {
 }
 
 function addLetterBesideEntry(verdict: Verdict, untaken: Untaken): StepResult {
-  const { open, command, sender } = untaken
+  const { open } = untaken
   const result = untaken.result as Applied
   const error = errorFor(verdict, untaken)
   // A double click may have been a second payment, so its letter has no cap, and keeps its name.
@@ -110,10 +110,9 @@ function addLetterBesideEntry(verdict: Verdict, untaken: Untaken): StepResult {
     addDeadLetter(open, asLetter(untaken), toErrorValue(error))
     return warn(verdict, untaken)
   }
-  // A machine may defer heartbeats in vain at each of its retries, so only the letters of `sends` have no cap.
-  if (sender === 'deferred' && command.kind === 'message' && command.mustArrive)
-    addDeadLetter(open, command, toErrorValue(error))
-  else addUnexpectedLetter(open, asLetter(untaken), error)
+  const letter = asLetter(untaken)
+  const isCapped = letter.sender === undefined && letter.redriven === undefined
+  addUnexpectedLetter(open, letter, error, isCapped ? result.entry.seq : undefined)
   return verdict === 'early' ? { ...result, isEarly: true } : { ...result, isLost: true }
 }
 

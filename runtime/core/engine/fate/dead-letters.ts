@@ -8,6 +8,7 @@
 import { toErrorValue } from '#actors/codec/codec.ts'
 import { DOUBLE_CLICK } from '#actors/errors/double-click.ts'
 import { DeadLetterNotFoundError } from '#actors/errors/errors.ts'
+import { isNotice, NOT_RETRIED } from '#actors/errors/notices.ts'
 import { stepFailed } from '#actors/errors/wire-error.ts'
 import type { Command, InvocationToken } from '#actors/model/command.ts'
 import type { CommandOutcome } from '#actors/ports/inbox.ts'
@@ -21,7 +22,7 @@ import { isDoubleClick, markIfDeferrable } from '../step/held/deferred-events.ts
 import { repetition } from '../step/recent-commands.ts'
 import { isHandled, type StepResult } from '../step/step-result.ts'
 import { carryOutFate } from './carry-out.ts'
-import { doubleClickError } from './errors.ts'
+import { doubleClickError, notHandled } from './errors.ts'
 
 const RETRY = { wasHeld: false, isRetry: true } as const
 
@@ -37,6 +38,7 @@ export function resolveDeadLetter(request: DeadLetterCommand, stepper: Steps): C
     stepper.tookEffect(request)
     return { ok: true, letter: { commandId, position: open.position, handled: true } }
   }
+  if (isNotice(letter.error)) return { ok: false, error: notHandled(letter.command, NOT_RETRIED) }
   // These fields describe the earlier delivery, and are left out. For example, `attempts` is the command's count of
   // crashes, which starts at zero again.
   const { attempts: _, unheard: __, callerVersion: ___, redriven: ____, ...original } = letter.command

@@ -32,7 +32,7 @@ export function addLettersOfEndedRun(open: OpenCommit, { instance, entry, lostEv
     const type = event.type.slice(0, LOGGED_TYPE_CHARS_MAX)
     const message = `${target} has ended before it received '${type}'. If that is harmless, set unhandled: 'ignore'`
     const error = new PerdureError('NotHandled', message, { actorId: target, details: { event: type } })
-    // The event's schema has run already.
+    // The event's schema has run already. Its letter has no cap, since another actor may have sent the event.
     addUnexpectedLetter(open, { ...letter, sentHash: commandHash(letter) }, error)
   }
 }

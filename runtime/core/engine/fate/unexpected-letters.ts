@@ -1,33 +1,31 @@
 /**
- * Makes the dead letters of events that also have an entry (the fate `both` in fate.ts), and of the mailbox that a
- * workflow leaves at its end (mailbox-letters.ts).
+ * Caps the dead letters of events from outside that also have an entry (the fate `both` in fate.ts).
  *
- * A fleet's heartbeats could make such letters without end, so each actor type has at most `unexpectedLettersMax` in a
- * shard. Further events are only counted. The count is stored in one more dead letter, which is replaced as the count
- * grows. So it is listed as a problem, until an operator drops it.
+ * A fleet's heartbeats could make such letters without end. So a shard keeps at most `unexpectedLettersMax` for each
+ * combination of actor type and event type. A further event stays only in its entry, to which a notice leads
+ * (notices.ts). The messages of other actors have no cap.
  */
 
 import { toErrorValue } from '#actors/codec/codec.ts'
 import { commandAsEvent } from '#actors/contract/command-as-event.ts'
-import { PerdureError } from '#actors/errors/errors.ts'
-import { rootOf } from '#actors/model/address.ts'
+import type { PerdureError } from '#actors/errors/errors.ts'
+import { TOO_MANY_UNEXPECTED } from '#actors/errors/notices.ts'
+import { typeOf } from '#actors/model/address.ts'
 import type { Command } from '#actors/model/command.ts'
-import type { Commit, DeadLetter } from '#actors/model/commit.ts'
-import { causeOf, type ProblemGroup } from '#actors/model/problem.ts'
+import type { Commit } from '#actors/model/commit.ts'
+import { causeOf, PROBLEMS_MAX } from '#actors/model/problem.ts'
 import { runToCompletion } from '#journal/index.ts'
 import type { Extension } from '../commit/extension.ts'
-import { deadLetterFailure } from '../commit/failure-report.ts'
-import type { OpenCommit } from '../commit/open-commit.ts'
+import type { OpenCommit, UnexpectedEvent } from '../commit/open-commit.ts'
 import { addDeadLetter } from '../commit/unapplied.ts'
 import type { ShardOptions } from '../ports/shard-options.ts'
-import { UNEXPECTED_EVENT } from './errors.ts'
+import { LOGGED_TYPE_CHARS_MAX, UNEXPECTED_EVENT } from './errors.ts'
+import type { Notices } from './notices.ts'
 
-/** The stored name of the error of the letter that has the count. */
-const TOO_MANY = 'TooManyUnexpectedEvents'
-/** The count is stored at most this often. A crash loses what was counted since. */
-const STORE_EVERY_MS = 10_000
 /** Letters are counted anew at most this often, since retention may remove actors with every commit. */
 const READ_EVERY_MS = 1_000
+/** A wildcard lets a machine know any number of event types. Those beyond this number share the room of one. */
+const EVENT_TYPES_MAX = PROBLEMS_MAX
 
 /** The numbers of one actor type's letters. */
 interface Tally {
@@ -37,105 +35,74 @@ interface Tally {
   mayBeTooHigh: boolean
 }
 
-/** Makes a dead letter with the error's name `UnexpectedEvent`, unless the actor's type has too many of those. */
-export function addUnexpectedLetter(open: OpenCommit, command: Command, error: PerdureError): void {
-  const value = { ...toErrorValue(error), name: UNEXPECTED_EVENT }
-  open.unexpectedEvents.push({ position: open.position, at: open.now, command, error: value })
+/**
+ * Makes a dead letter with the error's name `UnexpectedEvent`.
+ * @param seq the entry that has the event, if the letter is subject to the cap
+ */
+export function addUnexpectedLetter(open: OpenCommit, command: Command, cause: PerdureError, seq?: number): void {
+  const error = { ...toErrorValue(cause), name: UNEXPECTED_EVENT }
+  if (seq === undefined) addDeadLetter(open, command, error)
+  else open.unexpectedEvents.push({ command, error, seq })
 }
 
 export class UnexpectedLetters implements Extension {
   readonly #options: Pick<ShardOptions, 'journal' | 'limits'>
-  readonly #host: { readonly refusal: unknown }
+  readonly #notices: Notices
   /** By actor type. */
   readonly #tallies = new Map<string, Tally>()
-  /** For each actor type, the events beyond the limit that no letter counts yet. */
-  readonly #unstored = new Map<string, { readonly count: number; readonly latest: Command }>()
-  #storedAt = 0
 
-  constructor(options: Pick<ShardOptions, 'journal' | 'limits'>, host: { readonly refusal: unknown }) {
-    this.#host = host
+  constructor(options: Pick<ShardOptions, 'journal' | 'limits'>, notices: Notices) {
     this.#options = options
-  }
-
-  get commitDueAt(): number {
-    return this.#unstored.size === 0 ? Number.POSITIVE_INFINITY : this.#storedAt + STORE_EVERY_MS
-  }
-
-  /** A shard that is stopping ignores `commitDueAt`, so the count is then stored at once. */
-  get wantsCommit(): boolean {
-    return this.#unstored.size > 0 && this.#host.refusal !== undefined
+    this.#notices = notices
   }
 
   beforeCommit(open: OpenCommit): void {
-    for (const letter of open.unexpectedEvents) this.#add(letter, open)
-    if (open.now < this.commitDueAt && !this.wantsCommit) return
-    for (const [type, { count, latest }] of this.#unstored) this.#storeCount(type, count, latest, open)
-    this.#unstored.clear()
-    this.#storedAt = open.now
+    for (const event of open.unexpectedEvents) {
+      if (this.#takeRoom(event, open.now)) addDeadLetter(open, event.command, event.error)
+      else this.#note(event)
+    }
   }
 
   committed({ removals }: Commit, { resolvedLetters }: OpenCommit): void {
     if (resolvedLetters.size > 0 || removals?.roots.length)
       for (const tally of this.#tallies.values()) tally.mayBeTooHigh = true
-    // The event of an erased actor must not be stored again.
-    for (const [type, { latest }] of this.#unstored)
-      if (removals?.roots.includes(rootOf(latest.target))) this.#unstored.delete(type)
   }
 
   rolledBack(): void {
     this.#tallies.clear()
   }
 
-  #add(letter: DeadLetter, open: OpenCommit): void {
-    const { command, error } = letter
-    const { type, activity: event } = causeOf(
-      'deadLetter',
-      command.target,
-      commandAsEvent(command).type,
-      error,
-    )
-    let tally = this.#tallies.get(type) ?? this.#readTally(type, open.now)
-    const mayReadAgain = tally.mayBeTooHigh && open.now >= tally.readAt + READ_EVERY_MS
-    if (mayReadAgain && !this.#hasRoom(tally, event)) tally = this.#readTally(type, open.now)
-    if (this.#hasRoom(tally, event)) {
-      tally.byEvent.set(event, (tally.byEvent.get(event) ?? 0) + 1)
-      open.deadLetters.push(letter)
-      open.failures.push(deadLetterFailure(command, error))
-    } else this.#unstored.set(type, { count: (this.#unstored.get(type)?.count ?? 0) + 1, latest: command })
-  }
-
-  /** One type of event gets half of the room that the others leave, so that heartbeats cannot crowd out a payment. */
-  #hasRoom({ byEvent }: Tally, event: string | undefined): boolean {
-    const total = [...byEvent.values()].reduce((sum, count) => sum + count, 0)
-    return total + (byEvent.get(event) ?? 0) < this.#options.limits.unexpectedLettersMax
+  /** Counts the event's letter, and returns false if there is no room for it. */
+  #takeRoom({ command, error }: UnexpectedEvent, now: number): boolean {
+    const { type, activity } = causeOf('deadLetter', command.target, commandAsEvent(command).type, error)
+    const keyIn = ({ byEvent }: Tally) =>
+      byEvent.has(activity) || byEvent.size < EVENT_TYPES_MAX ? activity : undefined
+    const countIn = (tally: Tally) => tally.byEvent.get(keyIn(tally)) ?? 0
+    const { unexpectedLettersMax: max } = this.#options.limits
+    let tally = this.#tallies.get(type) ?? this.#readTally(type, now)
+    const mayReadAgain = tally.mayBeTooHigh && now >= tally.readAt + READ_EVERY_MS
+    if (mayReadAgain && countIn(tally) >= max) tally = this.#readTally(type, now)
+    if (countIn(tally) >= max) return false
+    tally.byEvent.set(keyIn(tally), countIn(tally) + 1)
+    return true
   }
 
   #readTally(type: string, now: number): Tally {
     const tally: Tally = { byEvent: new Map(), readAt: now, mayBeTooHigh: false }
-    for (const { activity: event, count } of this.#problems(type, UNEXPECTED_EVENT))
-      tally.byEvent.set(event, (tally.byEvent.get(event) ?? 0) + count)
+    const { problems } = runToCompletion(this.#options.journal.problems(type))
+    for (const { kind, name, activity: event, count } of problems)
+      if (kind === 'deadLetter' && name === UNEXPECTED_EVENT)
+        tally.byEvent.set(event, (tally.byEvent.get(event) ?? 0) + count)
     this.#tallies.set(type, tally)
     return tally
   }
 
-  #storeCount(type: string, added: number, latest: Command, open: OpenCommit): void {
-    let count = added
-    for (const { example } of this.#problems(type, TOO_MANY)) {
-      const id = example.letter
-      if (open.resolvedLetters.has(id)) continue
-      count += Number(Object(this.#options.journal.deadLetter(id)?.error.details).count)
-      open.resolvedLetters.set(id, { id, how: 'dropped' })
-    }
-    const message =
-      `${count} further events for '${type}' had no effect, and were only counted, since there ` +
-      `are too many dead letters with ${UNEXPECTED_EVENT}. Retry or drop those. This letter has the latest event`
-    const error = new PerdureError('NotHandled', message, { actorId: latest.target, details: { count } })
-    error.name = TOO_MANY
-    addDeadLetter(open, latest, toErrorValue(error))
-  }
-
-  #problems(type: string, errorName: string): ProblemGroup[] {
-    const { problems } = runToCompletion(this.#options.journal.problems(type))
-    return problems.filter(({ kind, name }) => kind === 'deadLetter' && name === errorName)
+  #note({ command, seq }: UnexpectedEvent): void {
+    const { target } = command
+    const event = commandAsEvent(command).type.slice(0, LOGGED_TYPE_CHARS_MAX)
+    const describe = (count: number, entries: string) =>
+      `${count} events '${event}' for actors of type '${typeOf(target)}' had no effect, and have no dead letters, since there are too many with ${UNEXPECTED_EVENT}.\n` +
+      `Those for ${target} are unhandled in its history, in ${entries}: send them again if they matter, and then drop this notice`
+    this.#notices.note({ name: TOO_MANY_UNEXPECTED, command, seq, details: { event }, describe })
   }
 }

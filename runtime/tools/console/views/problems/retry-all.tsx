@@ -2,9 +2,11 @@
 import { signal } from '@preact/signals'
 import type { ProblemView } from '#actors/contract/problems.ts'
 import { DOUBLE_CLICK, RETRY_ONE_BY_ONE } from '#actors/errors/double-click.ts'
+import { isNotice, NOT_RETRIED } from '#actors/errors/notices.ts'
+import { call } from '../../api/client.ts'
 import { ActionButton, confirm } from '../../ui/dialog.tsx'
 import { plural, Text } from '../../ui/text.tsx'
-import { bulkRunner, KEEP_OPEN, type ProblemScope, readMembers, Targets, useMayBatch } from '../bulk.tsx'
+import { bulkRunner, KEEP_OPEN, oneByOne, type ProblemScope, readMembers, Targets, useMayBatch } from '../bulk.tsx'
 import { SettleAll } from '../settle.tsx'
 import { CloseAll } from './in-doubt.tsx'
 import { hasFailedTasks, isOfSchedules, KINDS, lacksWork } from './kinds.ts'
@@ -21,6 +23,7 @@ const UNBEGUN_EFFECT =
 
 export function RetryEffect({ problem, ...preview }: PreviewProps & { problem: ProblemView }) {
   if (isOfDoubleClicks(problem)) return <p class="muted">{RETRY_ONE_BY_ONE}</p>
+  if (isOfNotices(problem)) return <p class="muted">{NOT_RETRIED}</p>
   if (isOfSchedules(problem)) return <p class="muted">{TICKS_EFFECT}</p>
   if (lacksWork(problem)) return <p class="muted">{UNBEGUN_EFFECT}</p>
   return (
@@ -37,6 +40,7 @@ export function ActOnAll(scope: ProblemScope) {
   const mayBatch = useMayBatch()
   if (problem.kind === 'paused') return <SettleAll {...scope} />
   if (problem.kind === 'inDoubt') return <CloseAll {...scope} />
+  if (isOfNotices(problem)) return <DropAll {...scope} />
   if (isOfDoubleClicks(problem) || isOfSchedules(problem) || lacksWork(problem)) return null
   return (
     <ActionButton verb="retry" icon="retry" run={() => retryAll(scope, mayBatch)}>
@@ -51,6 +55,36 @@ export function ActOnAll(scope: ProblemScope) {
  */
 function isOfDoubleClicks({ kind, name }: ProblemView): boolean {
   return kind === 'deadLetter' && name === DOUBLE_CLICK
+}
+
+function isOfNotices(problem: ProblemView): boolean {
+  return problem.kind === 'deadLetter' && isNotice(problem)
+}
+
+function DropAll(scope: ProblemScope) {
+  const ask = async () => {
+    const members = await readMembers(scope)
+    const notices = plural(members.length, 'notice')
+    const dropEach = oneByOne(members, `Dropped ${notices}.`)
+    confirm({
+      title: `Drop ${notices}?`,
+      body: (
+        <>
+          <p>The problem leaves the list, and no actor is changed. {KEEP_OPEN}</p>
+          <Targets targets={members} />
+        </>
+      ),
+      action: 'Drop all',
+      isDangerous: true,
+      reason: 'optional',
+      run: reason => dropEach(({ letter }) => call('dropDeadLetter', { id: letter!, reason: reason || undefined })),
+    })
+  }
+  return (
+    <ActionButton verb="dropDeadLetter" run={ask}>
+      Drop all
+    </ActionButton>
+  )
 }
 
 async function retryAll(scope: ProblemScope, mayBatch: boolean): Promise<void> {

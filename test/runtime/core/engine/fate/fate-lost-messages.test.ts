@@ -98,10 +98,10 @@ for (const [unhandled, answer] of [
   })
 
 for (const [isStep, names] of [
-  [false, ['UnexpectedEvent', 'UnexpectedEvent', 'TooManyUnexpectedEvents']],
+  [false, Array(5).fill('UnexpectedEvent')],
   [true, Array(5).fill('PerdureError')],
 ] as const)
-  test(`the letters of ${isStep ? 'sends are all kept' : 'sendTo are limited'} if the receiver has ended`, async t => {
+  test(`the letters of ${isStep ? 'sends' : 'sendTo'} are all kept if the receiver has ended`, async t => {
     const sender = senderTo('to', isStep)
     const { rt } = withWallets(t, [defineWorkflow(brief), sender], { unexpectedLettersMax: 4 })
     await rt.actor(sender, 'a').start(Array(5).fill('BEAT'))

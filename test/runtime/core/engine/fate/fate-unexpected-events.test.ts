@@ -181,8 +181,8 @@ test("beyond the machine's room, a stream's early events are queued, and a clien
   assert.deepEqual([(await recover()).context.notes, letters()], [[1, 2, 3, 4, 5], []])
 })
 
-test('heartbeats get only their share of the letters, and the rest is counted in one problem', async t => {
-  const { rt, handle, publish, recover, letters } = await charging(t, { limits: { unexpectedLettersMax: 8 } })
+test('heartbeats take no room from other events, and the rest is counted in a notice that leads to their entries', async t => {
+  const { rt, handle, publish, recover, letters } = await charging(t, { limits: { unexpectedLettersMax: 4 } })
   await recover()
   await handle.send({ type: 'FREEZE' })
   const beat = async (count: number) => {
@@ -192,15 +192,19 @@ test('heartbeats get only their share of the letters, and the rest is counted in
   await beat(10)
   await rt.crash()
   await beat(5)
-  await publish('CANCEL')
+  for (let n = 0; n < 4; n++) await publish('CANCEL')
   const notes = (count: number) => Array(count).fill('NOTE UnexpectedEvent')
-  assert.deepEqual(letters(), [...notes(4), 'NOTE TooManyUnexpectedEvents', 'CANCEL UnexpectedEvent'])
+  assert.deepEqual(letters(), [...notes(4), 'NOTE TooManyUnexpectedEvents', ...Array(4).fill('CANCEL UnexpectedEvent')])
   const { problems } = await rt.engine.api.problems({})
   const counting = problems.filter(({ name }) => name === 'TooManyUnexpectedEvents')
-  assert.deepEqual(
-    counting.map(({ example }) => example.error?.message.split(' ')[0]),
-    ['11'],
-  )
+  assert.deepEqual(counting.map(({ count }) => count), [11])
+  const notice = deadLetters(rt)[4]!
+  const { fromSeq, toSeq } = Object(notice.error.details)
+  const entries = rt.engine.shard.journal.entries('booking/b', fromSeq - 1, toSeq - fromSeq + 1)
+  assert.deepEqual(entries.map(({ command }) => Object(command).event.n), [4, 5, 6, 7, 8, 9, 0, 1, 2, 3, 4])
+  await handle.send({ type: 'THAW' })
+  await assert.rejects(rt.deadLetters.retry(notice.id), { code: 'NotHandled', message: /cannot be retried/ })
+  await handle.send({ type: 'FREEZE' })
 
   for (const { id } of deadLetters(rt)) await rt.deadLetters.drop(id)
   await beat(4)
@@ -208,7 +212,7 @@ test('heartbeats get only their share of the letters, and the rest is counted in
 })
 
 test('heartbeats that were deferred in vain share that limit, but a message of sends keeps its letter', async t => {
-  const { rt, publish, recover, letters } = await charging(t, { limits: { unexpectedLettersMax: 4 } })
+  const { rt, publish, recover, letters } = await charging(t, { limits: { unexpectedLettersMax: 2 } })
   await publish('FREEZE')
   for (let n = 0; n < 10; n++) await publish('NOTE', n)
   const sent = { kind: 'message', commandId: 'sent', sender: 'other/o', target: 'booking/b' } as const
@@ -216,8 +220,8 @@ test('heartbeats that were deferred in vain share that limit, but a message of s
   await rt.advance(0)
   await recover()
   assert.deepEqual(letters().toSorted(), [
-    'NOTE PerdureError',
     'NOTE TooManyUnexpectedEvents',
+    'NOTE UnexpectedEvent',
     'NOTE UnexpectedEvent',
     'NOTE UnexpectedEvent',
   ])
