@@ -208,7 +208,7 @@ export class Stepper implements Steps {
     const { open } = this
     const { delivery, version, sentAt, wasHeld } = arrival
     if (delivery?.refusal !== undefined) return this.#refuseUnlessRepeated(given, delivery, delivery.refusal)
-    if (this.#answerWithoutStep(given, delivery)) return
+    if (this.#answerWithoutStep(given, arrival)) return
 
     const entriesBefore = open.entries.length
     this.prepare(given)
@@ -245,11 +245,12 @@ export class Stepper implements Steps {
    * Checks a command's conditions, and carries out the operations that need more than their actor. Returns true if the
    * command is done with.
    */
-  #answerWithoutStep(command: Command, delivery: Delivery | undefined): boolean {
-    const { sourceIntake, suspended, timersFirst, settlements, isAskWaiting } = this.#parts
+  #answerWithoutStep(command: Command, { delivery, wasHeld }: Arrival): boolean {
+    const { sourceIntake, removedIds, suspended, timersFirst, settlements, isAskWaiting } = this.#parts
     if (isDeadLetterCommand(command) && sourceIntake.redriveOwn(command, delivery, this)) return true
-    // A command whose condition is not met must have no effect, so this check precedes the operations.
+    // A command that fails one of these two checks must have no effect, so they precede the operations.
     if (refuseIfUnmet(command, delivery, this.open)) return true
+    if (removedIds.refuseIfRemoved(command, delivery, this, wasHeld)) return true
     if (command.kind !== 'operator') return false
     const { order: operation } = command
     switch (operation.type) {
@@ -299,8 +300,7 @@ export class Stepper implements Steps {
   /** The last checks, which also apply to the commands that an actor has held. True if the command is not stepped. */
   #stopBeforeStep(command: Command, delivery: Delivery | undefined, wasHeld: boolean): boolean {
     const { open } = this
-    const { removedIds, overflow, pausedLookups, withholds } = this.#parts
-    if (removedIds.refuseIfRemoved(command, delivery, this, wasHeld)) return true
+    const { overflow, pausedLookups, withholds } = this.#parts
     if (overflow.queueIfNoRoom(command, delivery, this, wasHeld)) return true
     if (wasHeld && refuseIfStopped(command, open)) return true
     if (command.kind === 'result' && command.outcome.status === 'error') {

@@ -1,0 +1,30 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { defineWorkflow } from '#runtime/index.ts'
+import { withWallets } from '#test/support/wallets.ts'
+
+const subscription = defineWorkflow({
+  type: 'subscription',
+  version: '1',
+  retainMs: '1m',
+  types: { events: {} as { type: 'END' } },
+  *run({ receive }) {
+    yield* receive('END')
+  },
+})
+
+for (const operation of ['cancel', 'terminate'] as const)
+  test(`a repeated ${operation} of a deleted actor does not reach its successor`, async t => {
+    const { rt } = withWallets(t, [subscription])
+    const ann = rt.actor(subscription, 'ann')
+    const end = (commandId: string) =>
+      rt.engine.api[operation]({ address: ann.id, reason: 'the customer has left', commandId })
+    await ann.start()
+    await end('webhook-1')
+    await rt.advance('2h')
+    assert.equal((await ann.start()).created, true)
+    await assert.rejects(end('webhook-1'), { code: 'AlreadyExists' })
+    assert.equal((await ann.getSnapshot())?.status, 'active')
+    await end('webhook-2')
+    assert.equal((await ann.getSnapshot())?.status, 'stopped')
+  })
