@@ -17,7 +17,7 @@ import { type DeadLetterLocation, deadLetterLocation, letterId } from '../../com
 import type { Connection } from '../../files/database.ts'
 import { deadLetterRow } from '../../segment/rows.ts'
 import type { MemTables } from '../memtable/memtables.ts'
-import { inFamilies } from '../tables/actor-table.ts'
+import { IN_FAMILY } from '../tables/actor-table.ts'
 import { IS_RARE_LETTER } from '../tables/schema.ts'
 
 /**
@@ -55,22 +55,21 @@ export class Letters {
     return firstOf(this.#after(after, [`(${IS_RARE_LETTER}) AND ${IS_IN_DOUBT}`]), isInDoubt, limit)
   }
 
+  /** Reads only the first letter of each root, since an ended actor may have any number. */
   rootsWithLetters(roots: readonly Address[]): Set<Address> {
     const memTables = this.#memTables()
-    const sql = `SELECT address, segment AS "commit", ordinal FROM ${inFamilies('dead_letter')}
-      WHERE NOT ${IS_OTHER}`
-    const stored = this.#db
-      .all<DeadLetterLocation & { address: Address }>(sql, JSON.stringify(roots))
-      .map(row => ({ id: letterId(row), root: rootOf(row.address) }))
-    const recent = memTables
-      .letters()
-      .filter(isDead)
-      .map(({ id, command }) => ({ id, root: rootOf(command.target) }))
     const wanted = new Set(roots)
-    const kept = [...stored, ...recent].filter(
-      ({ id, root }) => wanted.has(root) && !memTables.isLetterRemoved(id),
-    )
-    return new Set(kept.map(({ root }) => root))
+    const found = new Set<Address>()
+    for (const letter of memTables.letters()) {
+      const root = rootOf(letter.command.target)
+      if (wanted.has(root) && isDead(letter) && !memTables.isLetterRemoved(letter.id)) found.add(root)
+    }
+    const sql = `SELECT segment AS "commit", ordinal FROM dead_letter WHERE ${IN_FAMILY} AND NOT ${IS_OTHER}`
+    for (const root of wanted.difference(found)) {
+      const rows = this.#db.iterate<DeadLetterLocation>(sql, { root })
+      if (Iterator.from(rows).some(row => !memTables.isLetterRemoved(letterId(row)))) found.add(root)
+    }
+    return found
   }
 
   *#newestOf(address: string): IterableIterator<StoredLetter> {
