@@ -5,10 +5,11 @@
 
 /** The names of the notices' errors, which are stored. */
 export const TOO_MANY_UNEXPECTED = 'TooManyUnexpectedEvents'
+export const ACTION_FAILED = 'ActionFailed'
 
 export const NOT_RETRIED =
   'These dead letters only report what has happened, so they cannot be retried. Drop them once you have dealt with that.'
 
 export function isNotice({ name }: { readonly name: string }): boolean {
-  return name === TOO_MANY_UNEXPECTED
+  return name === TOO_MANY_UNEXPECTED || name === ACTION_FAILED
 }
