@@ -91,7 +91,8 @@ export class FetchHandle {
   }
 
   async send(event: unknown, options: CommandOptions = {}): Promise<Fields> {
-    return this.#command('send', { event }, options)
+    const receipt = await this.#command('send', { event }, options)
+    return receipt.held ? { ...receipt, handled: true } : receipt
   }
 
   async ask(event: unknown, options: CommandOptions = {}): Promise<Fields> {

@@ -421,3 +421,14 @@ test('a machine is late once its ask is overdue', async () => {
   await rt.advance('5m')
   assert.equal((await handle.send({ type: 'SHIPPED' })).held, true)
 })
+
+test('the receipt of a send always says whether the event was handled, and a held event counts as handled', async t => {
+  const { handle, recover } = await charging(t)
+  const send = async (n: number) => {
+    const { handled, held } = await handle.send({ type: 'NOTE', n })
+    return [handled, held]
+  }
+  assert.deepEqual(await send(1), [true, true])
+  await recover()
+  assert.deepEqual([await send(2), await send(-1)], [[true, undefined], [false, undefined]])
+})
