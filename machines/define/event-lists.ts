@@ -3,7 +3,9 @@
 import type { EventLists } from '#actors/model/logic.ts'
 import { nearMiss } from '#actors/util/similar-names.ts'
 import { isReservedType } from '../common/schemas.ts'
-import { matchesEvent } from '../statechart/interpreter/state-tree.ts'
+import { listsEvent, matchesEvent } from '../statechart/interpreter/state-tree.ts'
+import type { AnyStateMachine } from '../statechart/interpreter/types.ts'
+import { actionsOf, isBuiltin } from './machine-parts.ts'
 import { Problems } from './problems.ts'
 
 export const EVENT_LISTS = ['defer', 'internalEvents'] as const
@@ -30,6 +32,31 @@ export function checkedEventLists(type: string, options: EventLists, handled: re
   }
   problems.assertNone()
   return lists
+}
+
+/**
+ * Refuses a machine that lists its events under `events`, and raises another one that any client could send too. Only a
+ * `raise` with a constant event is seen.
+ * @throws SetupError `InvalidDefinition`
+ */
+export function assertRaisedEventsListed(
+  type: string,
+  machine: AnyStateMachine,
+  { events, internalEvents }: EventLists & { readonly events?: object | undefined },
+): void {
+  if (events === undefined) return
+  const problems = new Problems(`definition '${type}'`)
+  for (const { location, part } of actionsOf(machine)) {
+    const raised: unknown = isBuiltin(part) && part.type === 'xstate.raise' ? Object(part.event).type : undefined
+    if (typeof raised !== 'string' || isReservedType(raised)) continue
+    if (Object.hasOwn(events, raised) || listsEvent(internalEvents, raised)) continue
+    if (!machine.events.some(own => matchesEvent(own, raised) || matchesEvent(raised, own))) continue
+    problems.add(
+      location,
+      `raises '${raised}', which a client could send too: list it under 'internalEvents', or under 'events' if clients may send it`,
+    )
+  }
+  problems.assertNone()
 }
 
 function problemOf(name: string, handled: readonly string[]): string | undefined {

@@ -14,6 +14,7 @@ export interface BuiltinAction {
   readonly type: string
   readonly resolve: unknown
   readonly id?: unknown
+  readonly event?: unknown
   readonly src?: unknown
   readonly systemId?: unknown
   readonly delay?: unknown
