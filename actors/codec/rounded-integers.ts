@@ -4,6 +4,30 @@ const PATH_CHARS_MAX = 200
 
 export const ROUNDED = 'is an integer beyond 2^53, and may have been rounded: send it as a string'
 
+/** No integer with fewer digits can be rounded. */
+const MANY_DIGITS = /\d{16}/
+
+/** Throws if parsing the JSON would change the digits of an integer. The error does not quote those digits. */
+export function assertExactIntegers(json: string): void {
+  if (!MANY_DIGITS.test(json)) return
+  JSON.parse(json, (name, value: unknown, { source = '' }: { readonly source?: string } = {}) => {
+    if (isUnsafe(value) && /^-?\d+$/.test(source) && String(value) !== source)
+      throw new RangeError(wouldBeRounded(name))
+    return value
+  })
+}
+
+/** Like `assertExactIntegers`, for JSON that is parsed already. Its digits are gone, so no such integer is trusted. */
+export function assertSafeIntegers(parsed: unknown): void {
+  const path = roundedIntegerIn(parsed)
+  if (path !== undefined) throw new RangeError(wouldBeRounded(path))
+}
+
+function wouldBeRounded(name: string): string {
+  const where = name === '' ? '' : ` in '${name.slice(0, PATH_CHARS_MAX)}'`
+  return `an integer beyond 2^53${where}, which would be rounded: send it as a string`
+}
+
 interface Located {
   readonly value: unknown
   readonly path: string

@@ -7,6 +7,7 @@
  */
 
 import { MsgHdrsImpl } from '@nats-io/transport-node'
+import { assertExactIntegers } from '#actors/codec/rounded-integers.ts'
 import { parseJsonWithBlobs } from '#actors/codec/blob.ts'
 import { decodeReceived, takePayload, toErrorValue } from '#actors/codec/codec.ts'
 import { nearMiss } from '#actors/util/similar-names.ts'
@@ -150,20 +151,26 @@ export type Read =
   /** The value as it will be read back after storing; `bytes`: its encoded size. */
   { readonly value: unknown; readonly bytes: number } | { readonly expected: string; readonly found: string }
 
-/** Decodes a body, or an input in a header. @param type content type; absent: JSON. */
-export function readBody(bytes: Uint8Array, type: string = JSON_TYPE): Read {
+/**
+ * Decodes a body, or an input in a header.
+ * @param type content type; absent: JSON
+ * @param isExact whether to refuse JSON with an integer that parsing would round
+ */
+export function readBody(bytes: Uint8Array, type: string = JSON_TYPE, isExact = false): Read {
   const media = type === MSGPACK_TYPE ? type : type.split(';', 1)[0]!.trim().toLowerCase()
   if (media !== JSON_TYPE && media !== MSGPACK_TYPE)
     return { expected: `content-type ${JSON_TYPE} or ${MSGPACK_TYPE}`, found: `'${type}'` }
   try {
     // The value was just parsed and nobody else has it, so `true` spares a copy.
-    return takePayload(media === JSON_TYPE ? fromJson(bytes) : decodeReceived(bytes), true)
+    return takePayload(media === JSON_TYPE ? fromJson(bytes, isExact) : decodeReceived(bytes), true)
   } catch (error) {
     return { expected: `a body of ${media}`, found: toErrorValue(error).message }
   }
 }
 
-function fromJson(bytes: Uint8Array): unknown {
+function fromJson(bytes: Uint8Array, isExact: boolean): unknown {
   if (bytes.length === 0) throw new Error('an empty body')
-  return parseJsonWithBlobs(new TextDecoder('utf-8', { fatal: true }).decode(bytes))
+  const text = new TextDecoder('utf-8', { fatal: true }).decode(bytes)
+  if (isExact) assertExactIntegers(text)
+  return parseJsonWithBlobs(text)
 }

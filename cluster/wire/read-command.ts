@@ -272,7 +272,7 @@ function readBodyAsCommand(
   deps: ReadDeps,
 ): Part<Command> {
   const { commandId, target } = envelope
-  const read = readBody(body, fields.contentType)
+  const read = readBody(body, fields.contentType, true)
   if ('expected' in read) return new InvalidEventError(target, read.expected, read.found)
   if (read.bytes > deps.limits.payloadBytesMax)
     return new ValueTooLargeError(target, 'the body', read.bytes, deps.limits.payloadBytesMax)
@@ -382,7 +382,7 @@ function readStartHeader(
 ): Part<{ start?: { readonly input: unknown } }> {
   if (start === undefined) return NOTHING
   const isPacked = contentType.toLowerCase().startsWith(MSGPACK_TYPE)
-  const read = readBody(Buffer.from(start, isPacked ? 'base64url' : 'utf8'), contentType)
+  const read = readBody(Buffer.from(start, isPacked ? 'base64url' : 'utf8'), contentType, true)
   if ('expected' in read)
     return new InvalidEventError(target, `a Perdure-Start that is ${read.expected}`, read.found)
   if (read.bytes <= limits.payloadBytesMax) return { start: { input: read.value } }

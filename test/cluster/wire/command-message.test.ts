@@ -290,3 +290,10 @@ test('an event is never written so that it would be read as another command', ()
     assert.throws(() => commandMessage(command, names), /is reserved/)
   }
 })
+
+test('a command is refused if parsing would change the digits of an integer', () => {
+  const rounded = /an integer beyond 2\^53 in 'to', which would be rounded/
+  assertRefused(published('{"type":"PAY","to":1234567890123456789}'), rounded)
+  assertRefused(published('{"type":"PAY"}', { 'Perdure-Start': '{"to":1234567890123456789}' }), rounded)
+  assert.equal(published('{"type":"PAY","to":"1234567890123456789"}').refusal, undefined)
+})

@@ -41,17 +41,21 @@ test('a caller is refused before its body is decoded, and an allowed one is aske
   assert.deepEqual([decodings(), authorize.mock.callCount()], [1, 1])
 })
 
-test('an integer that JSON may have rounded is accepted, with one warning for its field', async t => {
-  const warned: object[] = []
-  const post = await server(t, { logger: { warn: fields => void warned.push(fields), error() {} } })
-  for (const id of ['9007199254740991', '"730148220395512301"', '730148220395512301', '730148220395512302'])
-    assert.ok((await post('/actors/wallet/ann/send', `{"type":"CREDIT","payments":[{"id":${id}}]}`)) < 300)
-  assert.deepEqual(warned, [{ verb: 'send', actor: 'wallet/ann', path: 'payments[0].id' }])
+test('a start or an event is refused if parsing would change the digits of an integer', async t => {
+  const post = await server(t, {})
+  const send = (id: string) => post('/actors/wallet/ann/send', `{"type":"CREDIT","payments":[{"id":${id}}]}`)
+  for (const id of ['9007199254740992', '"730148220395512301"', '730148220395512300', '1e30', '0.12345678901234567890'])
+    assert.ok((await send(id)) < 300, id)
+  for (const id of ['9007199254740993', '-730148220395512301']) assert.equal(await send(id), 400, id)
+  assert.equal(await post('/actors/wallet/bob/start', '{"input":730148220395512301}'), 400)
+})
+
+test('a rounded integer is found at any depth', () => {
   const depth = 100_000
   assert.equal(roundedIntegerIn(JSON.parse(`${'['.repeat(depth)}-1e17${']'.repeat(depth)}`))?.length, 200)
 })
 
-test('the command line warns of such an integer too', t => {
+test('the command line warns of such an integer', t => {
   const write = t.mock.method(process.stderr, 'write', () => true)
   for (const text of ['{"cents":500}', '{"payment":{"id":730148220395512301}}']) json(text)
   write.mock.restore()
