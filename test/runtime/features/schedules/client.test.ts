@@ -449,6 +449,8 @@ suite('a plan', () => {
       assert.match(await post('ask', { type: 'SET', plan: wrong }), message)
     const reversed = { type: 'BACKFILL', id: 'b', from: at(0).getTime(), to: at(-48).getTime() }
     assert.match(await post('ask', reversed), /^400 .*'from' to be no later than 'to'/)
+    const endless = { ...reversed, from: 0, to: at(0).getTime() }
+    assert.match(await post('send', endless), /^400 .*more than 10000 ticks/)
   })
 
   test('is refused for an input whose content is not in its fields', async () => {
