@@ -432,3 +432,15 @@ test('the receipt of a send always says whether the event was handled, and a hel
   await recover()
   assert.deepEqual([await send(2), await send(-1)], [[true, undefined], [false, undefined]])
 })
+
+test('a problem names the event and the state of its dead letters', async t => {
+  const { rt, handle, publish, recover } = await charging(t)
+  await recover()
+  await publish('THAW')
+  await handle.send({ type: 'FREEZE' })
+  for (const n of [1, 2]) await publish('NOTE', n)
+  assert.deepEqual(
+    (await rt.problems()).map(({ message }) => message?.split('.')[0]),
+    [`* does not take 'NOTE' in state "frozen"`, `* does not take 'THAW' in state "open"`],
+  )
+})
