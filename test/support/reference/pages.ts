@@ -1,9 +1,10 @@
 /**
- * Fills the generated parts of the pages in docs/reference. A part lies between `<!-- generated: NAME ARGUMENTS -->` and
+ * Fills the generated parts of the manual's pages. A part lies between `<!-- generated: NAME ARGUMENTS -->` and
  * `<!-- end generated -->`; the text around it is written by hand.
  */
 import { type Page, readPages } from '../manual.ts'
 import { ApiReference } from './api.ts'
+import { fates } from './fates.ts'
 import { commands, commonOptions, objects, routes } from './interfaces.ts'
 import { paragraphs } from './markdown.ts'
 import { llmsText, publicTypes } from './release-files.ts'
@@ -21,6 +22,7 @@ export function generatedPages(): Page[] {
     commands,
     routes,
     objects,
+    fates,
     limits,
     requestErrors,
     setupErrors,
