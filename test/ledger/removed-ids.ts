@@ -1,4 +1,4 @@
-/** A webhook is repeated after its actor was erased, and after a crash. It starts no second actor. */
+/** A webhook is repeated after its actor was erased, and after a crash. It starts no second actor, and cancels none. */
 import type { Row } from './rows.ts'
 
 export function repeatAfterErasureRow(crash: Row['run']): Row {
@@ -10,15 +10,23 @@ export function repeatAfterErasureRow(crash: Row['run']): Row {
     const handle = () => host.client.actor(host.definitions[type], key)
     const request = <Result>(make: () => Promise<Result>) => host.awaited(host.retried(make))
     const deliver = () => request(() => handle().start(key, type === 'lease' ? { id: `${key}-webhook` } : {}))
+    // A renewal is a machine without a `cancelEvent`.
+    const cancel = () => request(() => handle().cancel('by a webhook', { id: `${key}-cancellation` }))
     await deliver()
+    if (type === 'lease') await cancel()
     await request(() => handle().erase())
     const trouble = await crash(scene, draw)
-    const outcome = await deliver().then(
-      () => 'a receipt',
-      (error: { code: string }) => error.code,
-    )
-    if (outcome !== 'AlreadyExists') findings.push(`promise 1: the repeated start of ${key} got ${outcome}`)
-    return `${type}/${key} is erased, ${trouble}, and its repeated start gets ${outcome}`
+    const repeat = async (what: string, send: () => Promise<unknown>) => {
+      const outcome = await send().then(
+        () => 'a receipt',
+        (error: { code: string }) => error.code,
+      )
+      if (outcome !== 'AlreadyExists') findings.push(`promise 1: the repeated ${what} of ${key} got ${outcome}`)
+      return outcome
+    }
+    const line = `${type}/${key} is erased, ${trouble}, and its repeated start gets ${await repeat('start', deliver)}`
+    if (type !== 'lease') return line
+    return `${line}, and its repeated cancellation ${await repeat('cancellation', cancel)}`
   }
   return { weight: 0.3, run }
 }

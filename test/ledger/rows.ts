@@ -51,6 +51,7 @@ import { staffedChatRow } from './staffed-chats.ts'
 import { staleDecisionRow } from './stale-decisions.ts'
 import { stoppedTripRow } from './stopped-trips.ts'
 import { beginWork, gainTimer } from './unbegun-work.ts'
+import { untakenEventRow } from './untaken-events.ts'
 import { upload } from './uploads.ts'
 
 /** What is drawn for a row, which uses the parts that it needs. */
@@ -725,6 +726,7 @@ const table = {
   sourceOutage,
   beginsWork,
   repeatAfterErasure: repeatAfterErasureRow(machine.crash.run),
+  untakenEvent: untakenEventRow(machine.crash.run),
   gainsTimer,
   renamedClaim: renamedClaimRow(deploys.editedMachine.run, machine.crash.run),
   listedRun: listedRunRow(machine.crash.run),

@@ -35,6 +35,7 @@ import {
 import { payroll } from './payroll.ts'
 import { premiumOf } from './premium.ts'
 import type { RootType } from './programs.ts'
+import { couponOf } from './coupon.ts'
 import { leaseOf, renewalOf } from './renewal.ts'
 import { tabMachine } from './tab.ts'
 import { courierOf, tallyOf } from './tally.ts'
@@ -69,6 +70,7 @@ export type Definitions = Record<
   | 'claim'
   | 'renewal'
   | 'lease'
+  | 'coupon'
   | 'auction'
   | 'payroll',
   AnyDefinition
@@ -155,6 +157,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
       parcel: defineMachine({ ...after('parcel'), ...migrate, machine: parcelMachine(outside, code) }),
       claim: claimOf({ ...after('claim'), ...migrate }, outside, code),
       renewal: renewalOf(after('renewal'), outside),
+      coupon: couponOf(after('coupon')),
       lease: leaseOf(after('lease'), outside),
       shipment: defineMachine({ ...after('shipment'), ...migrate, machine, schemas }),
       account: defineMachine({
