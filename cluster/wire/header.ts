@@ -7,9 +7,9 @@
  */
 
 import { MsgHdrsImpl } from '@nats-io/transport-node'
-import { assertExactIntegers } from '#actors/codec/rounded-integers.ts'
 import { parseJsonWithBlobs } from '#actors/codec/blob.ts'
 import { decodeReceived, takePayload, toErrorValue } from '#actors/codec/codec.ts'
+import { assertExactIntegers } from '#actors/codec/rounded-integers.ts'
 import { nearMiss } from '#actors/util/similar-names.ts'
 
 export const HEADER = {

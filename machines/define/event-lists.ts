@@ -47,7 +47,8 @@ export function assertRaisedEventsListed(
   if (events === undefined) return
   const problems = new Problems(`definition '${type}'`)
   for (const { location, part } of actionsOf(machine)) {
-    const raised: unknown = isBuiltin(part) && part.type === 'xstate.raise' ? Object(part.event).type : undefined
+    const raised: unknown =
+      isBuiltin(part) && part.type === 'xstate.raise' ? Object(part.event).type : undefined
     if (typeof raised !== 'string' || isReservedType(raised)) continue
     if (Object.hasOwn(events, raised) || listsEvent(internalEvents, raised)) continue
     if (!machine.events.some(own => matchesEvent(own, raised) || matchesEvent(raised, own))) continue

@@ -62,7 +62,7 @@ export function clientOperationsContract(name: string, fixture: FixtureMaker): v
       await using w = await fixture([booking])
       const actor = w.client.actor(booking, 'a')
       const ignored = { handled: false }
-      assert.deepEqual(newsIn(await actor.send({ type: 'KEEP' })), {})
+      assert.deepEqual(newsIn(await actor.send({ type: 'KEEP' })), { handled: true })
       for (const _ of ['first', 'repeat']) {
         assert.deepEqual(newsIn(await actor.send({ type: 'CANCEL' }, { id: 'event' })), ignored)
         assert.deepEqual(newsIn(await actor.cancel('too late', { id: 'request' })), ignored)
@@ -99,10 +99,11 @@ export function clientOperationsContract(name: string, fixture: FixtureMaker): v
         return true
       })
       await failed.send({ type: 'GO' }, { start: undefined })
+      const held = { handled: true, held: true }
       for (const _ of ['first', 'repeat']) {
-        assert.deepEqual(newsIn(await suspended.send({ type: 'CANCEL' }, { id: 'e' })), { held: true })
+        assert.deepEqual(newsIn(await suspended.send({ type: 'CANCEL' }, { id: 'e' })), held)
         assert.deepEqual(newsIn(await suspended.cancel('a test', { id: 'c' })), { held: true })
-        assert.deepEqual(newsIn(await failed.send({ type: 'GO' }, { id: 'e' })), { held: true })
+        assert.deepEqual(newsIn(await failed.send({ type: 'GO' }, { id: 'e' })), held)
       }
       const init = {
         method: 'POST',

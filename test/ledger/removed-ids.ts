@@ -21,7 +21,8 @@ export function repeatAfterErasureRow(crash: Row['run']): Row {
         () => 'a receipt',
         (error: { code: string }) => error.code,
       )
-      if (outcome !== 'AlreadyExists') findings.push(`promise 1: the repeated ${what} of ${key} got ${outcome}`)
+      if (outcome !== 'AlreadyExists')
+        findings.push(`promise 1: the repeated ${what} of ${key} got ${outcome}`)
       return outcome
     }
     const line = `${type}/${key} is erased, ${trouble}, and its repeated start gets ${await repeat('start', deliver)}`

@@ -10,13 +10,16 @@ export function untakenEventRow(crash: Row['run']): Row {
     const request = <Result>(make: () => Promise<Result>) => host.awaited(host.retried(make))
     const send = (to: string, event: { type: string; to?: string }) =>
       request(() => handle(to).send(event, { id: event.type, start: undefined }))
-    const letters = async () => (await deadLettersOf(scene)).filter(({ address }) => address === `coupon/${key}`)
+    const letters = async () =>
+      (await deadLettersOf(scene)).filter(({ address }) => address === `coupon/${key}`)
     const retryAll = async () => {
-      for (const { id } of await letters()) await host.awaited(host.client.deadLetters.retry(id).catch(() => {}))
+      for (const { id } of await letters())
+        await host.awaited(host.client.deadLetters.retry(id).catch(() => {}))
     }
     const expectListed = async (when: string, expected: string) => {
       const listed = (await letters()).map(({ error }) => error.name).join()
-      if (listed !== expected) findings.push(`promise 5: ${when}, coupon/${key} has the dead letters '${listed}'`)
+      if (listed !== expected)
+        findings.push(`promise 5: ${when}, coupon/${key} has the dead letters '${listed}'`)
     }
 
     await request(() => handle(key).start(undefined))
@@ -30,7 +33,7 @@ export function untakenEventRow(crash: Row['run']): Row {
     await send(key, { type: 'UNLOCK' })
     await retryAll()
     await expectListed('once it takes the event', 'ActionFailed')
-    const { redeemed } = (await request(() => handle(key).getSnapshot()))!.context
+    const { redeemed } = Object(await request(() => handle(key).getSnapshot())).context
     if (redeemed !== 1) findings.push(`promise 1: coupon/${key} was redeemed ${redeemed} times`)
     for (const erased of [giver, key]) await request(() => handle(erased).erase())
     return `a coupon is redeemed too early and its mail fails, ${trouble}, and an operator retries its letters`

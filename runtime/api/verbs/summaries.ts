@@ -1,10 +1,10 @@
 /** The verbs that summarize many actors of one journal: `problems`, `problemMembers`, `states` and `suggest`. */
 
-import { isNotice } from '#actors/errors/notices.ts'
 import type { Input } from '#actors/contract/contract.ts'
 import type { ProblemMember, ProblemsReply, StateCount, Suggestions } from '#actors/contract/problems.ts'
 import { shownOutput } from '#actors/contract/withheld-inputs.ts'
 import { type ErrorValue, SetupError, type TracedErrorValue } from '#actors/errors/errors.ts'
+import { isNotice } from '#actors/errors/notices.ts'
 import { typeOf } from '#actors/model/address.ts'
 import type { CallInDoubt } from '#actors/model/commit.ts'
 import {
@@ -49,7 +49,11 @@ export async function problemsOf({ type }: Input<'problems'>, deps: ListingDeps)
 }
 
 /** Only the newest actors have a notice. The last notice has the count of the trouble for all actors. */
-function countInNotice({ count }: { readonly count: number }, { letter }: Occurrence, journal: Journal): number {
+function countInNotice(
+  { count }: { readonly count: number },
+  { letter }: Occurrence,
+  journal: Journal,
+): number {
   return Math.max(count, Object(journal.deadLetter(letter)?.error.details).count ?? 0)
 }
 

@@ -63,7 +63,9 @@ export class Notices implements Extension {
   note(note: Note): void {
     const { name, command, seq } = note
     const { target } = command
-    const { id } = familyOf(causeOf('deadLetter', target, commandAsEvent(command).type, { name, message: '' }))
+    const { id } = familyOf(
+      causeOf('deadLetter', target, commandAsEvent(command).type, { name, message: '' }),
+    )
     const unstored = this.#unstored.getOrInsertComputed(id, () => ({ count: 0, actors: new Map() }))
     const { actors } = unstored
     const firstSeq = Math.min(seq, actors.get(target)?.firstSeq ?? seq)

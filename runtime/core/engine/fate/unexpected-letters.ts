@@ -39,7 +39,12 @@ interface Tally {
  * Makes a dead letter with the error's name `UnexpectedEvent`.
  * @param seq the entry that has the event, if the letter is subject to the cap
  */
-export function addUnexpectedLetter(open: OpenCommit, command: Command, cause: PerdureError, seq?: number): void {
+export function addUnexpectedLetter(
+  open: OpenCommit,
+  command: Command,
+  cause: PerdureError,
+  seq?: number,
+): void {
   const error = { ...toErrorValue(cause), name: UNEXPECTED_EVENT }
   if (seq === undefined) addDeadLetter(open, command, error)
   else open.unexpectedEvents.push({ command, error, seq })

@@ -72,7 +72,8 @@ export function verdictOf(untaken: Untaken): Verdict | undefined {
   }
   // The dead letter of a timer, a result or an operation must stay, even if a client gets the error.
   if ('fault' in result) return command.kind === 'message' || command.kind === 'start' ? 'threw' : undefined
-  if (result.kind === 'dropped') return verdictOfEnded(untaken) ?? (untaken.sender === 'retried' ? 'ended' : undefined)
+  if (result.kind === 'dropped')
+    return verdictOfEnded(untaken) ?? (untaken.sender === 'retried' ? 'ended' : undefined)
   if (result.kind !== 'applied' || result.entry.outcome !== 'unhandled' || actor === undefined)
     return undefined
   if (isRefusedByOption(actor, command)) return 'refused'

@@ -44,7 +44,13 @@ test('a caller is refused before its body is decoded, and an allowed one is aske
 test('a start or an event is refused if parsing would change the digits of an integer', async t => {
   const post = await server(t, {})
   const send = (id: string) => post('/actors/wallet/ann/send', `{"type":"CREDIT","payments":[{"id":${id}}]}`)
-  for (const id of ['9007199254740992', '"730148220395512301"', '730148220395512300', '1e30', '0.12345678901234567890'])
+  for (const id of [
+    '9007199254740992',
+    '"730148220395512301"',
+    '730148220395512300',
+    '1e30',
+    '0.12345678901234567890',
+  ])
     assert.ok((await send(id)) < 300, id)
   for (const id of ['9007199254740993', '-730148220395512301']) assert.equal(await send(id), 400, id)
   assert.equal(await post('/actors/wallet/bob/start', '{"input":730148220395512301}'), 400)

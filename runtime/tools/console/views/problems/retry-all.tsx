@@ -6,7 +6,15 @@ import { isNotice, NOT_RETRIED } from '#actors/errors/notices.ts'
 import { call } from '../../api/client.ts'
 import { ActionButton, confirm } from '../../ui/dialog.tsx'
 import { plural, Text } from '../../ui/text.tsx'
-import { bulkRunner, KEEP_OPEN, oneByOne, type ProblemScope, readMembers, Targets, useMayBatch } from '../bulk.tsx'
+import {
+  bulkRunner,
+  KEEP_OPEN,
+  oneByOne,
+  type ProblemScope,
+  readMembers,
+  Targets,
+  useMayBatch,
+} from '../bulk.tsx'
 import { SettleAll } from '../settle.tsx'
 import { CloseAll } from './in-doubt.tsx'
 import { hasFailedTasks, isOfSchedules, KINDS, lacksWork } from './kinds.ts'
@@ -77,7 +85,8 @@ function DropAll(scope: ProblemScope) {
       action: 'Drop all',
       isDangerous: true,
       reason: 'optional',
-      run: reason => dropEach(({ letter }) => call('dropDeadLetter', { id: letter!, reason: reason || undefined })),
+      run: reason =>
+        dropEach(({ letter }) => call('dropDeadLetter', { id: letter!, reason: reason || undefined })),
     })
   }
   return (

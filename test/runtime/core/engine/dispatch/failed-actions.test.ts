@@ -64,7 +64,10 @@ test('an erasure leaves no notice that names its actor', async t => {
   const { rt, send } = orders(t)
   await send('PAID', ['ann', 'bob'])
   await rt.actor(order, 'ann').erase()
-  assert.deepEqual([deadLetters(rt).length, JSON.stringify(deadLetters(rt)).includes('order/ann')], [1, false])
+  assert.deepEqual(
+    [deadLetters(rt).length, JSON.stringify(deadLetters(rt)).includes('order/ann')],
+    [1, false],
+  )
 })
 
 test('a store that is held at the format of 2.0 gets no notice', async t => {

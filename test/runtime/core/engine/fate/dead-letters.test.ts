@@ -192,7 +192,10 @@ suite('a redriven dead letter', () => {
     const letter = only(rt)
     await one.terminate('enough')
     fixed = true
-    await assert.rejects(settle(rt, { type: 'redrive', letter }), { code: 'NotHandled', message: /drop the dead letter/ })
+    await assert.rejects(settle(rt, { type: 'redrive', letter }), {
+      code: 'NotHandled',
+      message: /drop the dead letter/,
+    })
     assert.equal(only(rt), letter)
     assertReplays(rt)
   })
@@ -207,7 +210,10 @@ test('redriving an ask fails once the asking actor has stopped waiting', async (
   assert.equal((await one.getSnapshot())?.value, 'resigned')
   const letter = only(rt)
   fixed = true
-  await assert.rejects(settle(rt, { type: 'redrive', letter }), { code: 'NotHandled', message: /drop the dead letter/ })
+  await assert.rejects(settle(rt, { type: 'redrive', letter }), {
+    code: 'NotHandled',
+    message: /drop the dead letter/,
+  })
   await rt.advance(0)
   assert.equal(only(rt), letter)
   assert.deepEqual(

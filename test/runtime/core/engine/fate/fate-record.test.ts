@@ -61,7 +61,10 @@ test('a workflow that is done stores an event, and refuses a call, to which it c
 test("an older version that states the default, as the refusal advises, keeps its actors' dead letters", async () => {
   const newest = { machine, version: '2', unhandled: 'refuse' } as const
   const previous = [defineMachine({ machine, version: '1' })]
-  assert.throws(() => defineMachine({ ...newest, previous }), /such as 'default' to leave its actors as they are/)
+  assert.throws(
+    () => defineMachine({ ...newest, previous }),
+    /such as 'default' to leave its actors as they are/,
+  )
   const older = defineMachine({ machine, version: '1', unhandled: 'default' })
   await using rt = await engineFixture([older])
   await rt.actor(older, 'o').start()

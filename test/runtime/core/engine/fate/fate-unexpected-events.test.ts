@@ -194,14 +194,24 @@ test('heartbeats take no room from other events, and the rest is counted in a no
   await beat(5)
   for (let n = 0; n < 4; n++) await publish('CANCEL')
   const notes = (count: number) => Array(count).fill('NOTE UnexpectedEvent')
-  assert.deepEqual(letters(), [...notes(4), 'NOTE TooManyUnexpectedEvents', ...Array(4).fill('CANCEL UnexpectedEvent')])
+  assert.deepEqual(letters(), [
+    ...notes(4),
+    'NOTE TooManyUnexpectedEvents',
+    ...Array(4).fill('CANCEL UnexpectedEvent'),
+  ])
   const { problems } = await rt.engine.api.problems({})
   const counting = problems.filter(({ name }) => name === 'TooManyUnexpectedEvents')
-  assert.deepEqual(counting.map(({ count }) => count), [11])
+  assert.deepEqual(
+    counting.map(({ count }) => count),
+    [11],
+  )
   const notice = deadLetters(rt)[4]!
   const { fromSeq, toSeq } = Object(notice.error.details)
   const entries = rt.engine.shard.journal.entries('booking/b', fromSeq - 1, toSeq - fromSeq + 1)
-  assert.deepEqual(entries.map(({ command }) => Object(command).event.n), [4, 5, 6, 7, 8, 9, 0, 1, 2, 3, 4])
+  assert.deepEqual(
+    entries.map(({ command }) => Object(command).event.n),
+    [4, 5, 6, 7, 8, 9, 0, 1, 2, 3, 4],
+  )
   await handle.send({ type: 'THAW' })
   await assert.rejects(rt.deadLetters.retry(notice.id), { code: 'NotHandled', message: /cannot be retried/ })
   await handle.send({ type: 'FREEZE' })
@@ -430,7 +440,13 @@ test('the receipt of a send always says whether the event was handled, and a hel
   }
   assert.deepEqual(await send(1), [true, true])
   await recover()
-  assert.deepEqual([await send(2), await send(-1)], [[true, undefined], [false, undefined]])
+  assert.deepEqual(
+    [await send(2), await send(-1)],
+    [
+      [true, undefined],
+      [false, undefined],
+    ],
+  )
 })
 
 test('a problem names the event and the state of its dead letters', async t => {

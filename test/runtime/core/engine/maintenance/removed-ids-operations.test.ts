@@ -17,8 +17,8 @@ for (const operation of ['cancel', 'terminate'] as const)
   test(`a repeated ${operation} of a deleted actor does not reach its successor`, async t => {
     const { rt } = withWallets(t, [subscription])
     const ann = rt.actor(subscription, 'ann')
-    const end = (commandId: string) =>
-      rt.engine.api[operation]({ address: ann.id, reason: 'the customer has left', commandId })
+    const end = (id: string) =>
+      rt.engine.api[operation]({ address: ann.id, reason: 'the customer has left', id })
     await ann.start()
     await end('webhook-1')
     await rt.advance('2h')
