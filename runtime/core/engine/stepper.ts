@@ -43,7 +43,7 @@ import type { PausedLookups } from './dispatch/paused-lookups.ts'
 import type { Settlements } from './dispatch/settlements.ts'
 import { reportIfPaused } from './dispatch/stuck-calls.ts'
 import type { TimersFirst } from './dispatch/timers-first.ts'
-import { carryOutFate } from './fate/carry-out.ts'
+import { carryOutFate, refusalOfFirstMessage } from './fate/carry-out.ts'
 import { resolveDeadLetter } from './fate/dead-letters.ts'
 import { addLettersOfEndedRun, mailboxLetters } from './fate/mailbox-letters.ts'
 import type { EventArrival } from './fate/sender.ts'
@@ -336,7 +336,8 @@ export class Stepper implements Steps {
     if (start.kind !== 'applied') return { result: start }
     const result = this.#apply(command, { sentAt, deps: this.open.stepDeps(start), actor: start.instance })
     // A refused message does not create its actor.
-    if (result.kind === 'refused') return { result }
+    const refusal = refusalOfFirstMessage(start.instance, result, command)
+    if (refusal !== undefined) return { result: refusal }
     if (start.released.length === 0) return { result, creation: this.#recordStart(start) }
     // The events that the ended actor has held come first, so the message is stepped again after them. The state is
     // decoded anew, since the discarded step may have changed it in place.

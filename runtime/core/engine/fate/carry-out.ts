@@ -17,13 +17,13 @@ import { cannotWaitForRelease, holdIfRoom } from '../step/held/held-commands.ts'
 import { cannotWaitForFix } from '../step/held/suspension.ts'
 import { repetitionOfHeld } from '../step/recent-commands.ts'
 import type { Applied, StepResult } from '../step/step-result.ts'
-import { errorFor, LOGGED_TYPE_CHARS_MAX, notHandled } from './errors.ts'
+import { errorFor, LOGGED_TYPE_CHARS_MAX, notHandled, refusedError } from './errors.ts'
 import { findSuspended, pauseIfSettled, requireOperator, suspendIfBug } from './failed-steps.ts'
 import { fateOf, isWaiting } from './fate.ts'
 import { refuseIfOtherInput } from './second-starts.ts'
 import { type EventArrival, senderOf } from './sender.ts'
 import { addUnexpectedLetter } from './unexpected-letters.ts'
-import { eventTypeOf, type Untaken, type Verdict, verdictOf } from './verdict.ts'
+import { eventTypeOf, isRefusedByOption, type Untaken, type Verdict, verdictOf } from './verdict.ts'
 
 /**
  * Returns the result to record in place of `result`, for a command that its actor has not handled. This may add a
@@ -50,6 +50,22 @@ export function carryOutFate(
   // A sender may repeat a command that the failed actor holds already.
   const repeated = verdict === 'failed' ? repetitionOfHeld(actor!.record, command) : undefined
   return repeated ?? (verdict === undefined ? result : carryOut(steps, verdict, untaken))
+}
+
+/**
+ * Returns the refusal, if there is one, of a message that implies its actor's start. The start is then not recorded.
+ * @param started the actor after that start
+ */
+export function refusalOfFirstMessage(
+  started: ActorInstance,
+  result: StepResult,
+  command: Command,
+): StepResult | undefined {
+  if (result.kind === 'refused') return result
+  const isUnhandled = result.kind === 'applied' && result.entry.outcome === 'unhandled'
+  if (!isUnhandled || command.kind !== 'message' || !isRefusedByOption(started, command)) return undefined
+  const error = refusedError(started, command.event.type)
+  return { kind: 'refused', error, ...(command.ask && { needsNoLetter: true }) }
 }
 
 function carryOut(steps: Steps, verdict: Verdict, untaken: Untaken): StepResult {

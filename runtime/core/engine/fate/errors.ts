@@ -73,7 +73,7 @@ function unknownError({ command, sender }: Untaken, event: string): PerdureError
   return notHandled(command, `${command.target} has no code for '${event}'${advice}`, { event })
 }
 
-function refusedError(actor: ActorInstance, type: string): PerdureError {
+export function refusedError(actor: ActorInstance, type: string): PerdureError {
   const { value } = snapshotOf(actor)
   const { address, status } = actor.record
   const guards = status === 'active' ? guardsFor(actor.binding.logic, value, type) : []

@@ -81,7 +81,7 @@ export function verdictOf(untaken: Untaken): Verdict | undefined {
 }
 
 /** Only a message can be refused. A delayed event or a cancellation has the fate that it has by default. */
-function isRefusedByOption(actor: ActorInstance, command: Command): boolean {
+export function isRefusedByOption(actor: ActorInstance, command: Command): boolean {
   if (command.kind !== 'message' || actor.binding.behavior.unhandled !== 'refuse') return false
   return !awaitsRetry(actor, command)
 }

@@ -134,12 +134,12 @@ suite('a machine asks', () => {
       ['strict', 'n', { type: 'WHAT' }],
       'NotHandled',
       /strict\/k.*WHAT/,
-      1,
+      0,
     ],
     ['with a reserved event', ['counter', 'n', { type: 'xstate.stop' }], 'StepFailed', /reserved/, 1],
   ]
   for (const [what, args, code, says, letters] of failing)
-    test(`${what}: a typed error, nothing changed, a dead letter`, async () => {
+    test(`${what}: a typed error, nothing changed, ${letters === 0 ? 'no' : 'a'} dead letter`, async () => {
       const result = await asked(...args)
       assert.equal(result.value, 'refused')
       assert.equal(result.error?.code, code)
