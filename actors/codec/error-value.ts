@@ -10,6 +10,7 @@
  *
  * Invariant: nothing here throws. A property whose getter throws counts as missing.
  */
+import { ERROR_CLASSES } from '../errors/class-names.ts'
 import { type ErrorValue, PerdureError, SetupError, UnserialisableError } from '../errors/errors.ts'
 import { defined } from '../util/defined.ts'
 import { isError } from '../util/objects.ts'
@@ -57,21 +58,26 @@ const HEAD_CHARS_MAX = 200
 /** Returns a value as it is restored, and its size. @throws if it cannot be stored */
 export type TakeValue = (value: unknown) => { readonly value: unknown; readonly bytes: number }
 
+/** Returns the field that names the classes of an error (errors/class-names.ts). */
+export type NameClasses = (error: Error) => object
+
 /** The remaining budget of an error and its nested errors. */
 interface Budget {
   parts: number
   bytes: number
   readonly take: TakeValue
+  readonly nameClasses: NameClasses | undefined
   /** The errors that contain the one being converted, to detect cycles. By the legacy rules, all errors seen so far. */
   readonly visited: Set<unknown>
 }
 
 /** Returns the stored form of anything that was thrown. */
-export function errorValueOf(thrown: unknown, take: TakeValue): ErrorValue {
+export function errorValueOf(thrown: unknown, take: TakeValue, nameClasses?: NameClasses): ErrorValue {
   const budget: Budget = {
     parts: ERROR_PARTS_MAX,
     bytes: ERROR_BYTES_MAX,
     take,
+    nameClasses,
     visited: new Set(),
   }
   try {
@@ -170,7 +176,7 @@ export function nameOf(thrown: object): unknown {
 function ownFields(thrown: object, value: ErrorValue, budget: Budget, depth: number): object {
   if ([PerdureError, SetupError, UnserialisableError].some(errorClass => thrown instanceof errorClass)) {
     const added = otherFields(thrown).filter(([name]) => !PERDURE_FIELDS.includes(name))
-    return storedFields(thrown, added, budget, depth)
+    return { ...storedFields(thrown, added, budget, depth), ...budget.nameClasses?.(thrown as Error) }
   }
   if (isError(thrown)) return fieldsOfError(thrown, value.name, budget, depth)
   // What was thrown is no error. An object that is not plain, such as a list or a date, is stored whole as `details`.
@@ -184,7 +190,12 @@ function ownFields(thrown: object, value: ErrorValue, budget: Budget, depth: num
 /** Returns the extra fields of a real `Error`: its class name, HTTP status, own fields and `defineClass` instance. */
 function fieldsOfError(thrown: Error, name: string, budget: Budget, depth: number): object {
   const [className] = classesOf(thrown)
-  const isNamed = className === undefined || className === name || isBuiltInError(className)
+  // After an `instanceof`, a restored error may have one of its base classes, whose name is not that of its class.
+  const isNamed =
+    className === undefined ||
+    className === name ||
+    isBuiltInError(className) ||
+    Object.hasOwn(thrown, ERROR_CLASSES)
   const instance = definedInstance(thrown, budget)
   // `instance` is the error as its `defineClass` restores it. If that has the class of `thrown`, and not a base class,
   // the definition decides which fields are kept, and none are stored beside it.
@@ -197,6 +208,7 @@ function fieldsOfError(thrown: Error, name: string, budget: Budget, depth: numbe
     ...(!isNamed && original === undefined && { className: cut(className, budget) }),
     ...(!isWhole && statusesOf(thrown)),
     ...storedFields(thrown, fields, budget, depth),
+    ...(!isWhole && budget.nameClasses?.(thrown)),
     ...(instance !== undefined && { [CLASS_INSTANCE]: instance }),
   }
 }

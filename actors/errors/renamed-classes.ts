@@ -6,16 +6,19 @@
  */
 
 import { isPlainObject } from '../codec/error-fields.ts'
+import { isMinified, NON_RETRYABLE_NAME, storedNamesOf } from './class-names.ts'
 import type { ErrorValue } from './errors.ts'
 import { listedNamesOf } from './listed-class.ts'
-import { KEEP_NAMES, withoutBundlerMarkers } from './missed-class.ts'
 
-const WRONG_BRANCH =
-  "Perdure recognizes error classes by their names, so 'instanceof' in catch and onError can match the wrong class, or fail after the next build"
+const KEEP_NAMES =
+  "Build with class names kept (esbuild: --keep-names). That deploy renames the classes again, so first run 'perdure verify --waiting', and follow its notes"
 
-/** A minifier chooses up to three characters. People choose three only for a word or an acronym: `Bad`, `EOF`. */
-function isMinified(name: string): boolean {
-  return /^[\w$]{1,3}$/.test(name) && !/^[A-Z]([a-z]{2}|[A-Z]{2})$/.test(name)
+/**
+ * Removes what a bundler adds to a name even if it does not minify. A class that refers to itself becomes `_Expired`,
+ * and the second of two classes with one name becomes `Declined2` or `Declined$1`.
+ */
+function withoutBundlerMarkers(name: string): string {
+  return name.replace(/^_|(?<=[a-z])[2-9]$|\$\d+$/g, '')
 }
 
 /** If Perdure is bundled with the program, the build treats this class as it treats those of the program. */
@@ -31,13 +34,7 @@ function nameOfProbe(): string {
 export function minifiedProgram(listed: readonly { readonly name: string }[]): string | undefined {
   const seemsMinified = !nameOfProbe().includes('ProbeError') || listed.some(({ name }) => isMinified(name))
   if (!seemsMinified) return undefined
-  return `the class names of this program seem to be minified. ${WRONG_BRANCH}, and a name in 'nonRetryable' may not match. ${KEEP_NAMES}`
-}
-
-/** Returns the warning for an error that is about to be stored with the minified name of a class. */
-export function minifiedClass(stored: ErrorValue): string | undefined {
-  const name = listedNamesOf(stored).find(isMinified)
-  return name && `the name of the error class '${name}' seems to be minified. ${WRONG_BRANCH}. ${KEEP_NAMES}`
+  return `the class names of this program seem to be minified. Perdure recognizes error classes by their names, so the next build can suspend runs that have caught an error, and a name in 'nonRetryable' may not match. ${KEEP_NAMES}`
 }
 
 /**
@@ -59,17 +56,25 @@ export function renamedClassesIn(value: unknown): string[] {
   // The loop also visits the parts that it adds.
   for (const part of parts) {
     if (!(part instanceof Error || Array.isArray(part) || isPlainObject(part))) continue
-    const renamed = listedNamesOf(part).find(name => isMinified(name) || withoutBundlerMarkers(name) !== name)
+    const renamed = renamedClassOf(part)
     if (renamed !== undefined) notes.add(renamedNote(renamed, part as ErrorValue))
     for (const inner of Object.values(part)) if (typeof inner === 'object') parts.add(inner)
   }
   return [...notes]
 }
 
+function renamedClassOf(error: object): string | undefined {
+  const stored = storedNamesOf(error) ?? []
+  // A library is published with the markers of its own bundler, which the program's next build does not change.
+  const ofProgram = [...listedNamesOf(error), ...(stored.includes(NON_RETRYABLE_NAME) ? stored : [])]
+  const marked = ofProgram.find(name => isMinified(name) || withoutBundlerMarkers(name) !== name)
+  return marked ?? stored.find(isMinified)
+}
+
 function renamedNote(renamed: string, { name, className }: ErrorValue): string {
   const test = className === undefined ? `error.name === '${name}'` : `error.className === '${className}'`
   return (
     `a run holds an error of the class '${renamed}', which a minifier or bundler seems to have renamed, so 'instanceof' may not match it in another build. ` +
-    `To keep the run on its branch, let that branch also accept ${test}`
+    `To keep the run on its branch, let that branch first accept ${test}`
   )
 }

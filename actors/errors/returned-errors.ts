@@ -1,14 +1,15 @@
 /**
  * Prepares for storage the errors within an activity's result, such as those of `Promise.allSettled`. Each error gets
- * the name of its class. If an HTTP client has attached its request to an error, or the error cannot be stored as it
+ * the names of its classes. If an HTTP client has attached its request to an error, or the error cannot be stored as it
  * is, it is reduced to what a thrown error would keep.
  */
 import { opaqueFormOf } from '../codec/classes.ts'
-import { normalize } from '../codec/codec.ts'
+import { normalize, toErrorWithClasses } from '../codec/codec.ts'
 import { isPlainObject } from '../codec/error-fields.ts'
 import { ERROR_DEPTH_MAX, nameOf } from '../codec/error-value.ts'
 import { limits } from '../limits/limits.ts'
 import { isError } from '../util/objects.ts'
+import { classesField } from './class-names.ts'
 import { errorOf, storedError } from './wire-error.ts'
 
 /**
@@ -49,7 +50,7 @@ function storable(error: Error): Error {
   } catch {
     // A field cannot be stored.
   }
-  return errorOf(storedError(error).error)
+  return errorOf(storedError(error, toErrorWithClasses(error)).error)
 }
 
 /**
@@ -77,5 +78,6 @@ function hasAttachments(error: unknown, depth: number): boolean {
  */
 function withNames(copy: Error, original: Error): Error {
   if (copy.cause instanceof Error && original.cause instanceof Error) withNames(copy.cause, original.cause)
+  Object.assign(copy, classesField(original))
   return Object.defineProperty(copy, 'name', { value: nameOf(original), writable: true, configurable: true })
 }

@@ -15,10 +15,11 @@ const copies = new WeakMap<ActorEvent, ActorEvent>()
 
 /** Runs `ask`, which may call `accepts`, with random values and the workflow's tools disabled. */
 export function askingConditions<Result>(recorder: Recorder, ask: () => Result): Result {
-  const { at, rules, admitEffect } = recorder
+  const { at, rules, format, admitEffect } = recorder
   const window = {
     at,
     rules,
+    format,
     get seed(): number {
       return refuse('random values')
     },

@@ -12,7 +12,7 @@
  * The decision is made when all branches wait. It is recorded as an outcome, because a replay does not know what the
  * mailbox held at that time.
  */
-import { toErrorValue } from '#actors/codec/codec.ts'
+import { toActorError, toErrorValue } from '#actors/codec/codec.ts'
 import type { ActorEvent } from '#actors/model/command.ts'
 import type { TaskFailure } from '#actors/model/logic.ts'
 import { defined } from '#actors/util/defined.ts'
@@ -79,7 +79,7 @@ export class FailedTasks {
    * Returns the failed task with this number if the code that began it has to fail. Otherwise rejects the task's
    * unanswered calls.
    */
-  handle(number: number): BackgroundTask | undefined {
+  handle(number: number, format: number): BackgroundTask | undefined {
     const failed = this.#open.get(number)
     // Changed code may replay without that failure.
     if (failed === undefined) return undefined
@@ -88,7 +88,7 @@ export class FailedTasks {
     // If the owner has received the only call itself and handed it to the task, the owner goes on serving others.
     const isOwnersCall = calls.length === 1 && calls[0] === task.begunFor
     if (mayFailOwner(task) && !isOwnersCall) return task
-    for (const event of calls) this.#waits.reject(event, toErrorValue(error))
+    for (const event of calls) this.#waits.reject(event, toActorError(error, format))
     return undefined
   }
 

@@ -66,7 +66,7 @@ const warned = new Promise(resolve => { onWarning = resolve })
 const note = (fields, message) => {
   if (message === 'an activity failed') return
   result.log.push({ ...fields, message })
-  // The check of the waiting runs names them. A failed instanceof has a warning of its own, which comes earlier.
+  // The check of the waiting runs names them.
   if (fields.actors) onWarning()
 }
 const runtime = await createRuntime({ actors: [order, claim], path, logger: { warn: note, error: note } })
@@ -121,21 +121,18 @@ suite('a service with error classes', () => {
   test("is warned of the runs that hold a class which 1.4's command has renamed", async () => {
     await build(COMMAND_OF_1_4)
     await serve('service.mjs renamed start')
-    const notes = await node(
+    const failed = await node(
       'node_modules/perdure/dist/bundle/main.js verify renamed --actors actors.ts --waiting',
-    )
-    for (const type of ['order', 'claim']) {
-      assert.match(notes, RegExp(`note: ${type}/declined: .*also accept error.name === 'Declined2'`))
-      assert.match(notes, RegExp(`note: ${type}/expired: .*also accept error.name === '_Expired'`))
-    }
-    assert.doesNotMatch(notes, /\/bad/)
+    ).catch(error => error)
+    const report = failed.stdout + failed.stderr
+    assert.equal(failed.code, 1)
+    assert.match(report, /order\/declined.*'instanceof' gives another answer .*'Declined2'/)
+    assert.match(report, /note: claim\/declined: .*first accept error.name === 'Declined2'/)
+    assert.doesNotMatch(report, /\/bad|\/expired/)
 
     await build(COMMANDS[0]!)
     const { log } = await serve('service.mjs renamed warn')
-    const ofRuns = log.filter((line: object) => 'actors' in line)
-    const logged = (name: string) => ofRuns.find(({ message }: Error) => message.includes(`'${name}'`))
-    assert.ok(logged('Declined2').actors.includes('order/declined'))
-    assert.ok(logged('_Expired').actors.includes('order/expired'))
+    assert.match(JSON.stringify(log), /'Declined2'/)
   })
 
   test("is warned at its start if it is minified without names, and Perdure's errors keep theirs", async () => {

@@ -132,9 +132,11 @@ export const generatedError: fc.Arbitrary<Generated<object>> = error(3)
 /** A value with each `Error` in it as an object of its fields, to compare it with `kept`. */
 export function fieldsIn(value: unknown): unknown {
   if (!(value instanceof Error)) return value
+  // Only the errors that are passed to users' code have `errorClasses`.
   const { name, message, cause, errors } = value as AggregateError
+  const { errorClasses: _, ...fields } = value as Error & { errorClasses?: unknown }
   return {
-    ...value,
+    ...fields,
     name,
     message,
     ...(cause !== undefined && { cause: fieldsIn(cause) }),

@@ -3,7 +3,6 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { z } from 'zod'
 import { renamedClassesIn } from '#actors/errors/renamed-classes.ts'
 import { activity, createRuntime, defineWorkflow, NonRetryableError } from '#runtime/index.ts'
 
@@ -48,12 +47,6 @@ test('a listed class with a minified name is reported at the start', async () =>
   assert.equal((await warningsOf(new Declined(), [Declined])).atStart.length, 1)
 })
 
-test('a minified subclass of NonRetryableError is reported once, when it is thrown', async () => {
-  const { atStart, atThrow } = await warningsOf(new (named('f', NonRetryableError))())
-  assert.deepEqual([atStart.length, atThrow.length], [0, 1])
-  assert.match(atThrow[0]!, /'f' seems to be minified/)
-})
-
 test("a name under 'nonRetryable' that a build keeps from matching is reported, also for a cause", async () => {
   for (const name of ['e', 'Declined2', '_Declined', 'Declined$1']) {
     const { atThrow } = await warningsOf(new Error('wrapped', { cause: new (named(name))() }), ['Declined'])
@@ -76,57 +69,10 @@ test('short names that people choose, and minified classes whose names do not ma
 
 test('the note on a stored error gives a test that only its class passes', () => {
   assert.deepEqual(renamedClassesIn({ name: 'Http404', listedClass: 'Http404' }), [])
+  assert.deepEqual(renamedClassesIn({ name: 'ApiError', errorClasses: ['ApiError2'] }), [])
+  assert.equal(renamedClassesIn({ name: 'f', errorClasses: ['f'] }).length, 1)
   const [note] = renamedClassesIn([
     { name: 'ShopError', className: 'f', listedSubclasses: ['f', 'ShopError'] },
   ])
-  assert.match(note!, /also accept error\.className === 'f'$/)
+  assert.match(note!, /first accept error\.className === 'f'$/)
 })
-
-/** Lets an order catch an error of one class, and then finishes it in a build with another. */
-async function afterRenaming(before: ErrorClass, after: ErrorClass, isListed: boolean) {
-  const lines: string[] = []
-  const logger = { warn: (_: object, message: string) => void lines.push(message), error() {} }
-  const path = mkdtempSync(join(tmpdir(), 'perdure-names-'))
-  const deploy = async (Declined: ErrorClass) => {
-    const retry = { nonRetryable: isListed ? [Declined] : [] }
-    const order = defineWorkflow({
-      type: 'order',
-      version: '1',
-      events: { REVIEWED: z.object({}) },
-      actors: { charge: activity(() => Promise.reject(new Declined()), { retry }) },
-      *run({ charge, receive }) {
-        let isDeclined = false
-        try {
-          yield* charge()
-        } catch (error) {
-          isDeclined = error instanceof Declined
-        }
-        yield* receive('REVIEWED')
-        return isDeclined
-      },
-    })
-    const runtime = await createRuntime({ actors: [order], path, logger })
-    return { runtime, order: runtime.actor(order, 'o-1') }
-  }
-  const first = await deploy(before)
-  await first.order.start(undefined, { until: '#REVIEWED' })
-  await first.runtime.stop()
-  const second = await deploy(after)
-  await second.order.send({ type: 'REVIEWED' })
-  const isDeclined = await second.order.output()
-  await second.runtime.stop()
-  rmSync(path, { recursive: true })
-  return { isDeclined, warnings: lines.filter(line => line.includes('does not match the class')).length }
-}
-
-for (const [before, after, isListed, warnings] of [
-  ['CardDeclined', '_CardDeclined', false, 1],
-  ['CardDeclined2', 'CardDeclined', false, 1],
-  ['CardDeclined', 'CardDeclined2', true, 1],
-  ['Tier2', 'Tier3', false, 0],
-] as const)
-  test(`a stored ${before} is no ${after}, and the log has ${warnings} warnings about that`, async () => {
-    const base = isListed ? Error : NonRetryableError
-    const result = await afterRenaming(named(before, base), named(after, base), isListed)
-    assert.deepEqual(result, { isDeclined: false, warnings })
-  })

@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
 
 const AT_IMPORT = [
+  'Error.Symbol(Symbol.hasInstance)',
   'Intl.DateTimeFormat.prototype.format',
   'Intl.DateTimeFormat.prototype.formatToParts',
   'Temporal.Now.instant',

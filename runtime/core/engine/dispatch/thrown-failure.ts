@@ -2,9 +2,10 @@
  * Converts an error that an activity threw to the outcome of its attempt. The error's class is known only here, so this
  * decides whether the policy allows a retry and reads the delay that the error asks for.
  */
+import { toErrorWithClasses } from '#actors/codec/codec.ts'
 import { read } from '#actors/codec/error-fields.ts'
 import { classesOf, ERROR_DEPTH_MAX } from '#actors/codec/error-value.ts'
-import { NON_RETRYABLE } from '#actors/errors/non-retryable.ts'
+import { NON_RETRYABLE } from '#actors/errors/class-names.ts'
 import { storedError } from '#actors/errors/wire-error.ts'
 import type { Failure } from '#actors/model/command.ts'
 import type { ActivityPolicy, ErrorClass } from '#actors/model/logic.ts'
@@ -23,7 +24,7 @@ export function failureOf(
   const isPlainError = nonRetryable.includes('Error') && read(Object(thrown), 'name') === 'Error'
   return {
     status: 'error',
-    ...storedError(thrown),
+    ...storedError(thrown, toErrorWithClasses(thrown, nonRetryableClasses)),
     retry:
       !isPlainError &&
       !causes.some(cause => isNamed(cause, nonRetryable) || isInstance(cause, nonRetryableClasses)),

@@ -5,7 +5,6 @@
 
 import { COMPUTED_QUEUE, type QueueSettings, queueName } from '#actors/contract/queues.ts'
 import { SetupError } from '#actors/errors/errors.ts'
-import { logMissedClassesTo } from '#actors/errors/missed-class.ts'
 import { minifiedProgram } from '#actors/errors/renamed-classes.ts'
 import { type Behavior, behavior, type Definition } from '#actors/model/definition.ts'
 import type { ActivitySource, ActorLogic } from '#actors/model/logic.ts'
@@ -88,8 +87,6 @@ export function warnOfIgnoredOptions(
   const activities = activitiesOf(behaviorsOf(actors))
   const minified = minifiedProgram(activities.flatMap(([, { policy }]) => policy.nonRetryableClasses ?? []))
   if (minified !== undefined) logger.warn({}, minified)
-  // That a bundler has renamed a class shows only later, when a stored error does not match the class.
-  logMissedClassesTo(logger)
 }
 
 /**

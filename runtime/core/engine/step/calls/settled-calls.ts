@@ -9,10 +9,12 @@
  * then the task is parked.
  */
 
+import { NON_RETRYABLE_NAME } from '#actors/errors/class-names.ts'
 import type { ErrorValue } from '#actors/errors/errors.ts'
 import { withListedClass } from '#actors/errors/listed-class.ts'
 import { NonRetryableError } from '#actors/errors/non-retryable.ts'
 import type { Command, Failure, OperationOf, Outcome, ResultCommand } from '#actors/model/command.ts'
+import { FORMAT_OF } from '#actors/model/formats.ts'
 import {
   type ActorRecord,
   type Invocation,
@@ -102,7 +104,8 @@ export function settle(draft: Draft, { call, item = 0, as, reason, result }: Ope
   const task = afterLastAttempt(draft, invocation, item)
   if (as === 'done' || as === 'failed') {
     const output = activityOf(draft.binding.logic, invocation)?.settledOutput?.(result, task.input) ?? result
-    const outcome: Outcome = as === 'done' ? { status: 'done', output } : failureOf(reason, task)
+    const outcome: Outcome =
+      as === 'done' ? { status: 'done', output } : failureOf(reason, task, draft.format)
     const command = resultOf(tokenOf(draft, invocation, item, task.attempt), outcome, draft.trace)
     replaceTask(draft, invocation, item, { ...task, state: 'parked' })
     draft.released = [{ ...command, commandId: command.commandId + SETTLED }]
@@ -127,9 +130,13 @@ function nextKey(key: string): string {
   return key.replace(/\d+$/, numberOfHash(shortHash([key])))
 }
 
-function failureOf(message: string, { error: cause }: Task): Failure {
+function failureOf(message: string, { error: cause }: Task, format: number): Failure {
   const error = { name: 'NonRetryableError', code: 'FailedByOperator', message, ...defined({ cause }) }
-  return { status: 'error', error: withListedClass(error, new NonRetryableError()), retry: false }
+  const withClass =
+    format >= FORMAT_OF.errorClasses
+      ? { ...error, errorClasses: [NON_RETRYABLE_NAME] }
+      : withListedClass(error, new NonRetryableError())
+  return { status: 'error', error: withClass, retry: false }
 }
 
 /**
