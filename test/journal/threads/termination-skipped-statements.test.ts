@@ -35,7 +35,7 @@ function terminatedAt(t: TestContext, sql: string, data: Omit<ThreadData, 'lock'
       })
     }
   }
-  ${threadSource()}`
+  import(${JSON.stringify(threadSource())})`
   const workerData = { ...data, lock: terminationLock() }
   const worker = new Worker(program, { eval: true, execArgv: [], workerData })
   t.after(() => worker.terminate())

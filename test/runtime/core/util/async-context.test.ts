@@ -145,7 +145,7 @@ test('the context is empty also if Perdure is loaded within a request', async ()
     import { createRequire } from 'node:module'
     import { transformSync } from '${import.meta.resolve('esbuild')}'
     const file = new URL('${import.meta.resolve('../../../../runtime/core/util/async-context.ts')}')
-    const { code } = transformSync(readFileSync(file, 'utf8'), { format: 'cjs' })
+    const { code } = transformSync(readFileSync(file, 'utf8'), { format: 'cjs', loader: 'ts' })
     const [tenant, module] = [new AsyncLocalStorage(), {}]
     tenant.run('acme', () => new Function('module', 'require', code)(module, createRequire(file)))
     console.log(String(module.exports.inEmptyContext(() => tenant.getStore())))`
