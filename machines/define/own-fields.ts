@@ -49,10 +49,17 @@ export function ownFields(code: Code, start: KeptStart, known?: Outline): Outlin
   // A key that depends on the time or on chance is data, so only the keys of both calls count.
   const other = contextOf(code.logic, makeInput(), start.at + STAND_IN_MS) ?? context
   const fields = withoutData(fieldsIn(context, other))
-  for (const path of fieldsBeyond(fields, known))
-    if (isUnnamedDefault(path, code.logic, makeInput, start.at))
-      delete Object(partOf(fields, ...path.slice(0, -1)))[path.at(-1)!]
-  return fields
+  const defaults = fieldsBeyond(fields, known).filter(path =>
+    isUnnamedDefault(path, code.logic, makeInput, start.at),
+  )
+  return withoutFields(fields, defaults)
+}
+
+export function withoutFields(fields: Outline, paths: readonly FieldPath[]): Outline {
+  if (paths.length === 0) return fields
+  const copy = structuredClone(fields)
+  for (const path of paths) delete Object(partOf(copy, ...path.slice(0, -1)))[path.at(-1)!]
+  return copy
 }
 
 /** The seed is random, because a library for ids may keep the random values that it draws for later calls. */

@@ -131,16 +131,15 @@ function comparedFields(
   const binding = bindings.find(typeOf(address), version, srcs, address)
   if (binding.shownFields === undefined && record.ownFields === undefined) return undefined
   const path = srcs.join('/')
-  const { fields } =
-    bindings
-      .stateOf(typeOf(address), version)
-      ?.builds?.findLast(build => build.generation === generation && build.fields?.[path]) ?? {}
-  return compareOwnFields(
-    record,
-    binding,
-    past,
-    fields && { fields: fields[path]!, shown: shownBy(fields, path) },
-  )
+  const { builds = [] } = bindings.stateOf(typeOf(address), version) ?? {}
+  const last = builds.findLast(
+    ({ fields, ...build }) =>
+      build.generation === generation && fields?.[path] && shownBy(fields, path) !== 'some',
+  )?.fields
+  // A build of 2.0 does not count. That release has left no trace of an edit which made the function throw, and its
+  // actors must not get the fields of such an edit now.
+  const was = shownBy(last, path) === 'all' ? last![path] : undefined
+  return compareOwnFields(record, binding, past, { was, is: builds.at(-1)?.fields?.[path] })
 }
 
 /** Calls `fitted` for a record of the journal. */

@@ -16,7 +16,7 @@ import type { KeptStart, Outline, OwnFields } from '#actors/model/own-fields.ts'
 import type { ActorRecord } from '#actors/model/record.ts'
 import { startSnapshotIn } from '#actors/model/start-snapshot.ts'
 import { defined } from '#actors/util/defined.ts'
-import { machineOf, ownFields, type ShownFields } from '#machines/index.ts'
+import { fieldsBeyond, machineOf, ownFields, withoutFields } from '#machines/index.ts'
 import type { Binding } from '../actor-instance.ts'
 import type { Draft } from '../draft.ts'
 
@@ -62,10 +62,12 @@ export interface OwnComparison {
   readonly own: OwnFields
 }
 
-/** The last build of an actor's generation that has shown its fields. */
-export interface ShownBuild {
-  readonly fields: Outline
-  readonly shown: ShownFields | undefined
+/** The fields that builds have shown for an actor's context. */
+export interface ShownByBuilds {
+  /** Those of the last build that the actor may have run, provided that this build has shown all its fields. */
+  readonly was: Outline | undefined
+  /** Those of the present build. */
+  readonly is: Outline | undefined
 }
 
 /**
@@ -77,34 +79,46 @@ export function compareOwnFields(
   { ownFields: stored }: Pick<ActorRecord, 'ownFields'>,
   binding: Binding,
   past: ActorPast,
-  build: ShownBuild | undefined,
+  shown: ShownByBuilds,
 ): OwnComparison | undefined {
   const needsThem = binding.shownFields !== undefined && past.format >= FORMAT_OF.ownFields
   const start = stored !== undefined || needsThem ? past.start() : undefined
   if (start === undefined) return undefined
-  const showsNone = binding.shownFields === 'none'
-  // 2.0 has not stored a build that shows no fields, so a build of 2.0 may not be the last that the actor has run.
-  const shown = showsNone && build?.shown === 'all' ? build.fields : undefined
-  const known = stored?.fields ?? shown
+  const known = stored?.fields ?? shown.was
   const fields = ownFields(binding, start, known)
-  if (fields === undefined && showsNone && known !== undefined && !start.isForeign)
+  if (fields === undefined && binding.shownFields === 'none' && known !== undefined && !start.isForeign)
     throw new Error('its context function now throws on its input, so its fields cannot be compared')
   if (typeof fields !== 'object') return undefined
-  const was = stored?.fields ?? (shown && asOwnFields(shown, fields, keysThatMayBeDeleted(start, binding)))
+  const was = stored?.fields ?? assumedFields(shown, fields, keysThatMayBeAbsent(start, binding))
   const hasStart = stored?.start !== undefined || binding.behavior.keep === undefined
   if (stored !== undefined && hasStart && isDeepStrictEqual(stored.fields, fields))
     return { was, own: stored }
   return { was, own: { ...stored, ...storedForm(fields, start, binding) } }
 }
 
-/** A store may have got a field by a spread of its input, and deleted it since. A machine cannot delete a field. */
-function keysThatMayBeDeleted({ input }: KeptStart, { logic }: Binding): readonly string[] {
-  return machineOf(logic) === undefined ? Object.keys(Object(input)) : []
+/**
+ * Returns the keys that a spread of the input may copy, although the context rightly lacks them. A store may have
+ * deleted such a field, and `migrate` may have dropped it. A machine cannot delete a field.
+ */
+function keysThatMayBeAbsent({ input, isForeign }: KeptStart, { logic }: Binding): readonly string[] {
+  return isForeign || machineOf(logic) === undefined ? Object.keys(Object(input)) : []
 }
 
 /**
- * Completes the fields that a build has shown with those that a stand-in cannot show, for the first edit after which
- * the function throws on it. An inner object without shown fields is a table, whose keys come from the input.
+ * Stands in for the own fields of an actor that has needed none so far, at the edit which makes its function throw on a
+ * stand-in or branch.
+ */
+function assumedFields(
+  { was, is }: ShownByBuilds,
+  own: Outline,
+  inputKeys: readonly string[],
+): Outline | undefined {
+  return was && withoutFields(asOwnFields(was, own, inputKeys), fieldsBeyond(is, was))
+}
+
+/**
+ * Completes the fields that a build has shown with those that come from the input, which a stand-in cannot show. An
+ * inner object without shown fields is a table of such keys.
  */
 function asOwnFields(shown: Outline, own: Outline | undefined, inputKeys: readonly string[]): Outline {
   if (typeof shown !== 'object' || typeof own !== 'object') return shown

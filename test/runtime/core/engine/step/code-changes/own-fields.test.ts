@@ -121,6 +121,28 @@ test('the edit that makes a function throw on a stand-in adds its fields, and no
   assert.deepEqual(await set(site), { cents: 800, pending: {}, fee: 5 })
 })
 
+test("the edit that makes a store's function branch adds the fields of the actor's branch, and the shown ones", async t => {
+  const site = await started(
+    t,
+    storeWith(input => ({ cents: input.cents })),
+  )
+  const gift = (input: Fields) => (input.kind === 'gift' ? { note: '' } : {})
+  await site.deploy(storeWith(input => ({ cents: input.cents, day: input.day, ...gift(input) })))
+  assert.deepEqual((await site.state('k')).context, { cents: 800, day: INPUT.day, note: '' })
+})
+
+test("the keys of an older version's input are no fields, although the new version spreads its input", async t => {
+  const site = await started(
+    t,
+    orderWith(input => input),
+  )
+  const v2 = { version: '2', migrate: () => ({ context: { cents: 800 } }) }
+  await site.deploy(orderWith(input => ({ ...input }), v2))
+  await site.actor('k').upgrade({ id: site.id })
+  await site.deploy(orderWith(input => ({ ...input, ...schema.parse(input) }), v2))
+  assert.deepEqual(await set(site), { cents: 800 })
+})
+
 test('a default is filled in only if the function names it', async t => {
   const withFee = schema.extend({ fee: z.int().default(50) })
   const site = await started(
