@@ -68,7 +68,7 @@ const BY_TEXT: readonly (readonly [RegExp, string])[] = [
   [/^Live$/, 'Emitted'],
   [/^Actors & /, 'Record<string, AnyActorLogic | AnyDefinition>'],
   [/^Named & /, BY_NAME.get('Named')!],
-  [/^Value & SnapshotFrom/, 'StateValue'],
+  [/^\(Value & SnapshotFrom/, 'StateValue'],
   [/^S\[K\] extends/, 'Selected'],
   [/^'\*' extends T/, 'Emitted'],
   [/^\[keyof Found\] extends/, 'object'],

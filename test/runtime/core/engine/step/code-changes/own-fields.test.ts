@@ -206,6 +206,15 @@ test('a fork, a reset and an actor with a pruned history get the added field', a
   assert.deepEqual(await set(site), { cents: 800, fee: 5 })
 })
 
+test('a history does not show the copy of the input', async t => {
+  const site = await started(t, parsing({}, { keep: { entries: 4 } }))
+  assert.deepEqual(
+    site.runtime.engine.shard.journal.entries('order/k', 0, 1)[0]?.ownFields?.start?.input,
+    INPUT,
+  )
+  assert.doesNotMatch(JSON.stringify(await site.actor('k').history()), /ownFields/)
+})
+
 test('a schema with a transform gives the defaults that JSON describes, and no others', async t => {
   const fields = { cents: z.int(), day: z.iso.date().transform(text => new Date(text)) }
   const named = (more: object, name: string) =>
