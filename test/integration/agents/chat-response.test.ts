@@ -444,6 +444,23 @@ test('another site can post only after a preflight', async () => {
   assert.equal(await statusOf({ origin: 'http://127.0.0.1' }), 200)
 })
 
+test("without onError, every route shows only the code of a public tool's error", async () => {
+  const orders = tool({
+    inputSchema: z.object({}),
+    execute: () => Promise.reject<string>(new Error('hunter2')),
+  })
+  await using chat = await opened([callsTools(['orders', {}]), says('Sorry')], { tools: { orders } })
+  const posted = await chat.post({
+    messages: [{ id: 'm', role: 'user', parts: [{ type: 'text', text: 'Go' }] }],
+  })
+  for (const body of [await posted.text(), JSON.stringify(await chat.stored())]) {
+    assert.match(body, /"errorText":"ToolFailed"/)
+    assert.doesNotMatch(body, /hunter2/)
+  }
+  assert.equal(chat.sent().at(-1), 'Error: hunter2')
+  assert.match(JSON.stringify(await chatMessages(chat.actor)), /hunter2/)
+})
+
 test("onError and messageMetadata decide what every route shows of a tool's error and of the model", async () => {
   const orders = tool({
     inputSchema: z.object({}),
