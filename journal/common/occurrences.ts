@@ -254,7 +254,7 @@ export function letterOccurrences({
   heldFor,
   call,
 }: StoredLetter): CausedOccurrence[] {
-  if (heldFor !== undefined) return []
+  if (heldFor !== undefined || call?.isTentative) return []
   const address = command.target
   const cause =
     call === undefined

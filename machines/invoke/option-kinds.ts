@@ -37,6 +37,7 @@ const OPTION_KINDS: { readonly [Name in OptionName]: KindOf<Name> } = {
   limitGroup: 'neither',
   priority: 'neither',
   inDoubt: 'neither',
+  harmless: 'neither',
   keepInput: 'neither',
 }
 

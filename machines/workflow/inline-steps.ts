@@ -19,7 +19,15 @@ import type { Step } from './types.ts'
 export interface StepOptions<Input = undefined, Output = never>
   extends Pick<
     ActivityOptions,
-    'retry' | 'attemptMs' | 'overallMs' | 'heartbeatMs' | 'once' | 'onStop' | 'inDoubt' | 'keepInput'
+    | 'retry'
+    | 'attemptMs'
+    | 'overallMs'
+    | 'heartbeatMs'
+    | 'once'
+    | 'onStop'
+    | 'inDoubt'
+    | 'harmless'
+    | 'keepInput'
   > {
   /**
    * A value that is stored with the step and passed to its function. A replay checks that the code still passes the
@@ -45,6 +53,7 @@ const STEP_OPTIONS = new OptionNames<StepOptions>(
     lookup: true,
     onStop: true,
     inDoubt: true,
+    harmless: true,
     keepInput: true,
   },
   {

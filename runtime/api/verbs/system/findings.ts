@@ -227,7 +227,7 @@ function workFindings(problems: ActorFigures['problems']): Finding[] {
     ...problemFindings(
       'calls in doubt',
       problems.filter(({ kind }) => kind === 'inDoubt'),
-      "each was stopped, and may have taken effect: 'perdure problems' lists them until they are closed",
+      "each has ended without an answer, and may have taken effect: 'perdure problems' lists them until they are closed",
     ),
     ...problemFindings(
       'failed tasks',

@@ -39,12 +39,31 @@ export class CallList implements Extension {
   readonly #changed = new Map<string, CallInDoubt | undefined>()
   #isStopped = false
 
-  /** @param onListed gets each durable letter, also those that the journal has already */
-  constructor(journal: Journal, host: Pick<Host, 'wake'>, onListed: (call: StoredCallInDoubt) => void) {
+  /**
+   * @param onListed gets each durable letter, also those that the journal has already
+   * @param confirm is applied in the first commit to each tentative call that an earlier owner has left
+   */
+  constructor(
+    journal: Journal,
+    host: Pick<Host, 'wake'>,
+    onListed: (call: StoredCallInDoubt) => void,
+    confirm: Change,
+  ) {
     this.#journal = journal
     this.#host = host
     this.#onListed = onListed
-    this.#readNew()
+    this.#readNew(stored => {
+      const { command, call } = stored
+      if (call.isTentative)
+        this.#waiting.push({
+          address: command.target,
+          id: call.id,
+          change: confirm,
+          resolve() {},
+          reject() {},
+        })
+      onListed(stored)
+    })
   }
 
   hasCallsOf(root: Address): boolean {
@@ -97,7 +116,7 @@ export class CallList implements Extension {
     if (this.#changed.size > 0) {
       for (const name of this.#changed.keys()) this.#forget(name)
       this.#changed.clear()
-      this.#readNew()
+      this.#readNew(this.#onListed)
     }
     if (removals !== undefined) for (const root of removals.roots) this.#letters.delete(root)
     if (this.#committing.length > 0)
@@ -120,14 +139,14 @@ export class CallList implements Extension {
     if (letters?.delete(name) && letters.size === 0) this.#letters.delete(root)
   }
 
-  #readNew(): void {
+  #readNew(onRead: (call: StoredCallInDoubt) => void): void {
     for (;;) {
       const page = this.#journal.callsInDoubt(this.#lastRead, PAGE_CALLS)
       for (const stored of page) {
         const { target } = stored.command
         this.#letters.getOrInsert(rootOf(target), new Map()).set(nameOf(target, stored.call.id), stored.id)
         this.#lastRead = stored.id
-        this.#onListed(stored)
+        onRead(stored)
       }
       if (page.length < PAGE_CALLS) return
     }

@@ -9,8 +9,10 @@ import { inspect } from 'node:util'
 import { toErrorValue } from '#actors/codec/codec.ts'
 import type { ErrorValue } from '#actors/errors/errors.ts'
 import { errorOf } from '#actors/errors/wire-error.ts'
+import { type Address, typeOf } from '#actors/model/address.ts'
 import type { InvocationToken } from '#actors/model/command.ts'
 import { DEFAULT_POLICY } from '#actors/model/default-policy.ts'
+import { CURRENT_FORMAT, FORMAT_OF } from '#actors/model/formats.ts'
 import type { ActivityCall, ActivitySource, LookupAnswer } from '#actors/model/logic.ts'
 import { limitConcurrency } from '#actors/util/concurrency-limit.ts'
 import type { Host } from '../commit/extension.ts'
@@ -20,7 +22,14 @@ import { Attempt, type AttemptDeps } from './attempt.ts'
 /** A request can reach its service late, so a lookup waits for this long after the last attempt. */
 export const LOOKUP_DELAY_MS = 15 * 60_000
 const FIRST_RETRY_MS = 60_000
-const RUNNING_MAX = 8
+const RUNNING_OF_ACTIVITY_MAX = 8
+/** The names of inline steps can be computed, so there may be any number of activities. */
+const RUNNING_MAX = 256
+
+/** Until 3.1: whether all members can read what is stored about attempts without an answer. */
+export function mayStoreUnanswered({ format }: Pick<ShardOptions, 'format'>): boolean {
+  return (format?.() ?? CURRENT_FORMAT) >= FORMAT_OF.unansweredCalls
+}
 
 /** A call whose outcome is to be looked up. */
 export interface Doubt {
@@ -33,6 +42,8 @@ export interface Doubt {
 }
 
 export interface LookupJob {
+  readonly actor: Address
+  readonly activity: string
   /** Returns the call, or undefined if it needs no lookup any more. */
   find(): Doubt | undefined
   /** Records the answer. If this rejects, the lookup counts as failed. */
@@ -41,12 +52,20 @@ export interface LookupJob {
   failed(error: ErrorValue): void
 }
 
+/** The lookups of one activity that run or wait for their turn. */
+interface Line {
+  readonly inTurn: ReturnType<typeof limitConcurrency>
+  length: number
+}
+
 export class Lookups {
   readonly running = new Set<Attempt>()
   readonly #options: ShardOptions
   readonly #host: Pick<Host, 'isPaused'>
   /** For each call whose lookup waits or runs, the function that cancels its latest timer. */
   readonly #jobs = new Map<string, () => void>()
+  /** By actor type and activity. Each has a line of its own, so that a service that hangs delays no other. */
+  readonly #lines = new Map<string, Line>()
   readonly #inTurn = limitConcurrency(RUNNING_MAX)
   #isClosed = false
 
@@ -69,8 +88,19 @@ export class Lookups {
 
   #runAfter(delayMs: number, name: string, job: LookupJob, failures: number): void {
     if (this.#isClosed) return
-    const run = () => void this.#inTurn(() => this.#run(name, job, failures))
+    const run = () => void this.#inLine(job, () => this.#run(name, job, failures))
     this.#jobs.set(name, this.#options.clock.after(Math.max(0, delayMs), run))
+  }
+
+  async #inLine({ actor, activity }: LookupJob, run: () => Promise<void>): Promise<void> {
+    const key = `${typeOf(actor)} ${activity}`
+    const line = this.#lines.getOrInsertComputed(key, () => ({
+      inTurn: limitConcurrency(RUNNING_OF_ACTIVITY_MAX),
+      length: 0,
+    }))
+    line.length++
+    await line.inTurn(() => this.#inTurn(run))
+    if (--line.length === 0) this.#lines.delete(key)
   }
 
   async #run(name: string, job: LookupJob, failures: number): Promise<void> {

@@ -4,7 +4,8 @@
  * 2. At that time its lookup runs (lookups.ts). A result or `'noEffect'` becomes a settlement.
  * 3. If the lookup throws or cannot tell, the call is paused again with that error, and is now listed as paused.
  *
- * A call with `once` and a `lookup` enters at 1 in place of its error, if its outcome is unknown.
+ * A call with `once` and a `lookup` enters at 1 in place of its error, if its attempt has had no answer. If its function
+ * has thrown that error, `'noEffect'` fails the call with it. Otherwise a permanent status 500 would be repeated forever.
  */
 
 import type { ErrorValue } from '#actors/errors/errors.ts'
@@ -15,12 +16,13 @@ import { type Delivery, isProvisional } from '#actors/ports/inbox.ts'
 import { defined } from '#actors/util/defined.ts'
 import type { Host, Steps } from '../commit/extension.ts'
 import type { ShardOptions } from '../ports/shard-options.ts'
-import { idempotencyKeyOf, nameOf, reportCommand } from '../step/calls/attempt-commands.ts'
+import { answerOf } from '../step/calls/attempt-answer.ts'
+import { idempotencyKeyOf, isSettlement, nameOf, reportCommand } from '../step/calls/attempt-commands.ts'
 import { taskFor } from '../step/calls/attempt-operations.ts'
 import { activityOf } from '../step/calls/policies.ts'
 import { presentActivityOf } from '../step/calls/present-activity.ts'
 import { canPause } from '../step/calls/settled-calls.ts'
-import { type Doubt, LOOKUP_DELAY_MS, type Lookups } from './lookups.ts'
+import { type Doubt, LOOKUP_DELAY_MS, type Lookups, mayStoreUnanswered } from './lookups.ts'
 
 const CANNOT_TELL: ErrorValue = {
   name: 'OutcomeUnknown',
@@ -41,17 +43,20 @@ export class PausedLookups {
     this.#lookups = lookups
   }
 
-  /** Pauses a call with `once` and a `lookup`, in place of a result which says that its outcome is unknown. */
+  /** Pauses a call with `once` and a `lookup`, in place of a failure without an answer. */
   pauseIfUnknown(command: Command, delivery: Delivery | undefined, steps: Steps): boolean {
     if (command.kind !== 'result' || command.outcome.status !== 'error') return false
     const { token, outcome } = command
-    const { error, retry, isKeyUnread } = outcome
-    // A timeout without `retry` is the end of the call's `overallMs`.
-    const isUnknown = error.code === 'OutcomeUnknown' || (error.code === 'Timeout' && retry)
-    const actor = isUnknown ? steps.open.tryActor(token.actor) : undefined
+    const { error, ends, isKeyUnread } = outcome
+    if (ends !== undefined || isSettlement(command) || answerOf(error) !== 'unanswered') return false
+    const isThrown = error.code !== 'OutcomeUnknown' && error.code !== 'Timeout'
+    if (isThrown && !mayStoreUnanswered(this.#options)) return false
+    const actor = steps.open.tryActor(token.actor)
     const invocation = actor && invocationIn(actor.record.invocations, token)
     if (invocation === undefined || !activityOf(actor!.binding.logic, invocation)?.policy.once) return false
     const lookupAt = steps.open.now + LOOKUP_DELAY_MS
+    // If `overallMs` leaves no time for the lookup, the code gets the error now, and the call is listed as in doubt.
+    if (lookupAt >= invocation.deadlineAt) return false
     const pause = {
       type: 'pauseCall',
       token,
@@ -59,6 +64,7 @@ export class PausedLookups {
       after: 'attempt',
       lookupAt,
       ...defined({ isKeyUnread }),
+      ...(isThrown && { isThrown }),
     } as const
     if (!canPause(actor!.record, pause) || !presentActivityOf(actor!, invocation)?.policy.lookup) return false
     const operation = steps.observe(reportCommand(pause, command.trace))
@@ -67,11 +73,13 @@ export class PausedLookups {
   }
 
   /** Schedules the lookup of a paused task. Without `lookupAt`, the lookup has thrown, or is new in this deploy. */
-  note(token: InvocationToken, { lookupAt }: Task, { trace }: Invocation): void {
+  note(token: InvocationToken, { lookupAt }: Task, { src, trace }: Invocation): void {
     if (lookupAt === Number.POSITIVE_INFINITY) return
     const pauseAgain = (fields: Pick<OperationOf<'pauseCall'>, 'error' | 'lookupAt'>) =>
       this.#host.submit(reportCommand({ type: 'pauseCall', token, after: 'lookup', ...fields }, trace))
     this.#lookups.add(nameOf(token), lookupAt ?? this.#options.clock.now() + LOOKUP_DELAY_MS, {
+      actor: token.actor,
+      activity: src,
       find: () => this.#find(token),
       answered: answer =>
         answer === 'unknown'
@@ -102,11 +110,15 @@ export class PausedLookups {
   #settle(token: InvocationToken, answer: Exclude<LookupAnswer, 'unknown'>): Promise<void> | undefined {
     const { actor: target, task: item, attempt: pausedAttempt } = token
     const record = this.#host.read(target)?.record
-    if (record === undefined || taskFor(record, token) === undefined) return undefined
+    const task = record && taskFor(record, token)
+    if (record === undefined || task === undefined) return undefined
     const { id: call, startedAt: since } = invocationIn(record.invocations, token)!
     const settlement =
       answer === 'noEffect'
-        ? ({ as: 'newKey', reason: 'its lookup has found no effect' } as const)
+        ? ({
+            as: task.thrownError === undefined ? 'newKey' : 'failed',
+            reason: 'its lookup has found no effect',
+          } as const)
         : ({ as: 'done', reason: 'its lookup has found the result', result: answer.result } as const)
     const order = { type: 'settle', call, item, since, pausedAttempt, ...settlement } as const
     const commandId = `${nameOf(token)}.lookup.${record.seq}`

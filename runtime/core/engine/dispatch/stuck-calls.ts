@@ -19,7 +19,8 @@ const FIRST_ATTEMPTS_LOGGED = 10
 
 const MESSAGES = {
   stuck: 'a call is stuck: it still fails after 15 minutes. Fix the cause, or settle it',
-  paused: 'a call is paused: check whether it has taken effect, and settle it',
+  paused:
+    'a call is paused: check whether it has taken effect, and settle it. If it moves no money or goods, give it the option harmless: true',
 }
 
 /**

@@ -6,6 +6,7 @@ import type { Address } from '#actors/model/address.ts'
 import { numbersOfKey } from '#actors/model/attempt-token.ts'
 import type {
   Command,
+  Failure,
   InvocationToken,
   MemberSession,
   OperationOf,
@@ -46,10 +47,19 @@ export interface AttemptRequest {
  * The attempt begins, has a heartbeat, is handed off to an external worker, leaves or rejoins its queue, or is paused.
  */
 export type AttemptReport = OperationOf<
-  'attempt' | 'beat' | 'handOff' | 'claim' | 'unclaim' | 'useKey' | 'readKey' | 'pauseCall' | 'extendAsk'
+  | 'attempt'
+  | 'beat'
+  | 'handOff'
+  | 'claim'
+  | 'unclaim'
+  | 'useKey'
+  | 'readKey'
+  | 'loseAnswer'
+  | 'pauseCall'
+  | 'extendAsk'
 >
 
-export const TOO_LATE: Outcome = {
+export const TOO_LATE: Failure = {
   status: 'error',
   error: {
     name: 'Timeout',

@@ -28,6 +28,7 @@ import { beginTask, startState } from '../apply-effects.ts'
 import { currentTask, isStopping } from '../apply-result.ts'
 import { type Draft, invocationOf, replaceTask, sendResult, taskOf, tokenOf } from '../draft.ts'
 import { canSuspend, suspend } from '../held/suspension.ts'
+import { withUnansweredAttempt } from './attempt-answer.ts'
 import { STOPPED } from './attempt-commands.ts'
 import {
   afterLosses,
@@ -154,7 +155,8 @@ export function claim(draft: Draft, operation: OperationOf<'claim' | 'unclaim'>)
 /** Returns the task whose attempt was interrupted in another process, where it may have read its idempotency key. */
 function afterInterruption(draft: Draft, task: Task): Task {
   const isOfUser = !isBuiltIn(draft.record.address)
-  return isOfUser && draft.format >= PAST_FORMAT_OF.callsInDoubt ? withReadKey(task) : task
+  if (!isOfUser || draft.format < PAST_FORMAT_OF.callsInDoubt) return task
+  return withUnansweredAttempt(withReadKey(task), draft.format)
 }
 
 export function isInProgress(record: ActorRecord, { token }: OperationOf<'handOff' | 'beat'>): boolean {

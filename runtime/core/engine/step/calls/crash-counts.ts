@@ -10,6 +10,7 @@ import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import type { Invocation, Task } from '#actors/model/record.ts'
 import { itemsOf } from '#actors/util/shared-list.ts'
 import type { ActorInstance } from '../actor-instance.ts'
+import { withUnansweredAttempt } from './attempt-answer.ts'
 import { sourceOf, taskSource } from './policies.ts'
 
 /** An actor with its invocations. Its state is not needed to run them. */
@@ -65,7 +66,7 @@ export function lostTask({ away: _, ...task }: Task, policy: ActivityPolicy, for
   const next: Task = isLast
     ? { ...task, state: 'parked' }
     : {
-        ...task,
+        ...withUnansweredAttempt(task, format),
         attempt: task.attempt + 1,
         state: isQueued(policy) && format >= PAST_FORMAT_OF.queues ? 'offered' : 'ready',
       }

@@ -30,6 +30,7 @@ import { required } from '#actors/util/invariant.ts'
 import { itemIn } from '#actors/util/shared-list.ts'
 import { isStopping } from '../apply-result.ts'
 import { type Draft, invocationOf, replaceTask, taskOf, tokenOf } from '../draft.ts'
+import { withUnansweredAttempt } from './attempt-answer.ts'
 import { idempotencyKeyOf, resultOf, SETTLED } from './attempt-commands.ts'
 import { taskFor } from './attempt-operations.ts'
 import { numberOfHash, shortHash } from './key-hashes.ts'
@@ -67,6 +68,21 @@ export function readKey(draft: Draft, { token }: OperationOf<'readKey'>): void {
   replaceTask(draft, invocation, token.task, withReadKey(taskOf(invocation, token.task)))
 }
 
+export function canLoseAnswer(record: ActorRecord, { token }: OperationOf<'loseAnswer'>): boolean {
+  const task = taskFor(record, token)
+  return task !== undefined && task.isUnanswered === undefined
+}
+
+export function loseAnswer(draft: Draft, { token }: OperationOf<'loseAnswer'>): void {
+  const invocation = invocationOf(draft, token)
+  replaceTask(
+    draft,
+    invocation,
+    token.task,
+    withUnansweredAttempt(taskOf(invocation, token.task), draft.format),
+  )
+}
+
 export function canPause(
   record: ActorRecord,
   { token, error, after, lookupAt }: OperationOf<'pauseCall'>,
@@ -84,7 +100,7 @@ export function canPause(
 
 export function pause(
   draft: Draft,
-  { token, error, after, lookupAt, isKeyUnread }: OperationOf<'pauseCall'>,
+  { token, error, after, lookupAt, isKeyUnread, isThrown }: OperationOf<'pauseCall'>,
 ): void {
   const invocation = invocationOf(draft, token)
   const pending = withoutAttempt(taskOf(invocation, token.task))
@@ -95,24 +111,29 @@ export function pause(
     state: 'paused',
     error: error ?? task.error ?? INTERRUPTED,
     ...defined({ lookupAt }),
+    ...(isThrown && { thrownError: error }),
   })
 }
 
-export function settle(draft: Draft, { call, item = 0, as, reason, result }: OperationOf<'settle'>): void {
+export function settle(draft: Draft, operation: OperationOf<'settle'>): void {
+  const { call, item = 0, as, result } = operation
   const { record } = draft
   const invocation = required(itemIn(record.invocations, call), 'a call that is settled is pending')
   const task = afterLastAttempt(draft, invocation, item)
   if (as === 'done' || as === 'failed') {
     const output = activityOf(draft.binding.logic, invocation)?.settledOutput?.(result, task.input) ?? result
     const outcome: Outcome =
-      as === 'done' ? { status: 'done', output } : failureOf(reason, task, draft.format)
+      as === 'done' ? { status: 'done', output } : failureOf(operation, task, draft.format)
     const command = resultOf(tokenOf(draft, invocation, item, task.attempt), outcome, draft.trace)
     replaceTask(draft, invocation, item, { ...task, state: 'parked' })
     draft.released = [{ ...command, commandId: command.commandId + SETTLED }]
     return
   }
+  // `newKey` says that no earlier attempt has taken effect.
+  const { thrownError: _, isUnanswered, ...unsettled } = task
   replaceTask(draft, invocation, item, {
-    ...task,
+    ...unsettled,
+    ...(as === 'sameKey' && defined({ isUnanswered })),
     // Another attempt is allowed. It is due at once, unless the task still waits for a slot in its `each`. With
     // `sameKey`, `allowed` lets that attempt run however old its key is. With `newKey`, the infinite `keySince` marks
     // the key as unused.
@@ -130,7 +151,13 @@ function nextKey(key: string): string {
   return key.replace(/\d+$/, numberOfHash(shortHash([key])))
 }
 
-function failureOf(message: string, { error: cause }: Task, format: number): Failure {
+function failureOf(
+  { reason: message, pausedAttempt }: OperationOf<'settle'>,
+  { error: cause, thrownError }: Task,
+  format: number,
+): Failure {
+  const isOfLookup = pausedAttempt !== undefined
+  if (isOfLookup && thrownError !== undefined) return { status: 'error', error: thrownError, retry: false }
   const error = { name: 'NonRetryableError', code: 'FailedByOperator', message, ...defined({ cause }) }
   const withClass =
     format >= FORMAT_OF.errorClasses

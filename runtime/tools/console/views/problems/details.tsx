@@ -19,7 +19,7 @@ import { CallFacts, CloseCall, outcomeText } from './in-doubt.tsx'
 import { RetryEffect } from './retry-all.tsx'
 
 const PAGE_ROWS = 5
-const TIME_TITLES: Readonly<Record<string, string>> = { paused: 'Paused', inDoubt: 'Stopped' }
+const TIME_TITLES: Readonly<Record<string, string>> = { paused: 'Paused', inDoubt: 'Ended' }
 
 export function ProblemDetails({ problem }: { problem: ProblemView }) {
   const { address, error, letter } = problem.example

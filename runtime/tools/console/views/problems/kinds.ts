@@ -17,14 +17,14 @@ export const KINDS = {
     unit: 'actor',
     meaning: 'Wait until you settle them',
     effect:
-      'Another attempt could take effect twice, so none begins by itself. Look each call up at its service, and settle it.',
+      'Another attempt could take effect twice, so none begins by itself. Look each call up at its service, and settle it. If a call moves no money or goods, give it the option harmless: true.',
   },
   inDoubt: {
     title: 'Calls in doubt',
     badge: 'In doubt',
     tone: 'danger',
     unit: 'call',
-    meaning: 'Stopped, and may have taken effect',
+    meaning: 'Ended without an answer, and may have taken effect',
     effect:
       'No actor waits for these calls any more. Look each up at its service, undo its effect if it has had one, and close it.',
   },

@@ -6,6 +6,7 @@ import { behavior } from '#actors/model/definition.ts'
 import type { ActivitySource } from '#actors/model/logic.ts'
 import { QueueWorker } from '#runtime/addons/worker/queue-worker.ts'
 import {
+  type ActivityArguments,
   activity,
   defineMachine,
   defineWorkflow,
@@ -53,6 +54,37 @@ test('a call whose function returns after its timeout gets twice that time, up t
   assert.deepEqual(await timeoutsOf([90, 200, 390]), [60, 180])
   assert.deepEqual(await timeoutsOf([2_000, 3_700], { retry: { initialMs: '2h', maxMs: '2h' } }), [60, 3_600])
 })
+
+for (const [name, minutes, options, runs] of [
+  ['that has read nothing', 14, {}, 1],
+  ['that has read nothing', 16, {}, 2],
+  ['that has read its key', 2, {}, 2],
+  ['with a limit of its own', 2, { retry: { attempts: 5 } }, 2],
+] as const)
+  test(`a function ${name}, whose first run takes ${minutes} minutes, runs ${runs} times`, async () => {
+    const newsletter = defineWorkflow({
+      type: 'newsletter',
+      version: '1',
+      *run() {
+        const mail = async (call: ActivityArguments<undefined>) => {
+          if (name.endsWith('key')) void call.idempotencyKey
+          if (call.attempt === 1)
+            await new Promise<void>(resolve => rt.clock.after(minutes * 60_000, resolve))
+          return call.attempt
+        }
+        return yield* step('mail', mail, options)
+      },
+    })
+    const rt: VirtualTimeRuntime = new VirtualTimeRuntime({
+      actors: [newsletter],
+      activityWaitMs: 1,
+      logger: listeningLogger(),
+    })
+    await using _ = rt
+    await rt.actor(newsletter, 'n').start()
+    await rt.advance('20m')
+    assert.deepEqual([await rt.actor(newsletter, 'n').output(), rt.calls('mail').length], [runs, runs])
+  })
 
 test('its time stays if it throws late, or has options for its time or its attempts', async () => {
   assert.deepEqual(await timeoutsOf([90, 90], {}, true), [60, 60])

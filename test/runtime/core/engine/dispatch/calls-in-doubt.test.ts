@@ -122,7 +122,7 @@ suite('a machine that leaves the state of a call', () => {
   for (const when of ['before', 'after'])
     test(`a call whose attempt has timed out, and succeeds ${when} the stop, is listed`, async t => {
       const { open, opened } = gate<unknown>()
-      const order = cancelableOrder(activity(() => opened, { retry: { initialMs: '1h' } }))
+      const order = cancelableOrder(activity(() => opened, { attemptMs: '1m', retry: { initialMs: '1h' } }))
       const { rt, actor, listed } = await started(t, order)
       await rt.advance('2m')
       if (when === 'before') open('r-1')

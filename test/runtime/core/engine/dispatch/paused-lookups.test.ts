@@ -303,8 +303,30 @@ suite('a lookup', () => {
   test('does not keep a once call waiting beyond its overallMs', async t => {
     const { asked, lookup } = asking({ result: 'r-1' })
     const { rt, actor } = await started(t, untilAborted, { once: true, overallMs: '30s', lookup })
-    await rt.advance('1h')
+    await rt.advance('30s')
     assert.deepEqual([asked, (await actor.getSnapshot())?.status], [[], 'error'])
+  })
+
+  test('is not held up by the hanging lookups of another activity', async t => {
+    const calling = (type: string, lookup: () => Promise<LookupAnswer>) =>
+      defineWorkflow({
+        type,
+        version: '1',
+        actors: { call: activity<unknown, number>(async call => untilAborted(call), { once: true, lookup }) },
+        *run({ call }) {
+          return yield* call(1)
+        },
+      })
+    let hanging = 0
+    const mail = calling('mail', () => new Promise(() => hanging++))
+    const order = calling('order', async () => ({ result: 'r-1' }))
+    const rt = new VirtualTimeRuntime({ actors: [mail, order], activityWaitMs: 1, logger: listeningLogger() })
+    t.after(() => rt.stop())
+    for (let key = 0; key < 10; key++) await rt.actor(mail, String(key)).start()
+    await rt.advance('1s')
+    await rt.actor(order, 'o').start()
+    await rt.advance(16 * MINUTE_MS + 1_000)
+    assert.deepEqual([hanging, (await rt.actor(order, 'o').getSnapshot())?.output], [8, 'r-1'])
   })
 
   test('does not run while the runtime is paused', async t => {
@@ -322,7 +344,8 @@ suite('a lookup', () => {
   test('gets the key that an attempt has read only after its timeout', async t => {
     const { asked, lookup } = asking({ result: 'r-1' })
     const { open, opened } = gate()
-    const { rt } = await started(t, call => opened.then(() => call.idempotencyKey), { once: true, lookup })
+    const options = { once: true, attemptMs: '1m', lookup } as const
+    const { rt } = await started(t, call => opened.then(() => call.idempotencyKey), options)
     await rt.advance('2m')
     open()
     await rt.advance('20m')
