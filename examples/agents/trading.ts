@@ -17,8 +17,10 @@ const trade = defineWorkflow({
   version: '1',
   types: { emitted: {} as { type: 'progress' | 'finished'; text: string } },
   actors: {
-    prices: activity(async ({ input }: { input: { symbol: string; exchange: string } }) =>
-      broker.prices(input.symbol, input.exchange),
+    prices: activity(
+      async ({ input }: { input: { symbol: string; exchange: string } }) =>
+        broker.prices(input.symbol, input.exchange),
+      { harmless: true },
     ),
     assess: defineAgent({
       type: 'risk',

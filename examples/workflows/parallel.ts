@@ -4,10 +4,13 @@
 import { activity, defineWorkflow } from 'perdure'
 import { runIfMain } from './run.ts'
 
-const quote = activity(async ({ input }: { input: { carrier: string; grams: number } }) => ({
-  carrier: input.carrier,
-  price: input.grams * input.carrier.length,
-}))
+const quote = activity(
+  async ({ input }: { input: { carrier: string; grams: number } }) => ({
+    carrier: input.carrier,
+    price: input.grams * input.carrier.length,
+  }),
+  { harmless: true },
+)
 
 export const cheapestCarrier = defineWorkflow({
   type: 'cheapest-carrier',

@@ -6,8 +6,7 @@ import { HOUR, runIfMain } from './run.ts'
 
 // A request that only reads is safe to repeat and to stop, so it needs no operator.
 const check = activity(async ({ input }: { input: string }) => ({ isReady: input === 'ready' }), {
-  retry: { pauseAfterMs: Infinity },
-  inDoubt: 'ignore',
+  harmless: true,
 })
 
 export const report = defineWorkflow({

@@ -42,6 +42,7 @@ const setupOf = (model: LanguageModel, shop: Shop) =>
         skipRefusedMessages: true,
       }),
       findOrder: activity(({ actor, input }: ActivityArguments<string>) => shop.findOrder(actor.key, input), {
+        harmless: true,
         retry: { attempts: 5 },
       }),
       refund: activity(({ input, idempotencyKey }: ActivityArguments<Order>) =>

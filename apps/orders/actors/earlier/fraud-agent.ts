@@ -6,7 +6,7 @@
  * the order.
  */
 import { type ActivityArguments, activity } from 'perdure'
-import { alwaysRetry, readOnly } from '../common/retries.ts'
+import { alwaysRetry } from '../common/retries.ts'
 import { model2 } from '../fraud/models.ts'
 import { type FraudVerdict, scoreFraud } from '../fraud/scoring.ts'
 import type { FraudCase } from '../fraud/signals.ts'
@@ -27,7 +27,7 @@ const score = activity(
       answer: await alwaysRetry(async () => services.score?.(facts, signal) ?? scoreFraud(model2, facts)),
     }
   },
-  readOnly,
+  { harmless: true },
 )
 
 export const fraudAgent = createAgent<FraudCase, FraudCase, FraudVerdict>({

@@ -5,7 +5,7 @@
  */
 import { type ActivityArguments, activity } from 'perdure'
 import type { Purchase } from '../common/purchase.ts'
-import { alwaysRetry, readOnly } from '../common/retries.ts'
+import { alwaysRetry } from '../common/retries.ts'
 import { type ProfileAnswers, stripMarks } from './marks.ts'
 import { scoreBundled } from './models.ts'
 import { applyRules } from './rules.ts'
@@ -44,10 +44,13 @@ export function bundledVerdict(purchase: Purchase, answers: ProfileAnswers): Fra
  * Asks the shop's own model. Of the purchase's `intake`, it gets only `riskInputs` and `amountScale`. If a deploy
  * removes that model, the bundled one scores the orders that were waiting for it.
  */
-export const score = activity(({ input, actor, signal, services }: ActivityArguments<FraudCase>) => {
-  const { intake: { riskInputs, amountScale } = {}, ...plain } = input.purchase
-  const intake = { ...(riskInputs && { riskInputs }), ...(amountScale && { amountScale }) }
-  const purchase = riskInputs || amountScale ? { ...plain, intake } : plain
-  const facts = { orderId: actor.key, purchase, features: input.features }
-  return alwaysRetry(async () => services.score?.(facts, signal) ?? scoreBundled(facts))
-}, readOnly)
+export const score = activity(
+  ({ input, actor, signal, services }: ActivityArguments<FraudCase>) => {
+    const { intake: { riskInputs, amountScale } = {}, ...plain } = input.purchase
+    const intake = { ...(riskInputs && { riskInputs }), ...(amountScale && { amountScale }) }
+    const purchase = riskInputs || amountScale ? { ...plain, intake } : plain
+    const facts = { orderId: actor.key, purchase, features: input.features }
+    return alwaysRetry(async () => services.score?.(facts, signal) ?? scoreBundled(facts))
+  },
+  { harmless: true },
+)

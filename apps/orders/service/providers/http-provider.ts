@@ -37,7 +37,9 @@ export function httpProvider(base: string, token: string | undefined) {
         body: JSON.stringify(input),
         signal,
       }).catch(error => {
-        throw new Error(`${name} got no answer from ${origin}: ${error.message || error.code}`)
+        throw new Error(`${name} got no answer from ${origin}: ${error.message || error.code}`, {
+          cause: error,
+        })
       })
       const status = response.statusCode
       if (status < 300) return parseAnswer(name, status, await readText(response))
@@ -45,7 +47,11 @@ export function httpProvider(base: string, token: string | undefined) {
       // Only 402 and 422 are the provider's refusal, as of a card. Any other status is retried: a 401 or 404 comes from
       // a wrong setting, which must not cancel orders.
       if (status === 402 || status === 422) throw new NonRetryableError(message)
-      throw Object.assign(new Error(message), retryAfter(String(response.headers['retry-after'] ?? '')))
+      throw Object.assign(
+        new Error(message),
+        { status },
+        retryAfter(String(response.headers['retry-after'] ?? '')),
+      )
     }
   }
 }

@@ -32,7 +32,8 @@ export function rethrowWithoutSecrets(error: unknown): never {
     ? ' Check the account, the mode and the permissions of STRIPE_SECRET_KEY.'
     : ''
   const message = `Stripe ${error.statusCode ? `answered ${error.statusCode}` : 'gave no answer'}: ${text}${advice}`
-  throw error instanceof Stripe.errors.StripeInvalidRequestError
-    ? new PaymentNotReady(message)
-    : new Error(message)
+  if (error instanceof Stripe.errors.StripeInvalidRequestError) throw new PaymentNotReady(message)
+  // The kind of error, its status and the network's error tell Perdure whether the request may have taken effect.
+  const { type, statusCode: status, detail: cause } = error
+  throw Object.assign(new Error(message, cause ? { cause } : {}), { type }, status && { status })
 }
