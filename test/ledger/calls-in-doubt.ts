@@ -1,6 +1,6 @@
 /**
- * A payroll without refunds is canceled while its bank loses its responses, and the process then crashes. Each transfer
- * that has left the bank must stay listed as in doubt, until the operator closes it.
+ * A payroll without refunds is canceled, or runs out of attempts, while its bank loses its responses. The process then
+ * crashes. Each transfer that has left the bank must stay listed as in doubt, until the operator closes it.
  */
 import type { Problem } from '#runtime/index.ts'
 import { until } from '#test/support/until.ts'
@@ -9,7 +9,7 @@ import type { Scene } from './scene.ts'
 
 type ProblemMember = Problem['example']
 
-export function callsInDoubtRow(crash: Row['run']): Row {
+export function callsInDoubtRow(crash: Row['run'], ending: 'is canceled' | 'runs out of attempts'): Row {
   return {
     weight: 0.5,
     async run(scene, draw) {
@@ -18,9 +18,11 @@ export function callsInDoubtRow(crash: Row['run']): Row {
       const handle = host.client.actor(host.definitions.payroll, key)
       await host.awaited(outside.repair(host.client))
       outside.bank.fault = 'loses its responses'
-      await host.awaited(handle.start({ refunds: false, isParallel: true }))
+      const isAdvance = ending === 'runs out of attempts'
+      await host.awaited(handle.start({ refunds: false, isParallel: true, isAdvance }))
       await host.settle()
-      await host.awaited(host.retried(() => handle.cancel('by the plan')))
+      if (isAdvance) await host.awaited(host.retried(() => handle.waitFor('done')))
+      else await host.awaited(host.retried(() => handle.cancel('by the plan')))
       await host.settle()
       outside.bank.fault = 'none'
       const crashed = await crash(scene, draw)
@@ -29,6 +31,8 @@ export function callsInDoubtRow(crash: Row['run']): Row {
       for (const name of outside.bank.effects.filter(name => name.startsWith(`${key} `)))
         if (!listed.some(({ inDoubt }) => `${key} ${inDoubt!.input}` === name))
           findings.push(`promise 4: ${name} has left the bank, and is not listed as in doubt`)
+      if (listed.some(({ inDoubt }) => inDoubt!.input === 'quote'))
+        findings.push(`the harmless quote of ${key} is listed as in doubt`)
       for (const { inDoubt } of listed) {
         const body = JSON.stringify({ call: inDoubt!.call, reason: 'by the plan' })
         const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body }
@@ -39,7 +43,7 @@ export function callsInDoubtRow(crash: Row['run']): Row {
       }
       if ((await callsOf(scene, key)).length > 0)
         findings.push(`promise 4: a closed call of ${key} is still listed`)
-      return `${key} is canceled with ${listed.length} in doubt, which are closed after ${crashed}`
+      return `${key} ${ending} with ${listed.length} in doubt, which are closed after ${crashed}`
     },
   }
 }

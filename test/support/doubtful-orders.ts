@@ -1,17 +1,17 @@
 /**
- * Generates orders without any option, which charge at a gateway that loses its replies and forgets its keys, and plays
- * cancellations, timers, crashes, outages and an operator's commands against them.
+ * Generates orders that charge at a faulty gateway, with and without limits on their calls. It plays cancellations,
+ * timers, stops, crashes, outages and an operator's commands against them.
  */
 
+import { setImmediate } from 'node:timers/promises'
 import { setup } from 'xstate'
 import {
-  type ActivityArguments,
+  type ActivityOptions,
   type AnyDefinition,
   activity,
   defineMachine,
   defineWorkflow,
   each,
-  type LookupArguments,
   NonRetryableError,
   type Step,
   saga,
@@ -19,53 +19,19 @@ import {
   step,
   undo,
 } from '#runtime/index.ts'
-import { createTestRuntime, type TestRuntime } from '#runtime/tools/testing/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
 import { Random } from '../simulation/random.ts'
 import { callsInDoubt } from './calls-in-doubt.ts'
+import { FAULTS, Gateway } from './doubtful-gateway.ts'
 
 const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS
-const KEY_LIFE_MS = 24 * HOUR_MS
-
-type Fault = 'none' | 'down' | 'loses replies' | 'is slow'
-
-/** Each charge has a name, which is the input of its call. */
-class Gateway {
-  fault: Fault = 'none'
-  readonly charges: string[] = []
-  readonly refunds = new Set<string>()
-  readonly #keys = new Map<string, number>()
-  /** The requests that are still on their way. */
-  readonly #slow: (() => void)[] = []
-  now = () => 0
-
-  readonly charge = async ({ input: name, idempotencyKey }: ActivityArguments<string>): Promise<string> => {
-    const { fault } = this
-    if (fault === 'is slow') await new Promise<void>(arrive => this.#slow.push(arrive))
-    const isKnown = this.now() - (this.#keys.get(idempotencyKey) ?? -Infinity) < KEY_LIFE_MS
-    if (fault !== 'down' && !isKnown) {
-      this.#keys.set(idempotencyKey, this.now())
-      this.charges.push(name)
-    }
-    if (fault === 'none' || fault === 'is slow') return name
-    throw Object.assign(new Error('no reply'), { retryAfterMs: 5 * HOUR_MS })
-  }
-
-  readonly lookup = ({ input: name }: LookupArguments<string>) => {
-    if (this.fault === 'down') throw new Error('no reply')
-    return this.charges.includes(name) ? { result: name } : ('noEffect' as const)
-  }
-
-  /** A request arrives within minutes, or never. */
-  deliver(): void {
-    if (this.fault === 'is slow') this.fault = 'loses replies'
-    for (const arrive of this.#slow.splice(0)) arrive()
-  }
-}
 
 interface Shop {
   readonly gateway: Gateway
-  readonly options: { readonly lookup?: Gateway['lookup'] }
+  readonly options: Pick<ActivityOptions<string, string>, 'lookup' | 'once' | 'attemptMs' | 'overallMs'> & {
+    readonly retry?: { readonly attempts: number }
+  }
   readonly timeoutMs: number
   /** The charges whose results the code has got. */
   readonly known: Set<string>
@@ -83,8 +49,11 @@ function machineOf(
   const child = setup({ actors: { charge } }).createMachine({
     initial: 'charging',
     states: {
-      charging: { invoke: { src: 'charge', input: 'a', onDone: { target: 'paid', actions: note } } },
+      charging: {
+        invoke: { src: 'charge', input: 'a', onDone: { target: 'paid', actions: note }, onError: 'declined' },
+      },
       paid: { type: 'final' },
+      declined: { type: 'final' },
     },
   })
   const input = src === 'both' ? ['a', 'b'] : 'a'
@@ -94,11 +63,12 @@ function machineOf(
     states: {
       new: { after: { 1: 'charging' } },
       charging: {
-        invoke: { src, input, onDone: { target: 'paid', actions: note } } as never,
+        invoke: { src, input, onDone: { target: 'paid', actions: note }, onError: 'declined' } as never,
         on: { CANCEL: 'canceled' },
         after: { [timeoutMs]: 'canceled' },
       },
       paid: {},
+      declined: {},
       canceled: { type: 'final' },
     },
   })
@@ -114,7 +84,7 @@ function workflowOf(
   function* pay(name: string): Step<void> {
     known.add(yield* step('charge', gateway.charge, { input: name, ...options }))
   }
-  const refund = (name: string) => undo(() => step('refund', () => void gateway.refunds.add(name)))
+  const refund = (name: string) => undo(() => step('refund', () => gateway.refund(name)))
   function* giveUp(): Step<void> {
     yield* sleep(timeoutMs)
     yield* step('book', () => Promise.reject(new NonRetryableError('no stock')))
@@ -153,88 +123,168 @@ function workflowOf(
   })
 }
 
-/** Plays one order. Returns what has happened, and what is wrong at the end. */
-export async function playOrder(seed: number): Promise<{ lines: string[]; findings: string[] }> {
-  const random = new Random(seed)
-  const gateway = new Gateway()
+/** The limits of a charge. Half of the orders have none. */
+const LIMITS = [
+  { once: true },
+  { once: true, overallMs: 10 * MINUTE_MS },
+  { retry: { attempts: 2 } },
+  { retry: { attempts: 3 }, attemptMs: 20_000 },
+  { overallMs: 30_000 },
+  { overallMs: 12 * HOUR_MS },
+] as const
+
+function drawShop(random: Random): Shop & { readonly description: string } {
+  const limits: Shop['options'] = random.chance(0.5) ? {} : random.pick(LIMITS)
+  const isUnlimited = Object.keys(limits).length === 0
+  const client = {
+    usesFetch: random.chance(0.3),
+    readsKeyLate: isUnlimited && random.chance(0.3),
+    sendsKey: !limits.once || random.chance(0.5),
+    mayHideReplies: isUnlimited,
+    attemptMs: Number(limits.attemptMs ?? MINUTE_MS),
+  }
+  const gateway = new Gateway(client)
   const hasLookup = random.chance(0.4)
   const timeoutMs = random.pick([2 * MINUTE_MS, 8 * HOUR_MS, 40 * HOUR_MS, 400 * HOUR_MS])
-  const shop = {
+  return {
     gateway,
-    options: hasLookup ? { lookup: gateway.lookup } : {},
+    options: { ...limits, ...(hasLookup && { lookup: gateway.lookup }) },
     timeoutMs,
     known: new Set<string>(),
+    description: JSON.stringify({ limits, hasLookup, timeoutMs, ...client }),
   }
-  const shape = random.pick(['charge', 'both', 'child', ...WORKFLOWS] as const)
-  const isMachine = shape === 'charge' || shape === 'both' || shape === 'child'
-  const order = isMachine ? machineOf(shop, shape) : workflowOf(shop, shape)
-  const logger = { warn() {}, error() {} }
-  await using runtime = await createTestRuntime({ actors: [order], activityWaitMs: 1, logger })
-  gateway.now = () => runtime.now()
-  const actor = runtime.actor(order, 'o')
+}
 
+/** What can happen to an order, each as a function that may return a remark. */
+function movesOf(runtime: VirtualTimeRuntime, order: AnyDefinition, gateway: Gateway, random: Random) {
+  const actor = runtime.actor(order, 'o')
   const wait = async (ms: number) => {
+    await runtime.advance(0)
     if (ms > MINUTE_MS) gateway.deliver()
     await runtime.advance(0)
     await runtime.advance(ms)
   }
+  const crash = (downMs = 0) => {
+    gateway.noteRestart()
+    return runtime.crash({ downMs })
+  }
   const anySeq = async () => random.between(1, (await runtime.stats()).position)
-  const moves = {
+  let copies = 0
+  return {
+    wait,
     async fault() {
-      gateway.fault = random.pick(['none', 'down', 'loses replies', 'is slow'])
+      gateway.fault = random.weighted(FAULTS)
       return gateway.fault
     },
     deliver: async () => gateway.deliver(),
+    seconds: () => wait(5_000),
     minute: () => wait(MINUTE_MS),
     hours: () => wait(9 * HOUR_MS),
     weekend: () => wait(50 * HOUR_MS),
-    crash: () => runtime.crash(),
+    crash: () => crash(),
+    async stop() {
+      // The stop waits for the virtual clock if a function ignores its signal.
+      let isStopped = false
+      const stopped = runtime.engine.shard.host.stop(0).finally(() => {
+        isStopped = true
+      })
+      while (!isStopped) await runtime.advance(0)
+      await stopped
+      await crash()
+    },
     async downtime() {
+      await runtime.advance(0)
       gateway.deliver()
       // The slow requests must arrive before the clock jumps.
-      await Promise.resolve()
-      await runtime.crash({ downMs: 30 * HOUR_MS })
+      do await setImmediate()
+      while (gateway.isBusy)
+      await crash(30 * HOUR_MS)
     },
     CANCEL: async () => void (await actor.send({ type: 'CANCEL' })),
     cancel: async () => void (await actor.cancel('by the plan')),
     terminate: async () => void (await actor.terminate('by the plan')),
     retry: () => actor.retry(),
     reset: async () => void (await actor.reset({ toSeq: await anySeq(), reason: 'by the plan' })),
-    // A copy of an order that has yet to charge is a second order, so only orders that have charged are forked.
-    async fork() {
-      if (gateway.charges.length < (['both', 'plain', 'undo first', 'undo last'].includes(shape) ? 2 : 1))
-        return
-      await actor.fork(`copy-${lines.length}`, { atSeq: await anySeq() })
-    },
+    fork: async () => void (await actor.fork(`copy-${copies++}`, { atSeq: await anySeq() })),
   }
-  const weights = { fault: 2, deliver: 1, minute: 2, hours: 3, weekend: 3, crash: 2, downtime: 1 }
-  const commands = { CANCEL: 1.5, cancel: 1, terminate: 0.3, retry: 1, reset: 1.5, fork: 0.7 }
+}
 
-  gateway.fault = random.weighted({ none: 1, down: 1, 'loses replies': 4, 'is slow': 3 })
-  const lines = [
-    `seed ${seed}: ${shape}, timeout ${timeoutMs}, lookup ${hasLookup}, gateway ${gateway.fault}`,
-  ]
-  await actor.start(undefined)
-  await wait(1)
-  for (let left = random.between(2, 8); left > 0; left--) {
-    const move = random.weighted({ ...weights, ...commands })
+const TROUBLE = {
+  fault: 2,
+  deliver: 1,
+  seconds: 1,
+  minute: 2,
+  hours: 3,
+  weekend: 3,
+  crash: 1.5,
+  stop: 1,
+  downtime: 1,
+}
+const COMMANDS = { CANCEL: 2.5, cancel: 2, terminate: 0.3, retry: 1, reset: 1.5, fork: 0.7 }
+
+export interface PlayedOrder {
+  /** What has happened. */
+  readonly lines: string[]
+  /** What is wrong at the end. */
+  readonly findings: string[]
+  /** How many calls are listed as in doubt at the end, and how many of those were never charged. */
+  readonly alarms: { readonly all: number; readonly needless: number }
+}
+
+export async function playOrder(seed: number): Promise<PlayedOrder> {
+  const random = new Random(seed)
+  const shop = drawShop(random)
+  using gateway = shop.gateway
+  await gateway.listen()
+  const shape = random.pick(['charge', 'both', 'child', ...WORKFLOWS] as const)
+  const isMachine = shape === 'charge' || shape === 'both' || shape === 'child'
+  const order = isMachine ? machineOf(shop, shape) : workflowOf(shop, shape)
+  await using runtime = new VirtualTimeRuntime(
+    { actors: [order], activityWaitMs: 1, logger: { warn() {}, error() {} } },
+    {
+      activity: source => source,
+      journal: (_, open) => open(),
+      isBusy: () => gateway.isBusy,
+      stalledMs: () => undefined,
+    },
+  )
+  gateway.now = () => runtime.now()
+  const moves = movesOf(runtime, order, gateway, random)
+  const chargeCount = ['both', 'plain', 'undo first', 'undo last'].includes(shape) ? 2 : 1
+
+  gateway.fault = random.weighted(FAULTS)
+  const lines = [`seed ${seed}: ${shape}, ${shop.description}, the gateway ${gateway.fault}`]
+  await runtime.actor(order, 'o').start(undefined)
+  await moves.wait(1)
+  const play = async (move: keyof typeof TROUBLE | keyof typeof COMMANDS) => {
+    // A copy of an order that has yet to charge is a second order, so only orders that have charged are forked.
+    if (move === 'fork' && gateway.charges.length < chargeCount) return
     const outcome = await moves[move]().catch(error => `refused: ${error.message}`)
     lines.push(`${move} ${outcome ?? ''}`)
     if (random.chance(0.7)) await runtime.advance(0)
   }
+  for (let left = random.between(2, 8); left > 0; left--) {
+    const move = random.weighted({ ...TROUBLE, ...COMMANDS })
+    await play(move)
+    if (move.toLowerCase() === 'cancel' && random.chance(0.4)) await play(random.pick(['stop', 'crash']))
+  }
+  await runtime.advance(0)
   gateway.deliver()
   gateway.fault = 'none'
-  await wait(30 * HOUR_MS)
-  return { lines, findings: await judge(runtime, shop, shape === 'undo first') }
+  await moves.wait(30 * HOUR_MS)
+  const wasRestarted = lines.some(line => /^(crash|stop|downtime) /.test(line))
+  return { lines, ...(await judge(runtime, shop, shape === 'undo first', wasRestarted)) }
 }
 
 async function judge(
-  runtime: TestRuntime,
+  runtime: VirtualTimeRuntime,
   { gateway, options, known }: Shop,
   isCovered: boolean,
-): Promise<string[]> {
-  const findings: string[] = []
-  const listed = (await callsInDoubt(runtime)).map(({ inDoubt }) => inDoubt!.input)
+  wasRestarted: boolean,
+): Promise<Omit<PlayedOrder, 'lines'>> {
+  const findings = [...gateway.overtaken].map(name => `the refund of ${name} has overtaken its charge`)
+  const calls = await callsInDoubt(runtime)
+  const listed = calls.map(({ inDoubt }) => inDoubt!.input as string)
   // A retry after a day pauses the step 'book' too, which has no lookup and excuses no charge.
   const isPaused = (await runtime.problems()).some(
     ({ kind, activity }) => kind === 'paused' && activity !== 'book',
@@ -246,10 +296,13 @@ async function judge(
       findings.push(`${name} was charged, and is neither known nor listed`)
     if (isCovered && isRefunded && listed.includes(name)) findings.push(`${name} was refunded, and is listed`)
   }
-  if (options.lookup === undefined) return findings
-  if (isPaused) findings.push('a call with a lookup stays paused')
-  for (const name of listed)
-    if (!gateway.charges.includes(name as string))
-      findings.push(`${name} was never charged, and stays listed`)
-  return findings
+  for (const [index, name] of listed.entries())
+    if (/has failed/.test(calls[index]!.error!.message) && !gateway.unanswered.has(name) && !wasRestarted)
+      findings.push(`${name} has had an answer to each request, and is listed as failed without one`)
+  const uncharged = listed.filter(name => !gateway.charges.includes(name))
+  if (options.lookup !== undefined) {
+    if (isPaused) findings.push('a call with a lookup stays paused')
+    for (const name of uncharged) findings.push(`${name} was never charged, and stays listed`)
+  }
+  return { findings, alarms: { all: listed.length, needless: uncharged.length } }
 }

@@ -21,6 +21,8 @@ export interface Payroll {
   /** Whether it refunds, in nested sagas. If not, a retry resumes its failures. */
   readonly refunds: boolean
   readonly isParallel: boolean
+  /** It only pays an advance, with two attempts, and goes on if that fails. */
+  readonly isAdvance?: boolean
 }
 
 export function payroll(
@@ -40,6 +42,26 @@ export function payroll(
     return elsewhere()
   }
   const inline = (input: string) => step(input, transfer, { ...options, input })
+  /** The bank's failures reach this client as broken connections. */
+  const breaking = (call: ActivityArguments<string>) =>
+    bank.transfer(`${call.actor.key} ${call.input}`, call.idempotencyKey, 0).catch(cause => {
+      throw Object.assign(new Error('the connection broke', { cause }), { code: 'ECONNRESET' })
+    })
+  function* advance(): Step<string[]> {
+    const limits = { retry: { attempts: 2, initialMs: 0 }, attemptMs }
+    const quote = ({ idempotencyKey }: ActivityArguments<string>) =>
+      Promise.reject(Object.assign(new Error(`no quote for ${idempotencyKey}`), { status: 503 }))
+    try {
+      yield* step('quote', quote, { ...limits, input: 'quote', harmless: true })
+    } catch {
+      // The advance is paid without a quote.
+    }
+    try {
+      return [(yield* step('advance', breaking, { ...limits, input: 'advance' })).name]
+    } catch {
+      return []
+    }
+  }
   return defineWorkflow({
     ...versioned,
     type: 'payroll',
@@ -47,7 +69,8 @@ export function payroll(
       tax: activity(transfer, { ...options, concurrency: 1 }),
       bonus: each(activity(transfer, { ...options, retry: computed }), { concurrency: 1 }),
     },
-    *run({ tax, bonus, all }, { refunds, isParallel }: Payroll) {
+    *run({ tax, bonus, all }, { refunds, isParallel, isAdvance }: Payroll) {
+      if (isAdvance) return yield* advance()
       function* pay(name: string, call: () => Step<{ name: string }>): Step<string> {
         return yield* saga(function* () {
           if (refunds) yield* undo(() => inline(`${name}-refund`))

@@ -10,9 +10,13 @@ const first = Number(process.env.PERDURE_WALKS_SEED ?? 1)
 const end = first + runs(2_000)
 
 for (let from = first; from < end; from += SEEDS_PER_TEST)
-  test(`generated orders without options charge nobody twice, and forget no charge, from seed ${from}`, async () => {
+  test(`generated orders charge nobody twice, and forget no charge, from seed ${from}`, async t => {
+    let [all, needless] = [0, 0]
     for (let seed = from; seed < Math.min(from + SEEDS_PER_TEST, end); seed++) {
-      const { lines, findings } = await playOrder(seed)
+      const { lines, findings, alarms } = await playOrder(seed)
       assert.deepEqual(findings, [], [...lines, ...findings].join('\n'))
+      all += alarms.all
+      needless += alarms.needless
     }
+    t.diagnostic(`${all} calls are listed as in doubt, of which ${needless} were never charged`)
   })
