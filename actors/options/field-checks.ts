@@ -36,7 +36,11 @@ export function hasFields(required: Fields, optional: Fields = {}): Check {
   }
 }
 
-const isDuration: Check = value => (Number.isFinite(toMs(value)) ? undefined : `must be ${A_DURATION}`)
+const isDuration: Check = value => {
+  const ms = toMs(value)
+  if (Number.isFinite(ms)) return undefined
+  return ms === value ? `must be ${A_DURATION}` : `must be ${A_DURATION}, found ${ms}`
+}
 const isAge: Check = value =>
   isDuration(value) ?? ((toMs(value) as number) < 0 ? 'must not be negative' : undefined)
 

@@ -2,10 +2,12 @@
  * Implements the two steps that a workflow imports instead of taking them from its tools: `step`, which is an activity
  * written where it is called, and `sleep`.
  */
+
 import { inspect, types } from 'node:util'
 import type { ActivityPolicy } from '#actors/model/logic.ts'
 import type { Duration } from '#actors/options/duration.ts'
 import { OptionNames } from '#actors/options/option-names.ts'
+import type { Time } from '#actors/options/time.ts'
 import { isReservedType } from '../common/schemas.ts'
 import type { ActivityArguments } from '../invoke/activity.ts'
 import { type ActivityOptions, type Lookup, userPolicy } from '../invoke/activity-policy.ts'
@@ -105,12 +107,12 @@ export function step<Output, Input = undefined>(
 }
 
 /**
- * Makes the calling workflow wait for a duration or until a date, for years if necessary.
+ * Makes the calling workflow wait for a duration or until a time, for years if necessary.
  *
  * @example
  * yield* sleep('3d')
  */
-export function sleep(until: Duration | Date): Step<void> {
+export function sleep(until: Duration | Time): Step<void> {
   return runningMaker('sleep').sleep(until)
 }
 

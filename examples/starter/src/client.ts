@@ -3,7 +3,7 @@ import { connect } from 'perdure'
 import { order } from './order.ts'
 
 const servers = process.env.NATS_URL ?? 'nats://127.0.0.1:4222'
-const key = process.argv[2] ?? `o-${Date.now()}`
+const key = process.argv[2] ?? `o-${Temporal.Now.instant().epochMilliseconds}`
 
 await using client = await connect({ actors: [order], servers })
 const handle = client.actor(order, key)

@@ -6,7 +6,7 @@ type Reply =
   | { ok: false; error: { code: string; message: string } }
 
 const servers = process.env.NATS_URL ?? 'nats://127.0.0.1:4222'
-const key = process.argv[2] ?? `o-${Date.now()}`
+const key = process.argv[2] ?? `o-${Temporal.Now.instant().epochMilliseconds}`
 
 const connection = await connect({ servers })
 

@@ -12,6 +12,7 @@ import type { StepContext } from '#actors/model/logic.ts'
 import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import { runDeterministically } from '../../common/deterministic-window.ts'
 import { isReservedType } from '../../common/schemas.ts'
+import { delayToMs } from './delays.ts'
 import type { AnyStateMachine, ListedAction, OpenSnapshot } from './types.ts'
 
 /** The search goes back in doubling steps, from the first of these times to the second. */
@@ -37,7 +38,7 @@ export function delayOfAfter(
 ): (() => unknown) | undefined {
   const name = next._nodes.flatMap(node => node.after).find(after => after.eventType === eventType)?.delay
   const delay: unknown = typeof name === 'string' ? machine.implementations.delays[name] : undefined
-  return typeof delay === 'function' ? () => delay(args) : undefined
+  return typeof delay === 'function' ? () => delayToMs(delay(args)) : undefined
 }
 
 /**

@@ -12,6 +12,7 @@ import type { ActorEvent } from '#actors/model/command.ts'
 import type { Step, StepContext } from '#actors/model/logic.ts'
 import { closeWindow, openWindow } from '../../common/deterministic-window.ts'
 import { normalizeConfiguration } from './configuration.ts'
+import { useComputedDelays } from './delays.ts'
 import { Executor } from './executor.ts'
 import { decodeSnapshot } from './stored-state.ts'
 import type { SelfReference, StepSystem } from './system.ts'
@@ -19,6 +20,11 @@ import type { ListedAction, OpenSnapshot } from './types.ts'
 
 export class ReferenceLogic extends Executor<OpenSnapshot> {
   readonly #scope = scopeOver(this.system)
+
+  constructor(...given: ConstructorParameters<typeof Executor>) {
+    super(...given)
+    useComputedDelays(this.machine)
+  }
 
   protected enter(input: unknown, context: StepContext): Step<OpenSnapshot> {
     const next = this.#compute(undefined, context, scope => this.machine.getInitialSnapshot(scope, input))

@@ -1,6 +1,7 @@
 /** Finds the `after` or `invoke` of a changed machine that takes the place of one in the old machine. */
 
 import type { Timer } from '#actors/model/record.ts'
+import { constantToMs } from '../interpreter/delays.ts'
 import { pathOf, type StateWork } from '../interpreter/state-work.ts'
 import type { AnyStateNode } from '../interpreter/types.ts'
 
@@ -57,7 +58,7 @@ export function delaysOf(
         .flatMap(transition => transition.actions)
         .flatMap(action => (typeof action === 'string' ? action : (Object(action).type ?? [])))
         .join()
-      const ms = Number(typeof key === 'string' ? named[key] : key)
+      const ms = Number(typeof key === 'string' ? constantToMs(named[key]) : key)
       return { id, state: nameState(node), name: `${key} ${targets} ${actions}`, key, ms, targets, actions }
     }),
   )

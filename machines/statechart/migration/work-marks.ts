@@ -15,6 +15,7 @@ import { type StateWork, workMarkOf } from '../interpreter/state-work.ts'
 import { readStored, storedNodes } from '../interpreter/stored-state.ts'
 import { machineOf } from '../machine-of.ts'
 import { delaysOf, type Pairs } from './pairing.ts'
+import { delayIn } from './upgraded-timers.ts'
 
 /** XState takes only eventless transitions for this event, and no wildcard. */
 export const INIT = { type: 'xstate.init' }
@@ -123,7 +124,7 @@ export function beginMarked(
       )
     }
     for (const { id, key } of delaysOf(nodes).filter(isMarked)) {
-      const delayMs = resolve(typeof key === 'string' ? machine.implementations.delays[key] : key) as number
+      const delayMs = resolve(delayIn(machine, key)) as number
       effects.push({ type: 'timer', id, delayMs, event: { type: id } })
     }
   }

@@ -28,7 +28,7 @@ export async function within<Result>(
 ): Promise<Result> {
   const ms = toMs(timeoutMs)
   if (typeof ms !== 'number' || !(ms >= 0))
-    throw new InvalidEventError(actorId, `${A_DURATION} as 'timeoutMs'`, String(timeoutMs))
+    throw new InvalidEventError(actorId, `${A_DURATION} as 'timeoutMs'`, String(ms))
   signal?.throwIfAborted()
   const ending = new AbortController()
   const deadline: Deadline = { signal: ending.signal, ms }

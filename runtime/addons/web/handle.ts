@@ -19,7 +19,7 @@ import {
   UnserialisableError,
 } from '#actors/errors/errors.ts'
 import { addressOf } from '#actors/model/address.ts'
-import type { Duration } from '#actors/options/duration.ts'
+import { type Duration, toMs } from '#actors/options/duration.ts'
 import { defined } from '#actors/util/defined.ts'
 import type { Sequencer } from '#actors/util/sequencer.ts'
 import { assertSameActor, hasPosition, ifReadable, type SeenState } from '#runtime/core/handle/same-actor.ts'
@@ -202,7 +202,9 @@ export class FetchHandle {
       let applied = await this.#inOrder(async () => {
         for (const [blob, reference] of blobs)
           Object.assign(reference, await connection.upload(blob, deadline))
-        return submit(verb === 'call' ? request('send', { isCall: true }) : request(verb, { delayMs }))
+        return submit(
+          verb === 'call' ? request('send', { isCall: true }) : request(verb, { delayMs: toMs(delayMs) }),
+        )
       })
       if (verb === 'call') {
         // A call sends its event a second time, to wait for the reply. If the actor was removed meanwhile, its ids are

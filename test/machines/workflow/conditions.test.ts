@@ -148,7 +148,7 @@ test('a condition that throws or has an effect is a mistake that names its cause
 test('invalid options are named', async () => {
   for (const [options, message] of [
     [{ where: { place: 'door' } }, /a function as 'where'/],
-    [{ until: 5 }, /a Date as 'until'/],
+    [{ until: 5 }, /a ZonedDateTime as 'until'/],
     [{ until: new Date(Number.NaN) }, /Invalid Date/],
     [{ until: new Date(0), timeoutMs: 1 }, /found both/],
   ] as const)

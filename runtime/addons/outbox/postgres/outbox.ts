@@ -9,6 +9,7 @@ import type { Command } from '#actors/model/command.ts'
 import { behavior } from '#actors/model/definition.ts'
 import { A_DURATION, type Duration, toMs } from '#actors/options/duration.ts'
 import { OptionNames } from '#actors/options/option-names.ts'
+import { A_TIME, type Time, toDate } from '#actors/options/time.ts'
 import type { ActorDefinition } from '#machines/index.ts'
 import {
   endCommand,
@@ -70,7 +71,7 @@ export interface PostgresOutbox extends Outbox {
    * Marks the rows that were delivered since the given time to be delivered again, and resolves with their number. Call
    * it after you have restored the runtime from a backup.
    */
-  redeliver(options: { since: Date }): Promise<number>
+  redeliver(options: { since: Time }): Promise<number>
 }
 
 /**
@@ -183,8 +184,7 @@ export async function postgresOutbox(
     },
     status: () => table.status(),
     async redeliver({ since }) {
-      if (!(since instanceof Date) || Number.isNaN(since.getTime())) refuseOption('since', 'a Date', since)
-      return table.redeliver(since)
+      return table.redeliver(toDate(since) ?? refuseOption('since', A_TIME, since))
     },
   }
 }
@@ -226,7 +226,11 @@ function handleOn<L extends AnyActorLogic>(
 function msOf(option: string, duration: Duration): number {
   const ms: unknown = toMs(duration)
   if (typeof ms === 'number' && ms > 0 && ms <= TIMEOUT_MS_MAX) return ms
-  return refuseOption(option, `${A_DURATION}, above 0 and up to 10 years`, duration)
+  return refuseOption(
+    option,
+    `${A_DURATION}, above 0 and up to 10 years`,
+    typeof ms === 'string' ? ms : duration,
+  )
 }
 
 function refuse(message: string): never {
