@@ -1,4 +1,4 @@
-/** Gives an asynchronous task a fixed `Date`, for tests. A deterministic window ends at the first `await`. */
+/** Gives an asynchronous task a fixed `Date` and `Temporal.Now`, for tests. A deterministic window ends at the first `await`. */
 
 import { AsyncLocalStorage } from 'node:async_hooks'
 
@@ -21,6 +21,11 @@ export function withDateAt<Result>(at: number, owner: object, task: () => Result
     result.then(end, end)
   } else if (pending.size === 0) taskTime.disable()
   return result
+}
+
+/** The fixed time of the task that the running code belongs to, if there is one. */
+export function timeOfTask(): number | undefined {
+  return taskTime.getStore()
 }
 
 /** Ends the fixed time of all tasks of an owner. A task that never settles would otherwise leave `Date` replaced. */

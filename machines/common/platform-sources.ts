@@ -5,8 +5,10 @@
  * Invariants: outside a step, and with a callback, the real function gives the result. Inside a step it still runs first, so
  * that wrong arguments throw as they do elsewhere.
  */
+
 import crypto from 'node:crypto'
 import { syncBuiltinESMExports } from 'node:module'
+import { timeOfTask } from './async-date.ts'
 import { type RandomBits, randomBelow, randomUuid } from './random.ts'
 
 /** The running step. `at` and `bits` return undefined outside of one. */
@@ -38,7 +40,8 @@ export function wrapPlatformSources({ at, bits, fill }: StepSources): void {
   })
   wrap(process.hrtime, at, { bigint: ms => BigInt(Math.floor(ms)) * 1_000_000n })
   wrap(process, at, { hrtime: (ms, _, [since]: [[number, number]?]) => hrtime(ms, since) })
-  wrapTemporal(at)
+  wrapTemporal(() => at() ?? timeOfTask())
+  wrapTimeOrigin(at)
   wrapDateTimeFormat(at)
   syncBuiltinESMExports()
 }
@@ -109,6 +112,19 @@ function wrapTemporal(at: StepSources['at']): void {
     plainDateTimeISO: inZone(zoned => zoned.toPlainDateTime()),
     plainDateISO: inZone(zoned => zoned.toPlainDate()),
     plainTimeISO: inZone(zoned => zoned.toPlainTime()),
+  })
+}
+
+/** In a step, `performance.now()` is the time of the command, and its sum with `timeOrigin` must be that time too. */
+function wrapTimeOrigin(at: StepSources['at']): void {
+  const prototype: object = Object.getPrototypeOf(performance)
+  const real = Object.getOwnPropertyDescriptor(prototype, 'timeOrigin')?.get
+  // Fake timers replace `performance` with an object that has no such getter.
+  if (real === undefined) return
+  Reflect.defineProperty(prototype, 'timeOrigin', {
+    get() {
+      return at() === undefined ? real.call(this) : 0
+    },
   })
 }
 

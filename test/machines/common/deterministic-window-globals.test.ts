@@ -7,6 +7,7 @@ const AT_IMPORT = [
   'Error.Symbol(Symbol.hasInstance)',
   'Intl.DateTimeFormat.prototype.format',
   'Intl.DateTimeFormat.prototype.formatToParts',
+  'Performance.prototype.timeOrigin',
   'Temporal.Now.instant',
   'Temporal.Now.plainDateISO',
   'Temporal.Now.plainDateTimeISO',

@@ -3,6 +3,7 @@ import crypto, { randomBytes, randomFillSync, randomInt, randomUUID } from 'node
 import { test } from 'node:test'
 import { promisify } from 'node:util'
 import { assign, createMachine } from 'xstate'
+import { withDateAt } from '#machines/common/async-date.ts'
 import { runDeterministically } from '#machines/index.ts'
 import { type AnyDefinition, activity, defineMachine, defineStore, defineWorkflow } from '#runtime/index.ts'
 import { assertReplays, engineFixture } from '#test/support/engine-fixture.ts'
@@ -138,4 +139,19 @@ test('clocks show the time of the command', () => {
     assert.equal(String(Temporal.Now.plainDateISO('UTC')), '2023-11-14')
   })
   assert.notEqual(format.format(), '11/14/2023')
+})
+
+test("in a step, performance.timeOrigin and performance.now() add up to the step's time", () => {
+  const sum = runDeterministically({ at: 5_000, seed: 1 }, () => performance.timeOrigin + performance.now())
+  assert.equal(sum, 5_000)
+  assert.ok(performance.timeOrigin > 0)
+})
+
+test('an asynchronous task with a fixed date gets that date from Temporal.Now too', async () => {
+  const read = async () => {
+    await Promise.resolve()
+    return Temporal.Now.instant().epochMilliseconds
+  }
+  assert.equal(await withDateAt(5_000, {}, read), 5_000)
+  assert.ok((await read()) > 5_000)
 })
