@@ -3,8 +3,10 @@
  * unchanged objects. An object's identity does not show that it is unchanged, since user code may have changed it in
  * place. So all of its keys and values are compared, which is still faster than encoding them.
  */
+
 import { Reference } from '../model/address.ts'
 import { NativeDate, prototypeHere } from '../util/objects.ts'
+import { temporalTypeOf } from '../util/temporal.ts'
 
 /** Flags for what a part has at any depth. */
 export const HAS_DATE = 1
@@ -67,9 +69,10 @@ export function flagsOf(kept: unknown): number {
  * such as a Map, whose changes only encoding can show.
  */
 export function stampOf(value: unknown): number | string | undefined {
-  // A special primitive, such as a bigint or -0, cannot change in place, so any constant serves as its stamp.
+  // A special primitive, such as a bigint, and a Temporal value cannot change in place, so any constant is their stamp.
   if (typeof value !== 'object' || value === null) return ''
   if (prototypeHere(value) === NativeDate.prototype) return (value as Date).getTime()
+  if (temporalTypeOf(value) !== undefined) return ''
   return value instanceof Reference ? `${value.address} ${value.instance}` : undefined
 }
 

@@ -1,7 +1,8 @@
-/** Reads the JSON of `toJson` and `toReplyJson` back into values. Only for text that is known to be tagged: users' JSON is not. */
+/** Reads the JSON of `toJson` and `toEventJson` back into values. Only for text that is known to be tagged: users' JSON is not. */
 
 import { setOwn } from '../util/objects.ts'
 import { reviveJsonBlobs } from './blob.ts'
+import { decodeBuiltIn, isBuiltInType } from './built-in-classes.ts'
 import { opaqueEntries } from './classes.ts'
 import { assemble } from './special.ts'
 
@@ -24,6 +25,10 @@ function revive(value: unknown): unknown {
 }
 
 function reviveTagged(kind: string, parts: unknown, fields: Readonly<Record<string, unknown>>): unknown {
+  if (isBuiltInType(kind)) {
+    const isBase64 = kind === 'Float16Array' && typeof parts === 'string'
+    return decodeBuiltIn(kind, isBase64 ? Buffer.from(parts, 'base64') : parts) ?? parts
+  }
   switch (kind) {
     case 'undefined':
       return undefined

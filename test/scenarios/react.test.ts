@@ -11,11 +11,11 @@ import { TIMEOUT_MS } from '#test/support/timeouts.ts'
 import { until } from '#test/support/until.ts'
 import { account, webFixture } from '#test/support/web-fixture.ts'
 
-test('the client and the hook need nothing of Node.js, and have less than 15 KB gzipped', async t => {
+test('the client and the hook need nothing of Node.js, and have less than 16 KB gzipped', async t => {
   const source = "export { createClient, PerdureError } from 'perdure/client'; export * from 'perdure/react'"
   const { length } = gzipSync(await pageScript(source, { minify: true, external: ['react'] }))
   t.diagnostic(`${length} bytes`)
-  assert.ok(length < 15_000, `${length} bytes`)
+  assert.ok(length < 16_000, `${length} bytes`)
 })
 
 const PAGE = `

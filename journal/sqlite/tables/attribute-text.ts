@@ -1,25 +1,45 @@
-/** Encoding of the `attributes` column: a JSON object, with dates as `{"$date":"2026-01-01T00:00:00.000Z"}`. */
-import type { Attributes } from '#actors/model/attributes.ts'
+/**
+ * Encoding of the `attributes` column: a JSON object, with dates as `{"$date":"2026-01-01T00:00:00.000Z"}`. The index
+ * takes the text under `$date`. A Temporal value has that field too, and beside it its type and its exact ISO string.
+ */
+import { decodeBuiltIn } from '#actors/codec/built-in-classes.ts'
+import {
+  type Attributes,
+  type AttributeValue,
+  type Comparable,
+  comparable,
+} from '#actors/model/attributes.ts'
+import { type TemporalType, temporalTypeOf } from '#actors/util/temporal.ts'
+
+interface WrittenDate {
+  readonly $date: string
+  readonly type?: TemporalType
+  readonly value?: string
+}
 
 export function writeAttributes(attributes: Attributes): string {
   return JSON.stringify(
-    Object.fromEntries(
-      Object.entries(attributes).map(([name, value]) => [
-        name,
-        value instanceof Date ? { $date: value.toISOString() } : value,
-      ]),
-    ),
+    Object.fromEntries(Object.entries(attributes).map(([name, value]) => [name, writeValue(value)])),
   )
 }
 
+function writeValue(value: AttributeValue): Comparable | WrittenDate {
+  if (typeof value !== 'object') return value
+  const $date = String(comparable(value))
+  const type = temporalTypeOf(value)
+  return type === undefined ? { $date } : { $date, type, value: String(value) }
+}
+
 export function readAttributes(text: string): Attributes {
-  const attributes = JSON.parse(text) as Record<string, string | number | boolean | { $date: string }>
-  return Object.fromEntries(
-    Object.entries(attributes).map(([name, value]) => [
-      name,
-      typeof value === 'object' ? new Date(value.$date) : value,
-    ]),
-  )
+  const attributes = JSON.parse(text) as Record<string, Comparable | WrittenDate>
+  return Object.fromEntries(Object.entries(attributes).map(([name, value]) => [name, readValue(value)]))
+}
+
+function readValue(written: Comparable | WrittenDate): AttributeValue {
+  if (typeof written !== 'object') return written
+  const { $date, type, value } = written
+  if (type === undefined) return new Date($date)
+  return (decodeBuiltIn(type, value) as AttributeValue | undefined) ?? $date
 }
 
 /**

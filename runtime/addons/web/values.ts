@@ -3,6 +3,7 @@
  * two implementations agree.
  */
 
+import { type BuiltInType, decodeBuiltIn, isBuiltInType } from '#actors/codec/built-in-classes.ts'
 import { decodeInstance, encodeInstance, opaqueEntries } from '#actors/codec/classes.ts'
 import { withDefinedClass } from '#actors/codec/error-class.ts'
 import { UnserialisableError } from '#actors/errors/errors.ts'
@@ -150,6 +151,7 @@ export function revived(json: unknown, blobOf: (reference: BlobJson) => Blob): u
 }
 
 function assembled(kind: string, parts: unknown): unknown {
+  if (isBuiltInType(kind)) return builtIn(kind, parts as string)
   switch (kind) {
     case 'undefined':
       return undefined
@@ -170,11 +172,18 @@ function assembled(kind: string, parts: unknown): unknown {
     case 'error':
       return errorWith(parts as Fields, (parts as Fields).fields as Entries)
     default:
-      return binary(
-        kind,
-        Uint8Array.from(atob(parts as string), char => char.charCodeAt(0)),
-      )
+      return binary(kind, bytesOf(parts as string))
   }
+}
+
+/** A browser that lacks the class gets a Temporal value as its ISO string, and a `Float16Array` as its bytes. */
+function builtIn(type: BuiltInType, text: string): unknown {
+  const encoded = type === 'Float16Array' ? bytesOf(text) : text
+  return decodeBuiltIn(type, encoded) ?? encoded
+}
+
+function bytesOf(base64: string): Uint8Array<ArrayBuffer> {
+  return Uint8Array.from(atob(base64), char => char.charCodeAt(0))
 }
 
 function binary(kind: string, bytes: Uint8Array<ArrayBuffer>): unknown {

@@ -1,5 +1,6 @@
 /** Replaces the fields with certain names in a value or a text. The API, exports, the inspector and the logs all use this. */
 
+import { builtInTypeOf } from '#actors/codec/built-in-classes.ts'
 import { isOpaque, opaqueFormOf } from '#actors/codec/classes.ts'
 import { toErrorValue } from '#actors/codec/codec.ts'
 import { isRestored } from '#actors/codec/error-class.ts'
@@ -29,6 +30,7 @@ export function redacted(value: unknown, names: Names): unknown {
   // An instance of a class from `defineClass` is redacted in its stored form. A stored error that was given its class
   // back (`isRestored`) is treated as any other error.
   const opaque = isRestored(value) ? undefined : opaqueFormOf(value)
+  if (builtInTypeOf(Object(opaque).class) !== undefined) return value
   if (opaque !== undefined) return redacted(opaque, names)
   return value instanceof Error ? redacted({ ...toErrorValue(value) }, names) : value
 }

@@ -4,7 +4,7 @@
  * events of removed actors. The two sources are merged so that the order of the stream and that of each journal are
  * kept.
  */
-import { toReplyJson } from '#actors/codec/codec.ts'
+import { toEventJson } from '#actors/codec/codec.ts'
 import type { PublishedEvent } from '#actors/model/commit.ts'
 import { inShard } from '#actors/ports/event-log.ts'
 import { required } from '#actors/util/invariant.ts'
@@ -93,8 +93,8 @@ function indexIn(
     candidate.seq === seq &&
     candidate.event.type === event.type
   if (id !== undefined) return events.findIndex(event => isAlike(event) && event.inJournal?.id === id)
-  const text = json === undefined ? toReplyJson(event) : Buffer.from(json).toString()
-  const equal = events.findIndex(event => isAlike(event) && toReplyJson(event.event) === text)
+  const text = json === undefined ? toEventJson(event) : Buffer.from(json).toString()
+  const equal = events.findIndex(event => isAlike(event) && toEventJson(event.event) === text)
   return equal === -1 ? events.findIndex(isAlike) : equal
 }
 

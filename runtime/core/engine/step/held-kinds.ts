@@ -1,0 +1,54 @@
+/**
+ * Keeps Temporal values and `Float16Array` out of an actor while its shard is held at format 13. Release 2.0 can read
+ * them (actors/codec/built-in-classes.ts), but would give the actor's code their stored form in place of an instance.
+ *
+ * Until 3.1: no live step runs below `FORMAT_OF.builtInClasses` after that, so this module can go.
+ */
+
+import { builtInInstances } from '#actors/codec/built-in-classes.ts'
+import { encodedLength, toErrorValue } from '#actors/codec/codec.ts'
+import { InvalidEventError, UnserialisableError } from '#actors/errors/errors.ts'
+import type { Command } from '#actors/model/command.ts'
+import { FORMAT_OF } from '#actors/model/formats.ts'
+import type { Draft } from './draft.ts'
+
+const HELD_VALUE = `a Temporal value or a Float16Array, which needs format ${FORMAT_OF.builtInClasses} (see 'perdure format release')`
+
+/**
+ * Returns the command for a live step. The error of a result loses such values, as it did in 2.0.
+ * @throws InvalidEventError if an input or an event has one
+ */
+export function withoutHeldKinds(draft: Draft, command: Command): Command {
+  if (!mayMeetHeldKinds(draft) || !hasHeldKind(() => encodedLength(command))) return command
+  if (command.kind === 'start' || command.kind === 'message')
+    throw new InvalidEventError(command.target, 'a value that can be stored', HELD_VALUE)
+  if (command.kind !== 'result' || command.outcome.status !== 'error') return command
+  return { ...command, outcome: { ...command.outcome, error: toErrorValue(command.outcome.error) } }
+}
+
+/** @throws UnserialisableError if the step would store or send such a value */
+export function assertNoHeldKinds(draft: Draft, command: Command): void {
+  if (!mayMeetHeldKinds(draft)) return
+  const { binding, state, record, effects, sends, published } = draft
+  const output = command.kind === 'result' && command.outcome.status !== 'error' ? command.outcome : undefined
+  const begun = effects.flatMap(effect => {
+    if (effect.type === 'invoke') return [effect.input]
+    return effect.type === 'timer' ? [effect.event] : []
+  })
+  const encodeAll = () => {
+    binding.logic.encode(state)
+    encodedLength([output, begun, sends, published, record.attributes])
+  }
+  if (hasHeldKind(encodeAll)) throw new UnserialisableError('', HELD_VALUE)
+}
+
+/** A process that has never encoded or restored such a value needs no search. */
+function mayMeetHeldKinds({ format, deps }: Draft): boolean {
+  return format < FORMAT_OF.builtInClasses && deps.isReplay !== true && builtInInstances.count > 0
+}
+
+function hasHeldKind(encode: () => unknown): boolean {
+  const before = builtInInstances.count
+  encode()
+  return builtInInstances.count > before
+}

@@ -1,0 +1,66 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { defineStore, defineWorkflow, NonRetryableError, step } from '#runtime/index.ts'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+
+const logger = { warn() {}, error() {} }
+const day = Temporal.PlainDate.from('2026-01-02')
+
+test('under a hold, neither an event nor a transition brings a Temporal value into a state', async () => {
+  const on = {
+    KEEP: (_: object, { value }: { value: unknown }) => ({ value }),
+    MAKE: () => ({ value: new Float16Array(1) as unknown }),
+  }
+  const box = defineStore({ type: 'box', version: '1', store: { context: { value: 0 as unknown }, on } })
+  let format = 13
+  await using runtime = new VirtualTimeRuntime({ actors: [box], logger, format: () => format })
+  const handle = runtime.actor(box, 'b')
+  await handle.start()
+  await assert.rejects(handle.send({ type: 'KEEP', value: day }), {
+    code: 'InvalidEvent',
+    message: /format 14/,
+  })
+  await assert.rejects(handle.send({ type: 'MAKE' }), /needs format 14/)
+  await handle.send({ type: 'KEEP', value: 1 })
+  format = 14
+  assert.equal(String((await handle.ask({ type: 'KEEP', value: day })).snapshot.context.value), '2026-01-02')
+})
+
+test("under a hold, a step's Temporal result suspends its run", async () => {
+  const payout = defineWorkflow({
+    type: 'payout',
+    version: '1',
+    *run() {
+      return String(yield* step('pay', async () => day))
+    },
+  })
+  await using runtime = new VirtualTimeRuntime({ actors: [payout], logger, format: () => 13 })
+  await runtime.actor(payout, 'p').start()
+  await runtime.advance(0)
+  assert.equal((await runtime.actor(payout, 'p').getSnapshot())?.status, 'active')
+  assert.match(JSON.stringify(await runtime.problems()), /needs format 14/)
+})
+
+for (const [format, kept] of [
+  [13, 'undefined'],
+  [14, '2026-01-02'],
+] as const)
+  test(`in format ${format}, the Temporal field of an error arrives as ${kept}`, async () => {
+    const closed = () => Object.assign(new NonRetryableError('closed'), { opensOn: day })
+    const booking = defineWorkflow({
+      type: 'booking',
+      version: '1',
+      *run() {
+        try {
+          yield* step('book', () => Promise.reject(closed()))
+        } catch (error) {
+          throw Object.assign(closed(), { seen: String(Object(error).opensOn) })
+        }
+      },
+    })
+    await using runtime = new VirtualTimeRuntime({ actors: [booking], logger, format: () => format })
+    await runtime.actor(booking, 'b').start()
+    await runtime.advance(0)
+    const { error } = (await runtime.actor(booking, 'b').getSnapshot())!
+    assert.deepEqual([Object(error).seen, String(Object(error).opensOn)], [kept, kept])
+  })
