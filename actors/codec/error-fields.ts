@@ -218,3 +218,12 @@ export function read(from: object, key: string): unknown {
     return undefined
   }
 }
+
+/**
+ * Returns the two errors of a `SuppressedError`, which `using` throws if a disposal fails after an error. They are not
+ * enumerable. The name is compared, since a build for an older target may bring a class of its own.
+ */
+export function suppressedPairOf(error: object): { error: unknown; suppressed: unknown } | undefined {
+  if (read(error, 'name') !== 'SuppressedError') return undefined
+  return { error: read(error, 'error'), suppressed: read(error, 'suppressed') }
+}

@@ -24,6 +24,7 @@ import {
   isWithheld,
   keptPart,
   read,
+  suppressedPairOf,
   withholdInClientErrors,
 } from './error-fields.ts'
 import { hasLegacyValues } from './legacy.ts'
@@ -222,12 +223,7 @@ function isBuiltInError(className: string): boolean {
  * out too, as it would hide what the restored error inherits.
  */
 function otherFields(error: object): [string, unknown][] {
-  // What `using` throws if a disposal fails after an error. It has both errors, but does not list them.
-  const both = read(error, 'name') === 'SuppressedError' && {
-    error: read(error, 'error'),
-    suppressed: read(error, 'suppressed'),
-  }
-  return [...fieldsOf(both || {}), ...fieldsOf(error)].filter(
+  return [...fieldsOf(suppressedPairOf(error) ?? {}), ...fieldsOf(error)].filter(
     ([name]) =>
       !STANDARD_FIELDS.includes(name) &&
       name !== IRREGULAR_FIELDS &&

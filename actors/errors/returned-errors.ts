@@ -5,7 +5,7 @@
  */
 import { opaqueFormOf } from '../codec/classes.ts'
 import { normalize, toErrorWithClasses } from '../codec/codec.ts'
-import { isPlainObject } from '../codec/error-fields.ts'
+import { isPlainObject, suppressedPairOf } from '../codec/error-fields.ts'
 import { ERROR_DEPTH_MAX, nameOf } from '../codec/error-value.ts'
 import { limits } from '../limits/limits.ts'
 import { isError } from '../util/objects.ts'
@@ -43,7 +43,9 @@ function replaced(value: unknown, done: Map<object, unknown>, depth: number): un
 /** Returns a whole copy of an error if that is possible and safe, and otherwise what a thrown error would keep. */
 function storable(error: Error): Error {
   try {
-    const copy = hasAttachments(error, 0) ? undefined : normalize(error)
+    // The conversion below keeps both errors of a `SuppressedError`, without their attachments.
+    const isReduced = hasAttachments(error, 0) || suppressedPairOf(error) !== undefined
+    const copy = isReduced ? undefined : normalize(error)
     // `normalize` drops an `errors` field that cannot be stored whole. The conversion below keeps its storable parts.
     if (copy && Object.hasOwn(copy, 'errors') === Object.hasOwn(error, 'errors'))
       return withNames(copy, error)

@@ -13,10 +13,14 @@ import { here } from '#actors/util/here.ts'
 import { fileText, lineStartsIn, offsetInFile } from '../common/call-sites.ts'
 import { WorkflowMistake } from './steps.ts'
 import { contains, generatorAround, type TryStatement, tryStatementsIn } from './try-statements.ts'
+import { type UsingScope, usingScopesIn } from './using-scopes.ts'
 
 export interface GeneratorSource {
   /** Inner statements come before those around them. */
   readonly statements: readonly TryStatement[]
+  readonly usingScopes: readonly UsingScope[]
+  /** Returns the name or keyword that begins at an offset. */
+  wordAt(offset: number): string | undefined
   /** Converts a position from a stack trace to an offset in the function's source, as `statements` use them. */
   offsetOf(site: NodeJS.CallSite): number
   /** Whether `site` is in this function. `own` is any position that is known to be in it. */
@@ -45,10 +49,18 @@ function functionOf(site: NodeJS.CallSite): string {
   return `${site.getScriptHash()}:${site.getEnclosingLineNumber()}:${site.getEnclosingColumnNumber()}`
 }
 
+function partsOf(text: string): Pick<GeneratorSource, 'statements' | 'usingScopes' | 'wordAt'> {
+  return {
+    statements: tryStatementsIn(text),
+    usingScopes: usingScopesIn(text),
+    wordAt: offset => /^[\w$]+/.exec(text.slice(offset))?.[0],
+  }
+}
+
 function parsed(text: string): GeneratorSource {
   const lineStarts = lineStartsIn(text)
   return {
-    statements: tryStatementsIn(text),
+    ...partsOf(text),
     has: (site, own) => functionOf(site) === functionOf(own),
     offsetOf(site) {
       // The text begins where the function does, which may be in the middle of a line. Columns count from 1.
@@ -72,7 +84,7 @@ function sourceInFile(site: NodeJS.CallSite & { getScriptId?(): unknown }): Gene
       `under Bun, the finally blocks of a stopped workflow need its source, but ${file} is missing, has changed since it was loaded, or was compiled for ES5: deploy that file with its generators, and restart the process`,
     )
   return sources.keep(key, {
-    statements: tryStatementsIn(text.slice(body.start, body.end)),
+    ...partsOf(text.slice(body.start, body.end)),
     has: at => at.getFileName() === file && contains(body, offsetInFile(at, lineStarts)),
     offsetOf: at => offsetInFile(at, lineStarts) - body.start,
   })

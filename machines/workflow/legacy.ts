@@ -234,7 +234,7 @@ class LegacyUnwinding extends Unwinding {
   #adoptedDepth: number | undefined
 
   constructor(outermost: Step<unknown>, failure: Completion | undefined, recorder: Recorder) {
-    super(outermost, failure)
+    super(outermost, failure, recorder.format)
     this.#outermost = outermost
     this.#recorder = recorder
   }

@@ -15,7 +15,7 @@
 import { callSites } from '../common/call-sites.ts'
 import { type GeneratorSource, sourceOfGenerator } from './generator-source.ts'
 import { COMPILED_GENERATOR, isMadeStep, WorkflowMistake } from './steps.ts'
-import { contains, type TryStatement } from './try-statements.ts'
+import { catchesAt, contains, type TryStatement } from './try-statements.ts'
 import type { Step, StepRequest } from './types.ts'
 
 export type Completion =
@@ -94,12 +94,15 @@ export class Unwinding {
   #handled: Completion | undefined
   #failure: Completion | undefined
   #replaced: ((failure: Completion) => void) | undefined
+  readonly #format: number
 
   /**
    * Begins the stop by ending the innermost generator, which is usually that of a step.
    * @param failure the error of a clean-up within that step, if any
+   * @param format by which the code runs when the stop comes
    */
-  constructor(outermost: Step<unknown>, failure: Completion | undefined) {
+  constructor(outermost: Step<unknown>, failure: Completion | undefined, format: number) {
+    this.#format = format
     this.#failure = failure
     const { frames, stopped } = stackOf(outermost)
     this.frames = frames
@@ -229,7 +232,7 @@ export class Unwinding {
     const [at, stoppedAt] = [source.offsetOf(site!), source.offsetOf(this.frames.at(-1)!.site!)]
     return source.statements.some(
       statement =>
-        statement.catch !== undefined && contains(statement.try, at) && !contains(statement.try, stoppedAt),
+        catchesAt(statement, at, this.#format) && !contains(statement.try, stoppedAt),
     )
   }
 

@@ -3,13 +3,16 @@
  * decides whether the policy allows a retry and reads the delay that the error asks for.
  */
 import { toErrorWithClasses } from '#actors/codec/codec.ts'
-import { read } from '#actors/codec/error-fields.ts'
-import { classesOf, ERROR_DEPTH_MAX } from '#actors/codec/error-value.ts'
+import { read, suppressedPairOf } from '#actors/codec/error-fields.ts'
+import { classesOf } from '#actors/codec/error-value.ts'
 import { NON_RETRYABLE } from '#actors/errors/class-names.ts'
 import { storedError } from '#actors/errors/wire-error.ts'
 import type { Failure } from '#actors/model/command.ts'
 import type { ActivityPolicy, ErrorClass } from '#actors/model/logic.ts'
 import { toMs } from '#actors/options/duration.ts'
+
+/** Each disposal that fails adds two errors. */
+const CAUSES_MAX = 64
 
 export function failureOf(
   thrown: unknown,
@@ -38,15 +41,20 @@ export function isAbortError(thrown: unknown, reason: unknown): boolean {
   return causesOf(thrown).some(cause => cause === reason || read(cause, 'name') === 'AbortError')
 }
 
-/** The error followed by its chain of causes. */
+/** Returns the error and those within it, the nearest first: its causes, and both errors of a `SuppressedError`. */
 function causesOf(thrown: unknown): object[] {
-  const causes: object[] = []
-  let error = thrown
-  while (typeof error === 'object' && error !== null && !causes.includes(error)) {
-    if (causes.push(error) > ERROR_DEPTH_MAX) break
-    error = read(error, 'cause')
+  const causes = new Set([thrown].filter(isObject))
+  // The loop also visits the errors that it adds.
+  for (const error of causes) {
+    if (causes.size >= CAUSES_MAX) break
+    const pair = suppressedPairOf(error)
+    for (const inner of [read(error, 'cause'), pair?.suppressed, pair?.error]) if (isObject(inner)) causes.add(inner)
   }
-  return causes
+  return [...causes]
+}
+
+function isObject(value: unknown): value is object {
+  return typeof value === 'object' && value !== null
 }
 
 /**
