@@ -13,6 +13,7 @@
 
 import { here } from '#actors/util/here.ts'
 import { sharedByCopies } from '#actors/util/other-copies.ts'
+import { callSites } from '../common/call-sites.ts'
 
 export interface GeneratorWatcher {
   /** Rises when a step begins. */
@@ -23,6 +24,8 @@ export interface GeneratorWatcher {
   unmark(generator: Generator): void
   /** Called when a generator has returned a value. */
   markReturned(generator: Generator): void
+  /** Called when a generator has taken a step while an iterator helper runs it. */
+  noteHelper(): void
 }
 
 /** Each watched generator adds a frame to the stack, which must not end a deep recursion earlier. */
@@ -65,13 +68,14 @@ function iterator(this: Generator): Generator {
 }
 
 /** Takes the place of `next` in a watched generator, and tells the watcher what the generator has done. */
-function watchedNext(this: Generator, value: unknown): IteratorResult<unknown> {
+function watchedNext(this: Generator, ...given: unknown[]): IteratorResult<unknown> {
   // A loop reads `next` only once, so it may still call this function after the generator was unwatched.
   const by = this.next === watchedNext ? watcher : undefined
   const before = by?.stepsBegun
   running.push(this)
   try {
-    const result = next.call(this, value)
+    const result = next.call(this, given[0])
+    if (by?.stepsBegun !== before && isCalledByHelper(watchedNext, given)) by?.noteHelper()
     // If `stepsBegun` has not changed, the generator has yielded or returned without taking a step.
     if (result.done !== true && this.next === watchedNext && by?.stepsBegun === before) unwatch(this)
     if (result.done === true && result.value !== undefined && by?.stepsBegun === before)
@@ -81,6 +85,17 @@ function watchedNext(this: Generator, value: unknown): IteratorResult<unknown> {
     running.pop()
     if (by?.stepsBegun !== before) by?.markOwn(this)
   }
+}
+
+/**
+ * Whether an iterator helper, such as `flatMap`, has called a generator's `next`. A helper passes no value on, so the
+ * generator's steps would not get their results. `yield*` always passes an argument, so the stack is rarely needed.
+ * @param given the arguments of that call
+ */
+export function isCalledByHelper(callee: () => unknown, given: readonly unknown[]): boolean {
+  if (given.length > 0) return false
+  const [caller] = callSites(callee, 1)
+  return caller?.getTypeName() === 'Iterator' && caller.getFunctionName() === 'next' && !caller.getLineNumber()
 }
 
 /**
