@@ -95,7 +95,9 @@ function watchedNext(this: Generator, ...given: unknown[]): IteratorResult<unkno
 export function isCalledByHelper(callee: () => unknown, given: readonly unknown[]): boolean {
   if (given.length > 0) return false
   const [caller] = callSites(callee, 1)
-  return caller?.getTypeName() === 'Iterator' && caller.getFunctionName() === 'next' && !caller.getLineNumber()
+  return (
+    caller?.getTypeName() === 'Iterator' && caller.getFunctionName() === 'next' && !caller.getLineNumber()
+  )
 }
 
 /**

@@ -231,8 +231,7 @@ export class Unwinding {
     if (source === undefined) return false
     const [at, stoppedAt] = [source.offsetOf(site!), source.offsetOf(this.frames.at(-1)!.site!)]
     return source.statements.some(
-      statement =>
-        catchesAt(statement, at, this.#format) && !contains(statement.try, stoppedAt),
+      statement => catchesAt(statement, at, this.#format) && !contains(statement.try, stoppedAt),
     )
   }
 

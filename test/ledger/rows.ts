@@ -23,6 +23,7 @@ import { equalPaymentsRow } from './equal-payments.ts'
 import { failedEventRow } from './failed-events.ts'
 import { groupResetRow } from './group-resets.ts'
 import { growthRows } from './growth.ts'
+import { holdSeat } from './held-seats.ts'
 import type { ClusterHost, DirectoryHost, HostKind } from './hosts.ts'
 import { inviteTwice } from './invitations.ts'
 import { keptRecordRow } from './kept-records.ts'
@@ -611,6 +612,12 @@ const invitation: Row = {
   run: scene => inviteTwice(scene, () => machine.crash.run(scene)),
 }
 
+const seat: Row = {
+  weight: 1,
+  hosts: REAL,
+  run: scene => holdSeat(scene, () => machine.crash.run(scene)),
+}
+
 const movesIn: Row = {
   weight: 1,
   run: (scene, draw) =>
@@ -717,6 +724,7 @@ const table = {
   ...machine,
   redaction,
   invitation,
+  seat,
   movesIn,
   lateEvent,
   searchedErasure,

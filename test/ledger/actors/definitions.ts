@@ -37,6 +37,7 @@ import { payroll } from './payroll.ts'
 import { premiumOf } from './premium.ts'
 import type { RootType } from './programs.ts'
 import { leaseOf, renewalOf } from './renewal.ts'
+import { seatOf } from './seat.ts'
 import { tabMachine } from './tab.ts'
 import { courierOf, tallyOf } from './tally.ts'
 import { tripWorkflow } from './trip.ts'
@@ -64,6 +65,7 @@ export type Definitions = Record<
   | 'voucher'
   | 'dossier'
   | 'invitation'
+  | 'seat'
   | 'invoice'
   | 'bill'
   | 'parcel'
@@ -147,6 +149,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
       bill: defineMachine({ ...after('bill'), ...migrate, machine: billMachine }),
       dossier: dossierOf(after('dossier'), code.version === 2),
       invitation: invitationOf(after('invitation')),
+      seat: seatOf(after('seat')),
       tally: tallyOf(after('tally')),
       courier: courierOf(after('courier')),
       payroll: payroll(outside.bank, settings, after('payroll')),

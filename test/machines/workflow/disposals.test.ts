@@ -20,18 +20,22 @@ async function outcomeOf(build: object, body: string, { isCanceled = true, forma
     function free() { say('freed') }
     ${body}
   }`
-  const run = new Function('sleep', 'step', 'run', `${transformSync(source, build).code}; return run`)(sleep, step)
+  const run = new Function('sleep', 'step', 'run', `${transformSync(source, build).code}; return run`)(
+    sleep,
+    step,
+  )
   const order = defineWorkflow({ type: 'order', version: '1', run })
   const logger = { warn() {}, error() {} }
   await using rt = new VirtualTimeRuntime({ actors: [order], logger, format: () => format })
   const actor = rt.actor(order, 'o')
   await actor.start(undefined as never)
+  const emitted: string[] = []
+  for (const type of ['freed', 'late', 'caught']) actor.on(type as never, () => void emitted.push(type))
   await rt.advance('1h')
   if (isCanceled) await actor.cancel('changed my mind')
   await rt.crash()
   await rt.advance('4h')
   assertReplays(rt)
-  const emitted = rt.events().map(({ event }) => event.type)
   return { emitted, end: suspendedBy(rt, 'order/o') ?? (await actor.getSnapshot())!.status }
 }
 
@@ -69,7 +73,8 @@ for (const [name, build] of Object.entries(BUILDS))
     })
 
     test('does not hide a bug if its disposal fails too', async () => {
-      const body = "using held = { [Symbol.dispose]() { throw new Error('closed') } }; yield* sleep('2h'); null.id"
+      const body =
+        "using held = { [Symbol.dispose]() { throw new Error('closed') } }; yield* sleep('2h'); null.id"
       assert.match((await outcomeOf(build, body, { isCanceled: false })).end, /^TypeError/)
     })
   })

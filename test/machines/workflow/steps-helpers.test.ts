@@ -51,7 +51,7 @@ test('helpers over data, sleeps under a helper, and a wrapper that passes result
     yield* [1, 2].values().flatMap(sleep)
     for (const cents of [1].values().flatMap(n => [n * 100])) {
       const wrapped = pay(cents)[Symbol.iterator]()
-      for (let next = wrapped.next(); next.done !== true; ) next = wrapped.next(yield next.value)
+      for (let next = wrapped.next(); next.done !== true;) next = wrapped.next(yield next.value)
     }
   })
   await using rt = await engineFixture([order])

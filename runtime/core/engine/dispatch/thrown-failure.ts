@@ -48,7 +48,8 @@ function causesOf(thrown: unknown): object[] {
   for (const error of causes) {
     if (causes.size >= CAUSES_MAX) break
     const pair = suppressedPairOf(error)
-    for (const inner of [read(error, 'cause'), pair?.suppressed, pair?.error]) if (isObject(inner)) causes.add(inner)
+    for (const inner of [read(error, 'cause'), pair?.suppressed, pair?.error])
+      if (isObject(inner)) causes.add(inner)
   }
   return [...causes]
 }
