@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { transformSync } from 'esbuild'
+import { normalize } from '#actors/codec/codec.ts'
 import { defineWorkflow, NonRetryableError, sleep, step } from '#runtime/index.ts'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
 import { assertReplays, engineFixture, suspendedBy } from '#test/support/engine-fixture.ts'
@@ -127,4 +128,12 @@ test('a SuppressedError is not retried if it hides a final error, and keeps both
   assert.equal(rt.calls('charge').length, 1)
   const both = ['closed', 'no funds']
   assert.deepEqual(await rt.actor(order, 'o').output(), [both, both])
+})
+
+test('a SuppressedError in an event or a context keeps both errors', () => {
+  const copy = normalize(normalize(new SuppressedError(new RangeError('closed'), 'declined')))
+  assert.deepEqual(
+    [copy.name, String(copy.error), copy.suppressed],
+    ['SuppressedError', 'RangeError: closed', 'declined'],
+  )
 })
