@@ -27,9 +27,7 @@ export function usingScopesIn(text: string): readonly UsingScope[] {
   const tokens = significantTokens(text)
   return tokens.flatMap((token, index) => {
     if (!isDeclaration(tokens, index)) return []
-    // In `using lock = yield* acquire()`, the fourth token waits for the resource.
-    const initializer = tokens[index + 3]
-    const heldFrom = initializer?.value === 'yield' ? initializer.start + 1 : token.start
+    const heldFrom = endOfWait(tokens, index) ?? token.start
     return { start: token.start, heldFrom, end: endOfScope(tokens, index) ?? text.length }
   })
 }
@@ -57,6 +55,15 @@ function isDeclaration(tokens: readonly Token[], index: number): boolean {
   const [before, keyword, name, after] = [-1, 0, 1, 2].map(offset => tokens[index + offset])
   if (keyword?.value !== 'using' || before?.value === '.' || before?.value === '?.') return false
   return name?.isName === true && ['=', ':', 'of'].includes(after?.value ?? '')
+}
+
+/** For a declaration such as `using lock = yield* locks.acquire(id)`, returns the offset after that call. */
+function endOfWait(tokens: readonly Token[], index: number): number | undefined {
+  if (tokens[index + 3]?.value !== 'yield') return undefined
+  const { depth } = tokens[index]!
+  const isOfCall = (token: Token, before: Token) =>
+    token.depth > depth || [')', '.'].includes(token.value) || ['*', '.'].includes(before.value)
+  return tokens.find((token, at) => at > index + 4 && !isOfCall(token, tokens[at - 1]!))?.start
 }
 
 function endOfScope(tokens: readonly Token[], index: number): number | undefined {
