@@ -35,7 +35,10 @@ test("they have their class's name and their fields, without what a client has a
       reason instanceof Error && reason.name,
       { ...reason },
     ]),
-    [own, { status: 402, raw: {} }, { status: 500 }].map(fields => ['Declined', fields]),
+    [own, { status: 402, raw: {} }, { status: 500 }].map(fields => [
+      'Declined',
+      { ...fields, errorClasses: ['Declined'] },
+    ]),
   )
 })
 
@@ -47,7 +50,10 @@ test('an error of the AWS SDK loses its token, and `errors` that are instances b
   const errors = [{ $metadata, 'Token-0': 'SECRET' }, { errors: [new Item()] }]
   const result = await resultOf(async () => errors.map(fields => Object.assign(new Declined('no'), fields)))
   const [expired, invalid] = result as [Error, AggregateError]
-  assert.deepEqual([{ ...expired }, invalid.errors[0].message], [{ $metadata }, 'is taken'])
+  assert.deepEqual(
+    [{ ...expired }, invalid.errors[0].message],
+    [{ $metadata, errorClasses: ['Declined'] }, 'is taken'],
+  )
 })
 
 test('a result with a cycle is still refused', async () => {

@@ -70,7 +70,10 @@ for (const [name, build] of Object.entries(BUILDS))
       const of = (body: string) => outcomeOf(build, `if (input) return; ${body}`, { isCanceled: false })
       for (const body of [`using held = seat; ${restart}`, `for (using held of [seat]) { ${restart} }`])
         assert.match((await of(body)).end, /continueAsNew would skip .* using declaration/, body)
-      assert.deepEqual(await of(`{ using held = seat; yield* sleep('1s') }; ${restart}`), { emitted: ['freed'], end: 'done' })
+      assert.deepEqual(await of(`{ using held = seat; yield* sleep('1s') }; ${restart}`), {
+        emitted: ['freed'],
+        end: 'done',
+      })
     })
 
     test('does not hide a bug if its disposal fails too', async () => {
