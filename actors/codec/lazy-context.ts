@@ -4,10 +4,12 @@
  *
  * Invariant: the result equals that of decoding all bytes, and shares no object with the state.
  */
+
 import { NativeDate } from '../util/objects.ts'
 import { encodedLength } from './codec.ts'
 import { flagsOf, HAS_OTHER_SPECIAL, isPart, type Part, SLOTS, VALUE } from './encoded-part.ts'
 import type { Encoding } from './incremental.ts'
+import { sharedPathsOf } from './shared-objects.ts'
 
 /** Smaller fields are built as fast as a getter is defined. */
 const LAZY_BYTES_MIN = 512
@@ -28,6 +30,8 @@ export function decodeLazily<Snapshot extends { readonly context: unknown }>(
     root.kind === 'list' ? SLOTS : root.slots.findIndex((key, at) => at % SLOTS === 0 && key === 'context')
   const context = root.slots[contextSlot + VALUE]
   if (!isPart(context) || context.kind !== 'object') return decode(bytes)
+  // Only the whole decoding restores the objects that several fields share.
+  if (sharedPathsOf(context.source) !== undefined) return decode(bytes)
   const start = bytes.length - root.length + root.offsetOf(contextSlot + SLOTS) - context.length
   // `chunks` collects the bytes, with null in place of each large field's value. `omitted` has the slots of those
   // fields.

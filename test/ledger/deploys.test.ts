@@ -78,6 +78,13 @@ test('and for a store that changes its context in place', async () => {
   )
 })
 
+test('and for Temporal values and a shared object in a context', async () => {
+  assert.match(
+    await played({ type: 'order', key: 'a', program: nodes('wait') }, ['start', 'keptValues']),
+    /has the days \[2\]/,
+  )
+})
+
 test('and for the events in a mailbox at an upgrade with new schemas', async () => {
   for (const choice of [0, 1])
     assert.match(

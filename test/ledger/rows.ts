@@ -27,6 +27,7 @@ import { holdSeat } from './held-seats.ts'
 import type { ClusterHost, DirectoryHost, HostKind } from './hosts.ts'
 import { inviteTwice } from './invitations.ts'
 import { keptRecordRow } from './kept-records.ts'
+import { dropSelectedSlot } from './kept-values.ts'
 import { sendLate } from './late-events.ts'
 import { listedRunRow } from './listed-runs.ts'
 import { localConsumersRow } from './local-consumers.ts'
@@ -660,6 +661,8 @@ const beginsWork: Row = {
 
 const changeInPlace: Row = { weight: 1, run: scene => fillBasket(scene, () => machine.crash.run(scene)) }
 
+const keptValues: Row = { weight: 1, run: scene => dropSelectedSlot(scene, () => machine.crash.run(scene)) }
+
 const gainsTimer: Row = {
   weight: 1.5,
   hosts: REAL,
@@ -739,6 +742,7 @@ const table = {
   renamedClaim: renamedClaimRow(deploys.editedMachine.run, machine.crash.run),
   listedRun: listedRunRow(machine.crash.run),
   changeInPlace,
+  keptValues,
   rescheduledTimer: rescheduledTimerRow('renewal', deploys.newVersion.run, machine.crash.run),
   correctedSleep: rescheduledTimerRow('lease', deploys.newVersion.run, machine.crash.run),
   prunedAcrossEdit: prunedAcrossEditRow(deploys.editedMachine.run, machine.crash.run),

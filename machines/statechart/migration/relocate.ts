@@ -2,6 +2,7 @@
 
 import { encode } from '#actors/codec/codec.ts'
 import { type Address, childAddress, type InstanceId, Reference } from '#actors/model/address.ts'
+import { defined } from '#actors/util/defined.ts'
 import { replaceReferences } from '../interpreter/references.ts'
 import { readStored } from '../interpreter/stored-state.ts'
 
@@ -47,7 +48,9 @@ export function relocateMachine(state: Uint8Array, { from, to, instances }: Relo
 
 /** The stored state of a machine, with the context of another of its states. */
 export function machineWithContextOf(state: Uint8Array, other: Uint8Array): Uint8Array {
-  const { value, rest } = readStored(state)
-  const { context } = readStored(other)
+  const { value, rest: own } = readStored(state)
+  const { context, rest: ofOther } = readStored(other)
+  // The paths of shared objects belong to the context.
+  const rest = defined({ ...own, shared: ofOther.shared })
   return encode(Object.keys(rest).length === 0 ? [value, context] : [value, context, rest])
 }

@@ -179,10 +179,27 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
   return code.version === 1 ? first : ofVersion('2', first)
 }
 
-/** Its handler changes the context in place. */
+interface Basket {
+  items: string[]
+  slots: { day: Temporal.PlainDate }[]
+  selected?: object | undefined
+}
+
+/** `ADD` changes the context in place. `DROP` finds the selected slot by its identity. */
 function basketOf(versioned: { version: string }) {
-  const on = { ADD: (context: { items: string[] }) => void context.items.push('tea') }
-  return defineStore({ ...versioned, type: 'basket', store: { context: { items: [] as string[] }, on } })
+  const on = {
+    ADD: (context: Basket) => void context.items.push('tea'),
+    OFFER: (context: Basket, { day }: { day: Temporal.PlainDate }) => {
+      const slots = [{ day }, { day: day.add({ days: 1 }) }]
+      return { ...context, slots, selected: slots[0] }
+    },
+    DROP: (context: Basket) => ({
+      ...context,
+      slots: context.slots.filter(slot => slot !== context.selected),
+    }),
+  }
+  const context: Basket = { items: [], slots: [] }
+  return defineStore({ ...versioned, type: 'basket', store: { context, on } })
 }
 
 function voucherOf(versioned: { version: string }) {

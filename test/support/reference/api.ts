@@ -9,7 +9,7 @@ const HANDLE = /^(\w+Handle|Schedule|ConsumerGroup)$/
 /** A type that includes one of these links to it, instead of repeating its members. */
 const LINKED = ['DefinitionOptions', 'Runtime', 'Client', 'ActorHandle']
 /** The comments of these types say more than their declarations. */
-const OPAQUE = /^(\w+Logic|LimitOptions|Duration|OutboxTransaction|Step|StepRequest|NoEvent|Task)$/
+const OPAQUE = /^(\w+Logic|LimitOptions|Duration|Time|OutboxTransaction|Step|StepRequest|NoEvent|Task)$/
 /** Only a replay reads these. */
 const INTERNAL = /^JournalEntry\.(policies|generation|capacity|keyHashes|upgrade|edition)$/
 const LINE_CHARS_MAX = 90

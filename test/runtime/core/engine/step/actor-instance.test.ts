@@ -126,7 +126,7 @@ test('returned snapshots do not change, and each listener gets its own copy of a
   assert.deepEqual(heard, [5, 5])
 })
 
-test('two fields that hold the same object have equal copies after a restart', async () => {
+test('two fields that hold the same object still share it after a restart', async () => {
   const picker = defineMachine({
     version: '1',
     machine: setup({ types: { context: {} as { items: object[]; selected: object } } }).createMachine({
@@ -143,5 +143,5 @@ test('two fields that hold the same object have equal copies after a restart', a
   await runtime.actor(picker, 'p').start()
   await runtime.crash()
   const { snapshot } = await runtime.actor(picker, 'p').ask({ type: 'REMOVE' })
-  assert.deepEqual(snapshot.context, { items: [item], selected: item })
+  assert.deepEqual(snapshot.context, { items: [], selected: item })
 })
