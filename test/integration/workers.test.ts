@@ -298,7 +298,9 @@ test("a worker's error keeps its name, its fields and the errors that it has col
     const errors = history.flatMap(({ command }) =>
       command.kind === 'result' && command.outcome.status === 'error' ? command.outcome.error : [],
     )
-    const collected = [{ name: 'RangeError', message: 'full' }]
-    assert.deepEqual(errors, [{ name: 'Bounced', message: 'no', errors: collected, retry: 'tomorrow' }])
+    const collected = [{ name: 'RangeError', message: 'full', errorClasses: ['RangeError'] }]
+    assert.deepEqual(errors, [
+      { name: 'Bounced', message: 'no', errors: collected, retry: 'tomorrow', errorClasses: ['Bounced'] },
+    ])
   }
 })

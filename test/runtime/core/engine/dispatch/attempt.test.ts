@@ -50,6 +50,7 @@ suite('an activity that throws', () => {
       { ...error, name: error?.name, message: error?.message },
       {
         name: 'BankError',
+        errorClasses: ['BankError'],
         message: 'the bank says E3',
         code: 'E3',
         details: { account: 7 },
