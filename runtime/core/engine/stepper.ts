@@ -1,6 +1,7 @@
 /**
  * Steps commands into an open commit. This file has the whole way of a command, from top to bottom:
- * 1. `take` gets the command from commit/filler.ts. `stopOnArrival` may refuse it, or store it to wait outside its actor.
+ * 1. `take` gets the command from commit/filler.ts. `stopOnArrival` may refuse it, or store it to wait outside its
+ *    actor.
  * 2. `#answerWithoutStep` checks its conditions, and carries out the operations that need more than their actor.
  * 3. `prepare` steps what the actor must get first, and `#stopBeforeStep` makes the last checks.
  * 4. `#apply` calls the pure function `applyCommand`. If the actor must start first, `#startAndApply` does both.
@@ -312,8 +313,8 @@ export class Stepper implements Steps {
   }
 
   /**
-   * Applies a command for another part of the shard. If that needs a start of its actor, the start is added to the commit; the
-   * command's own result is not.
+   * Applies a command for another part of the shard. If that needs a start of its actor, the start is added to the
+   * commit; the command's own result is not.
    */
   step(command: Command): StepResult {
     bringUpToDate(this, command)

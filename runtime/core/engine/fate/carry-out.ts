@@ -160,7 +160,9 @@ function holdForRetry({ open, command, actor }: Untaken): StepResult {
   return { kind: 'refused', error: notHandled(command, message) }
 }
 
-/** Lets a quarantined or suspended actor hold the command. Refuses it if its sender cannot wait, or there is no room. */
+/**
+ * Lets a quarantined or suspended actor hold the command. Refuses it if its sender cannot wait, or there is no room.
+ */
 function holdForRelease(steps: Steps, verdict: Verdict, untaken: Untaken): StepResult {
   const { open, sender, arrival, actor, suspended } = untaken
   // A timer stays in the record.

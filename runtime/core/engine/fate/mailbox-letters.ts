@@ -1,4 +1,6 @@
-/** Keeps the events that a workflow has taken into its mailbox, and has not received before its end, from being lost. */
+/**
+ * Keeps the events that a workflow has taken into its mailbox, and has not received before its end, from being lost.
+ */
 
 import { encodedLength, toErrorValue } from '#actors/codec/codec.ts'
 import { joined } from '#actors/codec/split-bytes.ts'

@@ -62,7 +62,9 @@ export interface Untaken {
   readonly suspended: ActorInstance | undefined
 }
 
-/** Returns undefined if there is nothing to decide, as for a duplicate, or an obsolete result that nobody has retried. */
+/**
+ * Returns undefined if there is nothing to decide, as for a duplicate, or an obsolete result that nobody has retried.
+ */
 export function verdictOf(untaken: Untaken): Verdict | undefined {
   const { command, result, actor } = untaken
   if (untaken.suspended !== undefined) return 'suspended'

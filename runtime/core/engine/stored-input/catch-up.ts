@@ -9,9 +9,9 @@
  *    which has only the timers that need not wait, instead of from the journal's index of all timers. So the order's
  *    deadline does not fire.
  * 2. A source delivers the payment. The stepper asks `storedTime` when the payment was stored, and first fires the
- *    timers of the order and its descendants that were due by then (stored-input/stored-time.ts, stored-input/tree-timers.ts). So a
- *    payment of 11:55 finds the order waiting, and a payment of 12:05 finds it expired. The messages that the payment's
- *    step sends inherit the payment's stored time.
+ *    timers of the order and its descendants that were due by then (stored-input/stored-time.ts,
+ *    stored-input/tree-timers.ts). So a payment of 11:55 finds the order waiting, and a payment of 12:05 finds it
+ *    expired. The messages that the payment's step sends inherit the payment's stored time.
  * 3. Each source and the outbox calls `report` once all that it had at 12:10 is committed. When the streams and the
  *    queued events are read too, `beforeCommit` waits for the pending messages, and then marks the commit that ends the
  *    round. `#check` ends the round after `catchUpMsMax` at the latest, unless a source has stalled at a bug.
