@@ -82,10 +82,12 @@ test('after a failover in the middle of the pass, the new owner gives all other 
   const old = await start('a', requestWith({}))
   await owningAll(old)
   await Promise.all(keysUpTo(RUNS).map(key => old.actor(requestWith({}), key).start(undefined as never)))
+  // The pause holds the pass back until both members have joined.
+  await old.pause()
   await old.stop()
 
-  // Slow replays make the pass outlast the joining of the second member.
-  let replayMs = 20
+  // Slow replays leave time to cut the owner off in the middle of its pass.
+  let replayMs = 30
   const edited = requestWith({ timeoutMs: 1 }, () => {
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, replayMs)
   })
@@ -93,6 +95,7 @@ test('after a failover in the middle of the pass, the new owner gives all other 
   await owningAll(...members)
   const owner = members.find(({ owned }) => owned.length > 0)!
   const standby = members.find(member => member !== owner)!
+  await owner.resume()
   const waiting = () => standby.count(edited, { status: 'active' })
   const left = await until(async () => [await waiting()].find(count => count < RUNS))
   await cutOff(owner)

@@ -113,8 +113,11 @@ export class DeployPass implements Extension {
   }
 
   committed({ entries }: Commit): void {
-    // The entries that the pass itself causes are those of operations.
-    if (this.#work !== undefined && entries.some(({ command }) => command.kind !== 'operator'))
+    // Nobody waits for a timer's step, and the entries that the pass itself causes are those of operations.
+    if (
+      this.#work !== undefined &&
+      entries.some(({ command: { kind } }) => kind !== 'operator' && kind !== 'timer')
+    )
       this.#pace.noteTraffic()
   }
 

@@ -90,7 +90,8 @@ function watchedRuns(onReplay: (key: string) => void = () => {}): AnyDefinition 
     version: '1',
     *run({ receive, key }) {
       onReplay(key)
-      yield* receive('APPROVE', { timeoutMs: '1d' })
+      // A run with a timer is replayed only once. This timer is not due in real time either.
+      yield* receive('APPROVE', { timeoutMs: '36500d' })
     },
   })
 }
@@ -111,20 +112,29 @@ test('a pass that is interrupted continues at its place, and then visits the ear
 test('the pass leaves most of the time to commands, and `doctor` shows how far it has come', async t => {
   const site = await withWaiting(t, watchedRuns(), 40)
   await site.runtime.stop()
+  // The pause holds the pass back until commands arrive.
+  const pausing = await createRuntime({ actors: [watchedRuns()], path: site.path })
+  await pausing.pause()
+  await pausing.stop()
   const REPLAY_MS = 5
   const visitedAt = new Map<string, number>()
   const slow = watchedRuns(key => {
+    if (!key.startsWith('k')) return
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, REPLAY_MS)
     visitedAt.getOrInsert(key, process.uptime() * 1_000)
   })
   await using runtime = await createRuntime({ actors: [slow], path: site.path })
   const finding = async () =>
     (await (runtime as EmbeddedRuntime).api.doctor()).find(({ about }) => about === 'deploy pass')?.found
-  assert.match((await finding()) ?? '', /^has checked \d+ of 40 waiting actors since /)
-  await until(async () => (await finding()) === undefined || undefined)
+  let started = 0
+  const sendCommand = () => runtime.actor(slow, `a${started++}`).start(undefined as never)
+  assert.match((await finding()) ?? '', /^has checked 0 of 40 waiting actors since /)
+  await sendCommand()
+  await runtime.resume()
+  await until(() => sendCommand().then(async () => (await finding()) === undefined || undefined))
   assert.equal(visitedAt.size, 40)
   // A busy machine can only make the pass slower.
-  assert.ok(visitedAt.get('k1039')! - visitedAt.get('k1000')! > 1.5 * 39 * REPLAY_MS)
+  assert.ok(Math.max(...visitedAt.values()) - Math.min(...visitedAt.values()) > 2 * 39 * REPLAY_MS)
 })
 
 test('an actor whose replay kills the process is suspended, and the pass gets past it', t => {
