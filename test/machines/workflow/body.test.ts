@@ -187,10 +187,16 @@ suite("onStop: 'wait'", () => {
 
   for (const options of [{}, { once: true }, { concurrency: 1 }]) {
     test(`aborts the attempt, waits for it and does not retry it: ${JSON.stringify(options)}`, async t => {
-      const { rt, lines, end, finish, cancel } = await stopped(t, ['a'], options)
+      const { rt, lines, handle, end, finish, cancel } = await stopped(t, ['a'], options)
       await cancel()
       await rt.advance(0)
       end.open()
+      // The service of a call with `once` may still carry out the aborted request, so the release waits for a minute.
+      if ('once' in options) {
+        await rt.advance('59s')
+        assert.equal((await handle.getSnapshot())?.status, 'active')
+        await rt.advance('1s')
+      }
       assert.deepEqual(await finish(), ['a began', 'a aborted', 'a ended', 'release'])
       assert.deepEqual(
         lines.map(line => Object(line)[1]),
