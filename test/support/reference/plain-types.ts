@@ -66,6 +66,7 @@ const BY_TEXT: readonly (readonly [RegExp, string])[] = [
     '{ toolCallId: string; toolName: string; input: Input }',
   ],
   [/^Live$/, 'Emitted'],
+  [/^TemporalValue<'Instant' \| 'ZonedDateTime' \| 'PlainDate'>$/, 'Instant | ZonedDateTime | PlainDate'],
   [/^Actors & /, 'Record<string, AnyActorLogic | AnyDefinition>'],
   [/^Named & /, BY_NAME.get('Named')!],
   [/^\(Value & SnapshotFrom/, 'StateValue'],
