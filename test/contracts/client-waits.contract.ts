@@ -59,7 +59,7 @@ export function clientWaitsContract(name: string, open: FixtureMaker): void {
     const response = await overHttp
     assert.deepEqual(
       [response.status, response.error.details.rejected, response.error.cause],
-      [409, true, error],
+      [409, true, { ...error, errorClasses: ['RangeError'] }],
     )
     await d.send({ type: 'CLOSE' })
     await assert.rejects(call(), isRejected)
