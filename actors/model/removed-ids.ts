@@ -33,9 +33,17 @@ export function removedId(root: Address, hash: string): string {
   return digest([root, hash])
 }
 
-/** A row has no outcome, since a repeat is refused. */
-export function removedIdRow(root: Address, commandId: string, expiresAt: number): IndexedId {
-  const command = { commandId, payload: '', seq: 0, position: 0, at: 0, handled: false }
+/**
+ * A row has no outcome, since a repeat is refused.
+ * @param incarnation that of an actor which still exists, and to which the row does not apply
+ */
+export function removedIdRow(
+  root: Address,
+  commandId: string,
+  expiresAt: number,
+  incarnation = 0,
+): IndexedId {
+  const command = { commandId, payload: '', seq: 0, position: incarnation, at: 0, handled: false }
   return { address: removedIdsAddress(root), command, expiresAt }
 }
 

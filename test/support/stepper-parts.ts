@@ -13,7 +13,7 @@ export const PASSIVE_PARTS: StepperParts = {
   catchUp: undefined,
   lostAttempts: { beforeStep: nothing },
   suspended: { beforeStep: nothing, tryFirst: no },
-  removedIds: { refuseIfRemoved: no },
+  removedIds: { refuseIfRemoved: no, keepIdOfIgnored: nothing },
   pausedLookups: { pauseIfUnknown: no },
   timersFirst: { fireBeforeClaim: no },
   settlements: { pauseIfExpired: nothing, refuseIfUnfit: no, noteSettled: nothing },

@@ -106,7 +106,7 @@ export interface StepperParts extends Pick<ShardOptions, 'withholds'> {
   readonly catchUp: Pick<CatchUp, 'storedTime' | 'stepped'> | undefined
   readonly lostAttempts: Pick<LostAttempts, 'beforeStep'>
   readonly suspended: Pick<SuspendedActors, 'beforeStep' | 'tryFirst'>
-  readonly removedIds: Pick<RemovedIds, 'refuseIfRemoved'>
+  readonly removedIds: Pick<RemovedIds, 'refuseIfRemoved' | 'keepIdOfIgnored'>
   readonly pausedLookups: Pick<PausedLookups, 'pauseIfUnknown'>
   readonly timersFirst: Pick<TimersFirst, 'fireBeforeClaim'>
   readonly settlements: Pick<Settlements, 'pauseIfExpired' | 'refuseIfUnfit' | 'noteSettled'>
@@ -239,6 +239,7 @@ export class Stepper implements Steps {
 
     if (!isHandled(result))
       result = carryOutFate(this, result, command, { ...arrival, condition: withCondition.onlyIf })
+    if (result.kind === 'dropped') this.#parts.removedIds.keepIdOfIgnored(command, open)
     this.record(result, command, delivery, started?.creation)
   }
 

@@ -28,3 +28,23 @@ for (const operation of ['cancel', 'terminate'] as const)
     await end('webhook-2')
     assert.equal((await ann.getSnapshot())?.status, 'stopped')
   })
+
+test('a cancellation that came too late for an actor does not reach its successor either', async t => {
+  const { rt } = withWallets(t, [subscription])
+  const ann = rt.actor(subscription, 'ann')
+  const cancel = (id: string) =>
+    rt.engine.api.cancel({ address: ann.id, reason: 'the customer has left', id })
+  const endAndCancel = async (id: string) => {
+    await ann.send({ type: 'END' })
+    for (const _ of [1, 2]) assert.equal((await cancel(id)).handled, false)
+  }
+  await ann.start()
+  await endAndCancel('webhook-1')
+  await rt.crash()
+  await rt.advance('2h')
+  assert.equal((await ann.start()).created, true)
+  await assert.rejects(cancel('webhook-1'), { code: 'AlreadyExists' })
+  assert.equal((await ann.getSnapshot())?.status, 'active')
+  // The type has had a removal by now, so each id is looked up.
+  await endAndCancel('webhook-2')
+})
