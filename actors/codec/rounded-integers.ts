@@ -4,8 +4,8 @@ const PATH_CHARS_MAX = 200
 
 export const ROUNDED = 'is an integer beyond 2^53, and may have been rounded: send it as a string'
 
-/** No integer with fewer digits can be rounded. */
-const MANY_DIGITS = /\d{16}/
+/** No integer with fewer digits can be rounded. A fraction, or an id in a string, must not cost a second parse. */
+const MANY_DIGITS = /(?<![\d."])\d{16}/
 
 /** Throws if parsing the JSON would change the digits of an integer. The error does not quote those digits. */
 export function assertExactIntegers(json: string): void {
