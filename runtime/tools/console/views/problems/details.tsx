@@ -16,13 +16,14 @@ import { type Column, Table } from '../../ui/view.tsx'
 import { applyOperation } from '../bulk.tsx'
 import { SettleAll, settleCall } from '../settle.tsx'
 import { CallFacts, CloseCall, outcomeText } from './in-doubt.tsx'
-import { RetryEffect } from './retry-all.tsx'
+import { isOfNotices, RetryEffect } from './retry-all.tsx'
 
 const PAGE_ROWS = 5
 const TIME_TITLES: Readonly<Record<string, string>> = { paused: 'Paused', inDoubt: 'Ended' }
 
 export function ProblemDetails({ problem }: { problem: ProblemView }) {
   const { address, error, letter } = problem.example
+  const cannotBeRetried = problem.kind === 'paused' || problem.kind === 'inDoubt' || isOfNotices(problem)
   return (
     <div class="problem-details">
       <div class="stack">
@@ -45,7 +46,7 @@ export function ProblemDetails({ problem }: { problem: ProblemView }) {
             <a href={href.find({ type: problem.type, problem: problem.id })}>Open in Find</a>
           </p>
         )}
-        <h2>{problem.kind === 'paused' || problem.kind === 'inDoubt' ? 'What to do' : 'If you retry all'}</h2>
+        <h2>{cannotBeRetried ? 'What to do' : 'If you retry all'}</h2>
         <RetryEffect problem={problem} actors={problem} />
         {problem.kind === 'retrying' && (
           <p>
@@ -132,13 +133,15 @@ function Members({ problem: { id, type, kind, activity = '', count, example } }:
                 Drop
               </Button>
             )}
-            <ActionButton
-              isSmall
-              verb={member.letter ? 'retryDeadLetter' : 'retry'}
-              run={() => retry(member)}
-            >
-              Retry now
-            </ActionButton>
+            {!isOfNotices(problem) && (
+              <ActionButton
+                isSmall
+                verb={member.letter ? 'retryDeadLetter' : 'retry'}
+                run={() => retry(member)}
+              >
+                Retry now
+              </ActionButton>
+            )}
           </span>
         ),
       },

@@ -65,7 +65,7 @@ function isOfDoubleClicks({ kind, name }: ProblemView): boolean {
   return kind === 'deadLetter' && name === DOUBLE_CLICK
 }
 
-function isOfNotices(problem: ProblemView): boolean {
+export function isOfNotices(problem: ProblemView): boolean {
   return problem.kind === 'deadLetter' && isNotice(problem)
 }
 
