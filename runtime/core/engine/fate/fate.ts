@@ -1,6 +1,9 @@
 /**
  * The table that says what becomes of an event that its actor has not taken. A row is the reason (verdict.ts), and a
  * column is the sender (sender.ts). carry-out.ts acts on the result, and the manual's tables are generated from here.
+ *
+ * Not every cell can be reached. Above all, `unhandled: 'refuse'` does not apply to a delayed event, which therefore
+ * gets the row that it would get without that option.
  */
 
 import type { Sender, SilentSender, WaitingSender } from './sender.ts'
