@@ -25,7 +25,7 @@ export function isMeantForLater(early: BusyMachine, { sender, target }: Command)
   return !early.mayBeStale()
 }
 
-/** Whether the event has waited while the machine began its work, or that work is held up. */
+/** Whether the event has waited while the machine began its work, or that work is in trouble. */
 export function isLate(
   open: OpenCommit,
   record: ActorRecord,
@@ -37,17 +37,17 @@ export function isLate(
   if (wasHeld || record.earlyEvents !== undefined) return true
   // Within a tree, `at` is the time of the sender's step, which a step of the receiver may follow without any backlog.
   const isStepTime = command.sender !== undefined && !isOfOtherTree(command) && sentAt === command.at
-  return (sentAt < record.at && !isStepTime) || running.some(id => isHeldUp(open, record, id))
+  return (sentAt < record.at && !isStepTime) || running.some(id => isInTrouble(open, record, id))
 }
 
 /** Whether the invocation or child with that id is retried or overdue, or waits for a fix. */
-function isHeldUp(open: OpenCommit, { address, invocations }: ActorRecord, id: string): boolean {
+function isInTrouble(open: OpenCommit, { address, invocations }: ActorRecord, id: string): boolean {
   const invocation = itemIn(invocations, id)
   if (invocation !== undefined) return itemsOf(invocation.tasks).some(isRetriedOrOverdue)
   const child = open.tryActor(childAddress(address, id))?.record
   if (child === undefined) return false
   const work = [...itemsOf(child.invocations), ...itemsOf(child.children)]
-  return child.quarantine !== undefined || work.some(one => isHeldUp(open, child, one.id))
+  return child.quarantine !== undefined || work.some(one => isInTrouble(open, child, one.id))
 }
 
 function isRetriedOrOverdue({ attempt, state, dueAt }: Task): boolean {

@@ -159,10 +159,10 @@ export class CatchUp implements Extension {
   report(input: string, state: InputState, upTo: number): void {
     if (state !== 'interrupted') this.#givenUp.delete(input)
     const hasTimeLeft = this.#options.limits.catchUpMsMax > 0 && !this.#givenUp.has(input)
-    const holdsTimers = state === 'stalled' || (state === 'interrupted' && hasTimeLeft)
-    if (holdsTimers && this.#round === undefined) this.#begin([input])
+    const delaysTimers = state === 'stalled' || (state === 'interrupted' && hasTimeLeft)
+    if (delaysTimers && this.#round === undefined) this.#begin([input])
     const round = this.#round
-    if (round === undefined || !(holdsTimers || round.behind.has(input))) return
+    if (round === undefined || !(delaysTimers || round.behind.has(input))) return
     // The time of a stall does not count. So if the round was stalled up to this report, its time limit begins anew.
     if (isStalled(round)) round.endsAt = this.#options.clock.elapsed() + this.#options.limits.catchUpMsMax
     round.last = undefined
