@@ -68,6 +68,9 @@ const UNANSWERED_NAMES = new Set([
 export function answerOf(error: ErrorValue): Answer {
   const { name, type, code, message, syscall, status, statusCode, $metadata, cause, detail, errors } =
     Object(error)
+  // A status proves that the request has arrived, even if the error quotes a connection that the service could not
+  // make. The AWS SDK has the status in `$metadata`.
+  if ([status, statusCode, $metadata?.httpStatusCode].some(isServerError)) return 'unanswered'
   if (UNSENT_CODES.has(code) || UNSENT_SYSCALLS.has(syscall) || message === TOO_LATE.error.message)
     return 'unsent'
   // Stripe's client repeats a request by itself, and reports only the error of its last try.
@@ -78,10 +81,8 @@ export function answerOf(error: ErrorValue): Answer {
   if (inner.includes('unanswered')) return 'unanswered'
   if (inner.includes('unsent')) return 'unsent'
 
-  if (UNANSWERED_CODES.has(code) || UNANSWERED_NAMES.has(name) || UNANSWERED_NAMES.has(type))
-    return 'unanswered'
-  // The AWS SDK has the status in `$metadata`.
-  return [status, statusCode, $metadata?.httpStatusCode].some(isServerError) ? 'unanswered' : 'answered'
+  const isUnanswered = UNANSWERED_CODES.has(code) || UNANSWERED_NAMES.has(name) || UNANSWERED_NAMES.has(type)
+  return isUnanswered ? 'unanswered' : 'answered'
 }
 
 function isServerError(status: unknown): boolean {

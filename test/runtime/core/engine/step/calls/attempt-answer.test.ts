@@ -54,6 +54,8 @@ const cases: Record<Answer, Record<string, () => Promise<unknown>>> = {
     'a fetch that is aborted': () => fetch(`${origin}/hang`, { signal: AbortSignal.abort() }),
     'a broken connection of node:http': () => once(get(`${origin}/break`), 'response'),
     'a status 503': throwing({ status: 503 }),
+    'a status 500 with the code from its body': throwing({ status: 500, code: 'ECONNREFUSED' }),
+    'a status 502 that quotes a refused connection': throwing({ status: 502, errors: [refused()] }),
     'a status 500 in a response': throwing({ response: { status: 500 } }),
     'a status 500 of the AWS SDK': throwing({ $metadata: { httpStatusCode: 500 } }),
     'a non-retryable error around a broken connection': () =>
