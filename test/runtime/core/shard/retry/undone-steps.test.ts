@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { defineMachine, defineStore, defineWorkflow, each, ref, starts } from '#runtime/index.ts'
+import { activity, defineMachine, defineStore, defineWorkflow, each, ref, starts } from '#runtime/index.ts'
 import { getJson, Outside, retryAll, runtimeFor } from '#test/support/retry-fixture.ts'
 import { until } from '#test/support/until.ts'
 
@@ -377,6 +377,38 @@ for (const changedInput of [undefined, 'warn'] as const)
     await handle.output()
     assert.deepEqual(outside.done, ['ann', 'bob'])
     assert.notDeepEqual(outside.keysOf('bob'), outside.keysOf('bbo'))
+  })
+
+for (const [name, statuses, harmless, isCorrectable] of [
+  ['has had no answer', [429, 503], false, false],
+  ['has had no answer to an earlier attempt', [503, 429], false, false],
+  ['has had an answer to each attempt', [429, 429], false, true],
+  ['is harmless', [503, 503], true, true],
+] as const)
+  test(`a failed call that ${name} may ${isCorrectable ? '' : 'not '}have a corrected input`, async t => {
+    let payee = 'bbo'
+    const pay = activity(
+      async ({ input, attempt }) => {
+        if (input === 'bbo') throw Object.assign(new Error('failed'), { status: statuses[attempt - 1] })
+      },
+      { retry: { attempts: 2 }, harmless },
+    )
+    const payout = defineWorkflow({
+      type: 'payout',
+      version: '1',
+      actors: { pay },
+      *run({ pay }) {
+        yield* pay(payee)
+      },
+    })
+    const runtime = runtimeFor(t, [payout], CHANGED)
+    const handle = runtime.actor(payout, 'may')
+    await handle.start(undefined)
+    await runtime.advance('1m')
+    payee = 'bob'
+    await runtime.crash()
+    if (isCorrectable) assert.equal(await handle.retry(), 1)
+    else await assert.rejects(handle.retry(), /another (call or )?input/)
   })
 
 test('a call that is put before the failed call gets its own key, and the failed call keeps its key', async t => {
