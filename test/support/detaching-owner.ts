@@ -3,7 +3,10 @@ import { fileURLToPath } from 'node:url'
 import { type ActivityArguments, activity, createRuntime, defineWorkflow } from '#runtime/index.ts'
 import { testLimits } from './timeouts.ts'
 
-/** Runs one activity, which has `once` if its input is `'once'`, and `onStop: 'wait'` if it is `'awaited'`. */
+/**
+ * Runs one activity, which has `once` if its input is `'once'`, `onStop: 'wait'` if it is `'awaited'`, and no
+ * options if it is `'slow'`.
+ */
 export function jobOf(run: (call: ActivityArguments<string>) => Promise<unknown>) {
   return defineWorkflow({
     type: 'job',
@@ -12,8 +15,10 @@ export function jobOf(run: (call: ActivityArguments<string>) => Promise<unknown>
       work: activity(run, { attemptMs: '1d' }),
       workOnce: activity(run, { attemptMs: '1d', once: true }),
       workToEnd: activity(run, { attemptMs: '1d', onStop: 'wait' }),
+      workSlowly: activity(run),
     },
-    *run({ work, workOnce, workToEnd }, input: string) {
+    *run({ work, workOnce, workToEnd, workSlowly }, input: string) {
+      if (input === 'slow') return yield* workSlowly(input)
       if (input === 'awaited') return yield* workToEnd(input)
       return yield* input === 'once' ? workOnce(input) : work(input)
     },
