@@ -30,6 +30,7 @@ const limited = failing({ status: 429 })
 const declined = () => Promise.reject(new NonRetryableError('declined'))
 const obeying: Charge = ({ signal }) =>
   new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)))
+const wrapping: Charge = call => obeying(call).catch(() => Promise.reject(new Error('no charge')))
 
 /** A charge that reads its key. Each run takes the next function, and the last one stays. */
 function keyed(...runs: Charge[]): Charge {
@@ -101,6 +102,14 @@ suite('a once call with a lookup', () => {
     await rt.advance('1h')
     assert.deepEqual(await output(), { message: 'failed', status: 500 })
     assert.deepEqual([lookups, rt.calls('charge').length, await listed()], [2, 1, []])
+  })
+
+  test('asks its lookup if a stop has aborted it, and it has thrown an error of its own', async t => {
+    const lookup = () => ({ result: 'r-1' })
+    const { rt, output, stop } = await started(t, catching(wrapping, { once: true, lookup }))
+    await stop()
+    await rt.advance('16m')
+    assert.equal(await output(), 'r-1')
   })
 
   test('fails a machine without onError if there was no effect', async t => {
@@ -198,6 +207,18 @@ suite('a call that fails', () => {
       assert.deepEqual([(await output()).message, (await listed()).length], ['failed', 1])
     })
 
+  test('is listed after a crash of its last attempt, if no earlier one has come as far as its key', async t => {
+    const charge: Charge = call => (call.attempt === 1 ? refused() : keyed(never)(call))
+    const { rt, listed } = await started(t, catching(charge, twice))
+    await rt.advance('1s')
+    await rt.crash()
+    await rt.advance('1s')
+    assert.deepEqual(
+      (await listed()).map(({ idempotencyKey }) => idempotencyKey),
+      [rt.calls('charge')[0]!.idempotencyKey],
+    )
+  })
+
   test("stays in doubt if an operator's retry gets only plain errors", async t => {
     const { rt, actor, listed } = await started(
       t,
@@ -294,7 +315,6 @@ function sagaOf(charge: Charge, options: Options, isInMachine = false): AnyDefin
 }
 
 suite('a compensation waits for an attempt that has obeyed its signal', () => {
-  const wrapping: Charge = call => obeying(call).catch(() => Promise.reject(new Error('no charge')))
   const cases: Record<string, [seconds: number, Charge, Options]> = {
     'has read its key': [30, keyed(obeying), { attemptMs: '40s' }],
     'wraps the abort in an error of its own': [30, keyed(wrapping), { attemptMs: '40s' }],
