@@ -5,7 +5,7 @@ import type { Address } from '../model/address.ts'
 /**
  * Where a text is stored. `state` is the actor's present state, with its timers, running calls and held events.
  * `waiting` is a command that the actor has not handled yet, and `sent` one that it has sent to another shard.
- * `inDoubt` is a call that was stopped and is listed among the problems.
+ * `inDoubt` is a call that is listed as in doubt.
  * `deleted` is data that can no longer be read, but has not been overwritten yet.
  */
 export type MentionPlace =
