@@ -56,7 +56,8 @@ test('the project of perdure init app', async t => {
     await reader.shell('npm run check')
     const ownSettings = await reader.shell('tsc --showConfig')
     await reader.shell('rm tsconfig.json && tsc --init')
-    const settings = read('tsconfig.json').replace('"types": []', '"types": ["node"]')
+    const forNode = '"types": ["node"], "rewriteRelativeImportExtensions": true, "erasableSyntaxOnly": true'
+    const settings = read('tsconfig.json').replace('"types": []', forNode)
     writeFileSync(join(project, 'tsconfig.json'), settings)
     assert.deepEqual(JSON.parse(await reader.shell('tsc --showConfig')), JSON.parse(ownSettings))
   })
