@@ -31,6 +31,7 @@ import {
 import { type ActorInstance, revive } from '../actor-instance.ts'
 import type { Bindings } from '../bindings.ts'
 import { seedOf } from '../draft.ts'
+import { firstMismatch, parsedEventsOf } from '../held/stored-events.ts'
 import { entryFrom, type ReplayDeps, startOf } from '../history/history.ts'
 import { timersOfEditedMachine } from './added-work.ts'
 import { type ActorPast, compareOwnFields, type OwnComparison } from './own-fields.ts'
@@ -68,7 +69,8 @@ export function loadActor(stored: ActorRecord, journal: Journal, bindings: Bindi
  * has `isWarning` if it continues but misses a part of an edit.
  */
 export function problemOfLoaded({ record, binding, state }: ActorInstance): ReplayProblem | undefined {
-  if (binding.problem !== undefined) return binding.problem
+  const problem = binding.problem ?? firstMismatch(parsedEventsOf(record), binding.parser)
+  if (problem !== undefined) return problem
   return binding.logic.replayProblem?.(
     state,
     record.address,

@@ -1,6 +1,7 @@
 /**
- * Checks a **stored event** when it is delivered: one that was deferred, was sent with a delay, or has waited in a
- * workflow's mailbox. Such an event was parsed when it arrived, and its schema may have been edited since.
+ * Checks a **stored event** after a deploy, and when it is delivered: one that was deferred, was sent with a delay, or
+ * has waited in a workflow's mailbox. Such an event was parsed when it arrived, and its schema may have been edited
+ * since.
  *
  * An event that no schema has parsed need not look like any schema's result, so it is not checked. The record's
  * `parsedEvents` lists the types of which all stored events have been parsed. No replay reads that list.
@@ -9,7 +10,7 @@
 import { joined } from '#actors/codec/split-bytes.ts'
 import type { ActorEvent, Command, MessageCommand } from '#actors/model/command.ts'
 import { FORMAT_OF } from '#actors/model/formats.ts'
-import type { Step } from '#actors/model/logic.ts'
+import type { Parser, Step } from '#actors/model/logic.ts'
 import type { ActorRecord } from '#actors/model/record.ts'
 import { mismatchOfStored, parserSchemaFor, readerOf } from '#machines/index.ts'
 import { isDelayedEvent } from '../actor-instance.ts'
@@ -63,6 +64,20 @@ export function assertReceivedFit(draft: Draft, { received = [], effects }: Step
   // A run that continues on another version gets its events as that version's schemas have converted them.
   if (effects.some(({ type }) => type === 'upgrade')) return
   for (const event of received) assertStillFits(draft, event)
+}
+
+/**
+ * Returns the error of the first of `parsedEventsOf` that no longer fits its schema. `verify`, the trial at a start,
+ * the deploy pass and the try of a suspended actor all ask this function, so that they agree.
+ */
+export function firstMismatch(
+  events: readonly ActorEvent[] | undefined,
+  parser: Parser | undefined,
+): Error | undefined {
+  return events
+    ?.values()
+    .map(event => mismatchOfStored(event, parser))
+    .find(mismatch => mismatch !== undefined)
 }
 
 /** Returns the stored events that will be checked at their delivery. */

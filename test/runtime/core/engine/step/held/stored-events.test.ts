@@ -2,7 +2,8 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { type AnyStateMachine, assign, createMachine, raise } from 'xstate'
 import { z } from 'zod'
-import { type AnyDefinition, defineMachine, defineWorkflow } from '#runtime/index.ts'
+import { type ActorDefinition, type AnyDefinition, defineMachine, defineWorkflow } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/test-runtime.ts'
 import { Deploys, flakyCharge, HOUR_MS } from '#test/support/edited-code.ts'
 
 type Build = (SETTLED?: z.ZodType) => AnyDefinition
@@ -73,6 +74,30 @@ for (const [way, [build, options]] of Object.entries(WAYS)) {
     // No schema has converted the event again.
     assert.equal(await outcome(site), 900)
     assert.deepEqual(site.differences(), [])
+  })
+
+  test(`the deploy pass lists an actor whose event is ${way} and no longer fits, until a rollback`, async t => {
+    const site = await withStoredEvent(t, build(inEuros), options)
+    const seqs = new Set<number>()
+    for (let starts = 0; starts < 2; starts++) {
+      await site.deploy(build(renamed))
+      await site.runtime.advance('1m')
+      assert.match((await site.problems()).join(), /^order\/k: .* lacks 'amount'/)
+      seqs.add((await site.state('k')).seq)
+    }
+    assert.equal(seqs.size, 1, 'a restart has resumed the actor')
+    await site.deploy(build(inEuros))
+    assert.equal(await outcome(site), 900)
+  })
+
+  test(`a deploy is refused if an event that is ${way} no longer fits`, async () => {
+    const before = build(inEuros)
+    await using runtime = await createTestRuntime({ actors: [before], logger: { warn() {}, error() {} } })
+    const order = runtime.actor(before as ActorDefinition<AnyStateMachine>, 'k')
+    await order.start(undefined)
+    await order.send({ type: 'SETTLED', cents: 9 }, options)
+    await runtime.advance(10)
+    await assert.rejects(runtime.deploy({ actors: [build(renamed)] }), /lacks 'amount'/)
   })
 
   test(`an event that is ${way} is not compared if no schema has parsed it`, async t => {
