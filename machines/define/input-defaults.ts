@@ -6,14 +6,17 @@
 import { isDeepStrictEqual } from 'node:util'
 import { copyKnown } from '#actors/codec/codec.ts'
 import { isPlainObject } from '#actors/codec/error-fields.ts'
-import type { Parser } from '#actors/model/logic.ts'
+import type { Parsed, Parser } from '#actors/model/logic.ts'
 import type { KeptStart } from '#actors/model/own-fields.ts'
 import { runDeterministically } from '../common/deterministic-window.ts'
 import { convertedShapes, type Shape, variantsOf } from '../common/json-shapes.ts'
 import { unrepeatableSeed } from '../common/random-pools.ts'
 import { hashOf, STAND_IN_MS } from './context-fields.ts'
 
-/** Returns the input with all defaults that are certain. `isComplete` says that the schema has no others. */
+/**
+ * Returns the input with what the schema adds to it. `isComplete` says that the schema has no other defaults. The result
+ * shows which fields there are, but only `inputWithCertainDefaults` may give values to a context.
+ */
 export function inputWithDefaults(start: KeptStart, parser: Parser): { input: unknown; isComplete: boolean } {
   const parsed = withDefaults(start, parser)
   if (parsed !== undefined) return { input: parsed.input, isComplete: true }
@@ -28,13 +31,18 @@ export function inputWithDefaults(start: KeptStart, parser: Parser): { input: un
  * changes with each parse.
  */
 export function withDefaults(start: KeptStart, parser: Parser): KeptStart | undefined {
-  const parse = (input: unknown) => runDeterministically(start, () => parser.input(copyKnown(input)))
+  const parse = (input: unknown) => parseAgain(start, parser, input)
   const once = parse(start.input)
   if (once.problem !== undefined) return undefined
   const input = filled(start.input, once.value)
   return hashOf(input) === hashOf(filled(start.input, parse(once.value).value))
     ? { ...start, input }
     : undefined
+}
+
+/** Parses a copy of an input, with the time and the seed of the actor's start. */
+export function parseAgain(start: KeptStart, parser: Parser, input: unknown): Parsed {
+  return runDeterministically(start, () => parser.input(copyKnown(input)))
 }
 
 /** Returns `stored`, with whatever it lacks at any depth taken from `parsed`. */

@@ -6,7 +6,7 @@
  * could change the price of a waiting order.
  */
 
-import { copyKnown } from '#actors/codec/codec.ts'
+import { copyKnown, toErrorValue } from '#actors/codec/codec.ts'
 import { isPlainObject } from '#actors/codec/error-fields.ts'
 import type { Behavior, ContextFields } from '#actors/model/definition.ts'
 import type { ActorLogic, Parser } from '#actors/model/logic.ts'
@@ -36,6 +36,7 @@ interface Code {
 const INNER_FIELDS_MAX = 32
 /** How many objects within an input are searched for the origin of a default. */
 const INPUT_OBJECTS_MAX = 32
+const THROWN_CHARS_MAX = 300
 const NULL = hashOf(null)
 
 /**
@@ -53,6 +54,18 @@ export function ownFields(code: Code, start: KeptStart, known?: Outline): Outlin
     isUnnamedDefault(path, code.logic, makeInput, start.at),
   )
   return withoutFields(fields, defaults)
+}
+
+/** Describes in one line what the context function throws on an actor's input. Undefined if it throws nothing. */
+export function thrownOnInput({ logic, parser }: Code, start: KeptStart): string | undefined {
+  const { input } = parser ? inputWithDefaults(start, parser) : start
+  let text: string | undefined
+  const moment = { input: copyKnown(input), at: start.at, seed: unrepeatableSeed() }
+  initialContext(logic, 1, moment, undefined, undefined, thrown => {
+    const { name, message } = toErrorValue(thrown)
+    text = `${name}: ${message}`.replaceAll(/\s+/g, ' ').slice(0, THROWN_CHARS_MAX).toWellFormed()
+  })
+  return text
 }
 
 export function withoutFields(fields: Outline, paths: readonly FieldPath[]): Outline {

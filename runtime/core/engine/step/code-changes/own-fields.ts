@@ -16,7 +16,14 @@ import type { KeptStart, Outline, OwnFields } from '#actors/model/own-fields.ts'
 import type { ActorRecord } from '#actors/model/record.ts'
 import { startSnapshotIn } from '#actors/model/start-snapshot.ts'
 import { defined } from '#actors/util/defined.ts'
-import { fieldsBeyond, machineOf, ownFields, withoutFields } from '#machines/index.ts'
+import {
+  fieldsBeyond,
+  machineOf,
+  namesNoFieldBeyond,
+  ownFields,
+  thrownOnInput,
+  withoutFields,
+} from '#machines/index.ts'
 import type { Binding } from '../actor-instance.ts'
 import type { Draft } from '../draft.ts'
 
@@ -73,7 +80,7 @@ export interface ShownByBuilds {
 /**
  * Compares an actor's own fields with those of the present code. Returns undefined if the actor needs no own fields, or
  * if its input is not known.
- * @throws Error if nothing shows the fields any more, because the context function throws on the actor's input
+ * @throws Error if the context function throws on the actor's input, unless its text shows that no field is new
  */
 export function compareOwnFields(
   { ownFields: stored }: Pick<ActorRecord, 'ownFields'>,
@@ -86,8 +93,12 @@ export function compareOwnFields(
   if (start === undefined) return undefined
   const known = stored?.fields ?? shown.was
   const fields = ownFields(binding, start, known)
-  if (fields === undefined && binding.shownFields === 'none' && known !== undefined && !start.isForeign)
-    throw new Error('its context function now throws on its input, so its fields cannot be compared')
+  if (fields === undefined && binding.shownFields === 'none' && known !== undefined && !start.isForeign) {
+    if (namesNoFieldBeyond(known, binding.logic.contextText))
+      return stored && { was: stored.fields, own: stored }
+    const thrown = thrownOnInput(binding, start)
+    throw new Error(`its context function now throws on its input (${thrown}), so it may lack a new field`)
+  }
   if (typeof fields !== 'object') return undefined
   const was = stored?.fields ?? assumedFields(shown, fields, keysThatMayBeAbsent(start, binding))
   const hasStart = stored?.start !== undefined || binding.behavior.keep === undefined

@@ -327,3 +327,9 @@ test("a field's default counts as its shape", async t => {
     assert.deepEqual(await under(site, paidOr(['bob'])), context)
   }
 })
+
+test('the error for a new field says what the context function has thrown', async t => {
+  const site = await started(t, empty)
+  const edited = orderWith(({ address }) => ({ city: address.city }))
+  assert.match(await under(site, edited), /the context function throws \(TypeError: .*'city'/)
+})

@@ -104,6 +104,18 @@ test('an actor is suspended if the function no longer takes its input', async t 
   assert.match(site.waiting(stricter).differences[0]!.what, /now throws on its input/)
 })
 
+test('an actor continues after its row has left a table, unless a field may be new', async t => {
+  const prices: Record<string, { cents: number }> = { gift: { cents: 500 } }
+  const priced = () => machineWith(({ input }) => ({ cents: prices[String(input.kind)]!.cents }))
+  const site = await started(t, priced())
+  delete prices.gift
+  assert.deepEqual(site.waiting(priced()).differences, [])
+  await site.deploy(priced())
+  assert.deepEqual(await set(site), { cents: 800 })
+  await site.deploy(machineWith(({ input }) => ({ cents: prices[String(input.kind)]!.cents, fee: 5 })))
+  assert.match(await set(site), /throws on its input \(TypeError: Cannot read properties of undefined/)
+})
+
 test('a field that the actor has deleted does not come back with an edit', async t => {
   const site = await started(t, storeWith(HIDING.parses({ coupon: 10 })))
   await site.deploy(storeWith(HIDING.parses({ coupon: 10, fee: 5 })))
