@@ -6,7 +6,7 @@ import type { Outline } from '#actors/model/definition.ts'
 import type { ActorLogic, Renamed } from '#actors/model/logic.ts'
 import { nearMiss } from '#actors/util/similar-names.ts'
 import type { AnyStateNode } from '../statechart/interpreter/types.ts'
-import { fieldsIn, initialContext } from './context-fields.ts'
+import { contextFields, shownBy } from './context-fields.ts'
 import { partOf } from './outline.ts'
 import { Problems } from './problems.ts'
 import { type NamePair, pairsIn, renameAcross, stateTree } from './renames.ts'
@@ -47,10 +47,10 @@ function isName(name: unknown): boolean {
   return typeof name === 'string' && name !== '' && !name.includes('.')
 }
 
-/** The fields of the initial context. Undefined if only a real input would show them. */
+/** The fields of the initial context. Undefined if only a real input would show them all. */
 function fieldTree(logic: ActorLogic): Outline | undefined {
-  const context = initialContext(logic, 1)
-  return context === undefined ? undefined : fieldsIn(context, context)
+  const fields = contextFields(logic)
+  return shownBy(fields, '') === 'all' ? fields?.[''] : undefined
 }
 
 function pathProblems(pairs: readonly NamePair[], tree: Outline, kind: string): string[] {
