@@ -30,7 +30,7 @@ export function inputWithDefaults(start: KeptStart, parser: Parser): { input: un
  * Takes the defaults from a parse of the input. Returns undefined if the schema refuses the input, or if what it adds
  * changes with each parse.
  */
-export function withDefaults(start: KeptStart, parser: Parser): KeptStart | undefined {
+function withDefaults(start: KeptStart, parser: Parser): KeptStart | undefined {
   const parse = (input: unknown) => parseAgain(start, parser, input)
   const once = parse(start.input)
   if (once.problem !== undefined) return undefined

@@ -12,7 +12,7 @@ import type { KeptStart } from '#actors/model/own-fields.ts'
 import { type Shapes, shapesOf } from '../common/json-shapes.ts'
 import { defaultedFields, gainedIn } from '../workflow/added-defaults.ts'
 import { initialContext, standIn } from './context-fields.ts'
-import { withDefaults } from './input-defaults.ts'
+import { inputWithDefaults } from './input-defaults.ts'
 
 interface WaitingActor {
   readonly address: Address
@@ -22,7 +22,12 @@ interface WaitingActor {
 
 /** Returns a warning for each field that the actor lacks, and that a new actor gets from a default. */
 export function missedDefaults(actor: WaitingActor, logic: ActorLogic, parser: Parser): string[] {
-  const paths = missedSinceStart(actor, logic, parser) ?? missedByDeclaration(actor, logic, parser)
+  const start = actor.start?.isForeign ? undefined : actor.start
+  const completed = start && inputWithDefaults(start, parser)
+  const paths = [
+    ...(start && completed ? missedSinceStart({ ...actor, start }, completed.input, logic) : []),
+    ...(completed?.isComplete ? [] : missedByDeclaration(actor, logic, parser)),
+  ]
   return Array.from(
     new Set(paths),
     path =>
@@ -31,17 +36,15 @@ export function missedDefaults(actor: WaitingActor, logic: ActorLogic, parser: P
 }
 
 /**
- * Compares the contexts that the actor's own input gives with and without today's defaults. Returns undefined if the
- * history no longer has that input, or if the schema cannot parse it again, as when it converts a type.
+ * Compares the contexts that the actor's own input gives with and without today's defaults.
+ * @param input that input, with the defaults that are certain
  */
 function missedSinceStart(
-  { address, context, start }: WaitingActor,
+  { address, context, start }: WaitingActor & { readonly start: KeptStart },
+  input: unknown,
   logic: ActorLogic,
-  parser: Parser,
-): string[] | undefined {
-  if (start === undefined || start.isForeign) return undefined
-  const parsed = withDefaults(start, parser)
-  if (parsed === undefined) return undefined
+): string[] {
+  const parsed = { ...start, input }
   if (gainedIn(start.input, parsed.input, 'input').length === 0) return []
   const [was, is] = [start, parsed].map(kept => initialContext(logic, 1, copyKnown(kept), address))
   const lacking = gainedIn(context, is, 'context')
