@@ -8,7 +8,7 @@
 
 import { copyKnown, toErrorValue } from '#actors/codec/codec.ts'
 import { isPlainObject } from '#actors/codec/error-fields.ts'
-import type { Behavior, ContextFields } from '#actors/model/definition.ts'
+import type { Behavior } from '#actors/model/definition.ts'
 import type { ActorLogic, Parser } from '#actors/model/logic.ts'
 import type { KeptStart, Outline } from '#actors/model/own-fields.ts'
 import { unrepeatableSeed } from '../common/random-pools.ts'
@@ -145,11 +145,12 @@ function* objectPathsIn(value: unknown, path: FieldPath = []): Generator<FieldPa
 /**
  * Throws if the result of `migrate` lacks a field with which a new actor begins. No value is filled in, since the field
  * may be an old one under a new name.
+ * @param oldFields those of the old version. They differ if the actor has missed an edit of that version.
  * @param start has the input of the old version, if that is known
  */
 export function assertOmitsNoField(
   context: unknown,
-  oldFields: ContextFields | undefined,
+  oldFields: { readonly ofActor: Outline | undefined; readonly ofLastBuild: Outline | undefined },
   to: Behavior,
   start: KeptStart | undefined,
 ): void {
@@ -160,22 +161,27 @@ export function assertOmitsNoField(
     ...fieldsBeyond(shown, {}),
     ...fieldsBeyond(own, {}).filter(([name]) => !copied.includes(name!)),
   ]
-  // An inner object may lose keys in an actor's life, so an inner field counts only if the old version had none.
-  const inner = fieldsBeyond(shown, oldFields?.[''])
+  // An inner object may lose keys in an actor's life, so an inner field counts only if the actor never had it.
+  const inner = fieldsBeyond(shown, oldFields.ofActor ?? oldFields.ofLastBuild)
+  // For an actor that has missed the edit which added `fee`, `{ fee: old.context.fee }` is undefined by mistake.
+  const hasMissedEdit = fieldsBeyond(oldFields.ofLastBuild, oldFields.ofActor).length > 0
   // A field is optional if a new actor with this input would begin with undefined there.
   const input = start && (to.parser ? inputWithDefaults(start, to.parser) : start).input
   const initial = (start && contextOf(to.logic, copyKnown(input), start.at)) ?? initialContext(to.logic, 1)
   const omitted = [...outermost, ...inner].filter(path => {
     const parent = valueAt(context, path.slice(0, -1))
-    const isMissing = isPlainObject(parent) && !Object.hasOwn(parent, path.at(-1)!)
+    if (!isPlainObject(parent)) return false
+    const isMissing = hasMissedEdit
+      ? valueAt(context, path) === undefined
+      : !Object.hasOwn(parent, path.at(-1)!)
     return isMissing && valueAt(initial, path) !== undefined
   })
   if (omitted.length === 0) return
   const names = [...new Set(omitted.map(path => `'${path.join('.')}'`))].join(', ')
-  throw new Error(
-    `migrate returned a context without ${names}. An actor may lack a field in old.context if an edit has added ` +
-      'that field while the actor waited: give the field a value in migrate, or undefined',
-  )
+  const advice = hasMissedEdit
+    ? 'An edit has added a field while this actor waited, so old.context lacks it: give each field a value, or null'
+    : 'Give each field a value in migrate, or undefined'
+  throw new Error(`migrate returned a context without ${names}. ${advice}`)
 }
 
 /** If the function spreads or returns its input, the keys of an old version's input are no fields of the new version. */

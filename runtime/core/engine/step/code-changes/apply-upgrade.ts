@@ -126,7 +126,9 @@ function byMigrate(
   const migrated = 'migrated' in operation ? operation.migrated : runDeterministically(context, run)
   const start = foreignStart(before, operation, draft)
   if (deps.isReplay !== true && migration.workflow === undefined) {
-    const oldFields = deps.bindings.fieldsOf(binding.behavior.type, old.record.version)
+    const builds = deps.bindings.buildsOf(binding.behavior.type, old.record.version)
+    const own = builds.findLast(({ generation }) => generation === before.record.generation)
+    const oldFields = { ofActor: own?.fields?.[''], ofLastBuild: builds.at(-1)?.fields?.[''] }
     assertOmitsNoField(Object(migrated).context, oldFields, binding.behavior, start)
   }
   // The new schemas parse the events that are still to come: those in a workflow's mailbox, and the delayed ones.

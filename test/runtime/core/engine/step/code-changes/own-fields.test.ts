@@ -280,3 +280,24 @@ test('an upgrade is refused if migrate omits an inner field that the old version
   )
   await assert.rejects(site.actor('k').upgrade({ id: site.id }), /without 'price\.tax'\./)
 })
+
+test('an upgrade is refused if migrate copies a field that its idle actor has missed', async t => {
+  const site = await started(
+    t,
+    orderWith(() => ({ cents: 0 })),
+  )
+  const context = () => ({ cents: 0, fee: 5 })
+  await site.deploy(orderWith(context))
+  const v2 = (fallback?: number) =>
+    orderWith(context, {
+      version: '2',
+      migrate: ({ context: old }: { context: Fields }) => ({
+        context: { cents: old.cents, fee: old.fee ?? fallback },
+      }),
+    })
+  await site.deploy(v2())
+  await assert.rejects(site.actor('k').upgrade({ id: site.id }), /without 'fee'\. An edit has added a field/)
+  await site.deploy(v2(5))
+  await site.actor('k').upgrade({ id: site.id })
+  assert.deepEqual(await set(site), { cents: 800, fee: 5 })
+})
