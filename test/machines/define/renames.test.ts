@@ -167,7 +167,9 @@ test('a rename that was not declared suspends the actor, and the option that its
 
 test('an idle actor follows renames whose option is gone, and whose old name is in use again', async t => {
   const site = await waiting(t, claimWith({}), 'ADD')
-  await site.deploy(claimWith(NEW, RENAMED))
+  // The pause keeps the deploy pass from storing the renames.
+  await site.runtime.pause()
+  await site.runtime.deploy({ actors: [claimWith(NEW, RENAMED)] })
   const names = { ...NEW, cents: 'amount' }
   await site.deploy(claimWith(names, { fields: { cents: 'amount' } }, {}, { review: {} }))
   assert.deepEqual(await stateOf(site), { value: { active: 'adjudication' }, context: { amount: 5 } })
@@ -182,14 +184,20 @@ test('a search by state finds the actors that no command has touched since the r
     return rows.map(({ id, value }) => [id, value])
   }
   const renamed = claimWith(NEW, RENAMED)
-  await site.deploy(renamed)
-  for (const waitMs of [0, 60_000]) {
-    await site.runtime.advance(waitMs)
-    assert.deepEqual(await found(renamed, 'active.adjudication'), [['claim/c', { active: 'adjudication' }]])
-  }
-  await site.deploy(claimWith({}))
+  const underNewName = [['claim/c', { active: 'adjudication' }]]
+  // The pause keeps the deploy pass from storing the renames.
+  await site.runtime.pause()
+  await site.runtime.deploy({ actors: [renamed] })
+  assert.deepEqual(await found(renamed, 'active.adjudication'), underNewName)
+  const entries = () => site.runtime.engine.shard.journal.read('claim/c')?.record.seq
+  assert.equal(entries(), 1)
+  await site.runtime.resume()
+  await site.runtime.advance('1m')
+  assert.deepEqual(await found(renamed, 'active.adjudication'), underNewName)
+  assert.equal(entries(), 2)
+  await site.runtime.pause()
+  await site.runtime.deploy({ actors: [claimWith({})] })
   assert.deepEqual(await found(claimWith({}), 'open'), [['claim/c', { open: 'review' }]])
-  assert.equal((await site.state('c')).seq, 1)
 })
 
 test('a state from before the rename is read with the names of its time', async t => {

@@ -1,13 +1,12 @@
 /** Examines one actor for the deploy pass (deploy-pass.ts), and collects the warnings of that pass. */
 
-import { isDeepStrictEqual } from 'node:util'
 import { toErrorValue } from '#actors/codec/codec.ts'
+import { joined } from '#actors/codec/split-bytes.ts'
 import type { Address } from '#actors/model/address.ts'
 import type { ActorRecord } from '#actors/model/record.ts'
-import { itemsOf } from '#actors/util/shared-list.ts'
+import { hasOtherNames } from '#machines/index.ts'
 import type { HostLogger } from '../../util/default-logger.ts'
 import type { ShardOptions } from '../ports/shard-options.ts'
-import type { ActorInstance } from '../step/actor-instance.ts'
 import { unadoptedWorkOf } from '../step/code-changes/added-work.ts'
 import { hasKilledProcess, loadActor, problemOfLoaded } from '../step/code-changes/outdated-actors.ts'
 import { notesOfLoaded } from '../verify/waiting-run.ts'
@@ -51,22 +50,22 @@ export function visit(
     const { record, stale } = stored
     // If the newest record is damaged, only a step can rebuild it from the entries.
     if (isSuspect || stale !== undefined) return record
-    const actor = loadActor(record, deps.journal, deps.bindings)
-    return needsAdoption(actor, deps, warnings) ? record : undefined
+    return needsAdoption(record, deps, warnings) ? record : undefined
   } catch (error) {
     warnings.add(address, `an actor cannot be loaded: ${toErrorValue(error).message}`)
     return undefined
   }
 }
 
-function needsAdoption(actor: ActorInstance, deps: VisitDeps, warnings: PassWarnings): boolean {
-  const { record, binding } = actor
+function needsAdoption(record: ActorRecord, deps: VisitDeps, warnings: PassWarnings): boolean {
+  const actor = loadActor(record, deps.journal, deps.bindings)
   const problem = problemOfLoaded(actor)
   // An actor that is suspended or quarantined is listed already.
   if (problem !== undefined && problem.isWarning !== true) return record.quarantine === undefined
   for (const note of notesOfLoaded(actor, problem, deps.journal)) warnings.add(record.address, note)
   return (
-    needsUpgradeNow(record, binding.upgrade?.record) || unadoptedWorkOf(actor, deps.bindings) !== undefined
+    needsUpgradeNow(record, actor.binding.upgrade?.record) ||
+    unadoptedWorkOf(actor, deps.bindings) !== undefined
   )
 }
 
@@ -76,9 +75,9 @@ function needsUpgradeNow(stored: ActorRecord, fitted: ActorRecord | undefined): 
   if ((stored.marks ?? fitted.marks) !== undefined) return true
   // The next edit is compared with the own fields that the actor has stored by then.
   if (fitted.ownFields !== stored.ownFields) return true
-  // If a rename has changed the source of a call, no attempt can begin under the stored name.
-  const [before, after] = [stored, fitted].map(({ invocations }) =>
-    itemsOf(invocations).map(({ src }) => src),
-  )
-  return !isDeepStrictEqual(before, after)
+  // Only a rollback cancels a timer. The next edit would find no `after` for that timer, or would let it run on.
+  if (fitted.timers.length < stored.timers.length) return true
+  // After a rename, no attempt can begin under the stored name of its source. And a later version's `migrate` expects
+  // the new names, but gets the stored state if the code that knows the rename is gone by then.
+  return hasOtherNames(joined(stored.state), joined(fitted.state))
 }
