@@ -49,9 +49,12 @@ function mismatchIn(
   if (isPlainObject(value)) return mismatchInFields(value, given, returned, path)
   // In a tuple, `items` describes only the items after the listed ones.
   if (!Array.isArray(value) || 'prefixItems' in returned) return undefined
+  // JSON Schema cannot say that an item is optional.
+  const mismatchInItem = (item: unknown, index: number) =>
+    item === undefined ? undefined : mismatchIn(item, given?.items, returned.items, `${path}[${index}]`)
   return value
     .values()
-    .map((item, index) => mismatchIn(item, given?.items, returned.items, `${path}[${index}]`))
+    .map(mismatchInItem)
     .find(mismatch => mismatch !== undefined)
 }
 

@@ -21,6 +21,7 @@ test('what a schema returns fits that schema', () => {
     [z.bigint(), 5n],
     [z.date(), new Date(5)],
     [z.tuple([z.string()], z.int()), ['a', 1]],
+    [z.array(z.int().optional()), [1, undefined]],
     [z.record(z.string(), z.int()), { a: 1 }],
     [z.array(z.object({ day: toDate })), [{ day: '2025-12-24' }]],
     [

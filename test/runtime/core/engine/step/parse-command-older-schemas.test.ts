@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { type AnyStateMachine, createMachine } from 'xstate'
 import { z } from 'zod'
-import { defineStore } from '#runtime/index.ts'
+import { defineMachine, defineStore } from '#runtime/index.ts'
 import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { flakyCharge } from '#test/support/edited-code.ts'
 
 const store = {
   context: { balance: 100 },
@@ -32,3 +34,30 @@ for (const [kind, withdraw] of Object.entries(OLDER))
     await old.send({ type: 'withdraw', amount: 5, cents: 5 })
     for (const handle of [old, recent]) assert.equal((await handle.getSnapshot())?.context.balance, 99)
   })
+
+test("an older actor's deferred event is not checked again when it is delivered", async () => {
+  const states = {
+    charging: { invoke: { src: 'charge', onDone: 'open' } },
+    open: { on: { withdraw: 'closed' } },
+    closed: {},
+  }
+  const machine: AnyStateMachine = createMachine({ id: 'wallet', initial: 'charging', states } as never, {
+    actors: { charge: flakyCharge() },
+  })
+  const versionWith = (version: string, withdraw: z.ZodType, more = {}) =>
+    defineMachine({
+      machine,
+      version,
+      defer: ['withdraw'],
+      schemas: { events: { withdraw } } as never,
+      ...more,
+    })
+  const v1 = versionWith('1', OLDER.asynchronous)
+  const v2 = versionWith('2', positive, { previous: [v1] })
+  await using runtime = await createTestRuntime({ actors: [v1] })
+  await runtime.actor(v1, 'old').start(undefined)
+  await runtime.actor(v1, 'old').send({ type: 'withdraw', amount: 5 })
+  await runtime.deploy({ actors: [v2] })
+  await runtime.advance('1h')
+  assert.equal((await runtime.actor(v2, 'old').getSnapshot())?.value, 'closed')
+})
