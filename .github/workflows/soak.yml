@@ -32,6 +32,7 @@ jobs:
           - fuzz
           - ledger
           - life
+          - edits
           - cluster-life
           - chats
           - simulation

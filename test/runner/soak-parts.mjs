@@ -31,6 +31,7 @@ export const PARTS = {
   fuzz: program(15, 10_000, (from, count) => `fuzz/run.ts --inputs ${count} --from ${from}`),
   ledger: program(60, 30, (from, count) => `ledger/run.ts --seeds ${count} --from ${from}`),
   life: program(15, 2, (from, count) => `scenarios/life/run.ts --seeds ${count} --from ${from}`),
+  edits: program(15, 200, (from, count) => `scenarios/edits/run.ts --seeds ${count} --from ${from}`),
   'cluster-life': program(30, 1, seed => `scenarios/cluster-life/run.ts --from ${seed}`),
   chats: program(15, 200, (from, count) => `machines/agent/lives/run.ts --seeds ${count} --from ${from}`),
   simulation: program(
