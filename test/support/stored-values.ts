@@ -122,6 +122,7 @@ export async function checkStoredValues(servers?: string): Promise<void> {
       await assertPlainJson(runtime, `b${index}`, value)
     }
     for (const through of [opened.runtime, opened.client]) await assertListed(through, values)
+    await assertPagedAsJson(opened.runtime, values)
   } finally {
     await opened.close().finally(remove)
   }
@@ -159,6 +160,22 @@ async function assertListed(client: Client, values: readonly Value[]): Promise<v
   assert.deepEqual(instants.map(String).sort(), later.map(({ instant }) => String(instant)).sort())
   const sameDay = values.filter(({ day }) => Temporal.PlainDate.compare(day, middle.day) === 0)
   assert.equal(await client.count(box, { where: { day: middle.day } }), sameDay.length)
+}
+
+/** A client of plain JSON copies a listed value into `after` and `where`. */
+async function assertPagedAsJson(runtime: Client, values: readonly Value[]): Promise<void> {
+  const first = async (query: Record<string, string>) => {
+    const search = new URLSearchParams({ type: 'box', orderBy: 'time', limit: '1', ...query })
+    const response = await runtime.fetch(new Request(`http://localhost/actors?${search}`))
+    return Object(await response.json()).actors[0]
+  }
+  let actor = await first({})
+  for (const _ of values) {
+    const { time } = actor.attributes
+    assert.equal((await first({ where: JSON.stringify({ time }) }))?.attributes.time, time)
+    actor = await first({ after: `${actor.id},${JSON.stringify(time)}` })
+  }
+  assert.equal(actor, undefined)
 }
 
 function assertInViews(path: string, values: readonly Value[]): void {
