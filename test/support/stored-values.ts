@@ -3,9 +3,12 @@ import assert from 'node:assert/strict'
 import { DatabaseSync } from 'node:sqlite'
 import * as fc from 'fast-check'
 import { encode, toEventJson, toJson, toReplyJson } from '#actors/codec/codec.ts'
+import { fromTaggedJson } from '#actors/codec/tagged-json.ts'
 import { temporalTypeOf } from '#actors/util/temporal.ts'
 import { createClient } from '#runtime/addons/web/client.ts'
+import { CONSOLE_JSON } from '#runtime/api/http/paths.ts'
 import { type Client, connect, defineStore, defineWorkflow, NonRetryableError, step } from '#runtime/index.ts'
+import { perdure } from '#test/scenarios/cli/in-process.ts'
 import { anyValue } from './any-value.ts'
 import { runs } from './effort.ts'
 import { temporaryDirectory } from './journal-files.ts'
@@ -108,7 +111,10 @@ export async function checkStoredValues(servers?: string): Promise<void> {
       await runtime.actor(echo, `e${index}`).start(value)
     }
     await opened.close()
-    if (servers === undefined) assertInViews(path, values)
+    if (servers === undefined) {
+      assertInViews(path, values)
+      await assertExported(path, values)
+    }
     opened = await open()
     for (const [index, value] of values.entries()) {
       const { runtime, client, web } = opened
@@ -120,6 +126,7 @@ export async function checkStoredValues(servers?: string): Promise<void> {
       assertSame(await client.actor(echo, `e${index}`).output(), value, 'result and error')
       await assertPublished(client, `b${index}`, value)
       await assertPlainJson(runtime, `b${index}`, value)
+      await assertInConsole(runtime, `b${index}`, value)
     }
     for (const through of [opened.runtime, opened.client]) await assertListed(through, values)
     await assertPagedAsJson(opened.runtime, values)
@@ -142,6 +149,27 @@ async function assertPlainJson(runtime: Client, key: string, value: Value): Prom
   const { sent } = Object(await response.json()).actor.context
   assert.deepEqual(sent, JSON.parse(toReplyJson(value)))
   assert.deepEqual([sent.time, sent.day], [String(value.time), String(value.day)])
+}
+
+/** The console fills its forms with what it has read, and sends that back as tagged JSON. */
+async function assertInConsole(runtime: Client, key: string, value: Value): Promise<void> {
+  const request = new Request(`http://localhost/actors/box/${key}`, { headers: { accept: CONSOLE_JSON } })
+  const { sent } = Object(await (await runtime.fetch(request)).json()).actor.context
+  const sentBack = fromTaggedJson(JSON.stringify(sent)) as Value
+  // As in all plain JSON, other values lose their undefined fields.
+  assertSame({ ...sentBack, other: undefined }, { ...value, other: undefined }, 'console')
+}
+
+async function assertExported(path: string, values: readonly Value[]): Promise<void> {
+  const { stdout } = await perdure(path, 'export', 'box')
+  const lines = stdout
+    .trimEnd()
+    .split('\n')
+    .map(line => JSON.parse(line))
+  for (const [index, value] of values.entries()) {
+    const { payload } = lines.find(({ id, type }) => id === `box/b${index}` && type === 'KEEP')
+    assert.deepEqual(payload.value, JSON.parse(toReplyJson(value)))
+  }
 }
 
 async function assertListed(client: Client, values: readonly Value[]): Promise<void> {

@@ -1,6 +1,6 @@
 /** Writes responses and errors as JSON or MessagePack. Responses must not be cached. */
 
-import { encode, toJson, toReplyJson } from '#actors/codec/codec.ts'
+import { encode, toEventJson, toJson, toReplyJson } from '#actors/codec/codec.ts'
 import { PerdureError } from '#actors/errors/errors.ts'
 import { httpStatusOf } from '#actors/errors/http-status.ts'
 import {
@@ -12,7 +12,7 @@ import {
   type PublicError,
 } from '#actors/errors/wire-error.ts'
 import { type HttpRequest, type HttpResponse, isCutOff } from './exchange.ts'
-import { MSGPACK, TAGGED_JSON } from './paths.ts'
+import { CONSOLE_JSON, MSGPACK, TAGGED_JSON } from './paths.ts'
 
 export const SAFE_HEADERS = {
   'cache-control': 'no-store, no-transform',
@@ -110,7 +110,8 @@ function statusOf(error: PublicError): number {
 
 /** Writes a response as JSON. Encoded states are left out, since only a client with the definition can read them. */
 export function jsonText(request: HttpRequest, body: object): string {
-  return (accepts(request, TAGGED_JSON) ? toJson : toReplyJson)(withoutState(body))
+  if (accepts(request, TAGGED_JSON)) return toJson(withoutState(body))
+  return (accepts(request, CONSOLE_JSON) ? toEventJson : toReplyJson)(withoutState(body))
 }
 
 function withoutState(body: object): object {

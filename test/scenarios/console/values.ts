@@ -9,6 +9,7 @@ import { type Fixture, serve } from '#test/support/console/fixture.ts'
 import { Tab } from '#test/support/console/tab.ts'
 import { temporaryDirectory } from '#test/support/journal-files.ts'
 import { NEVER_MS, testLimits } from '#test/support/timeouts.ts'
+import { untilEqual } from '#test/support/until.ts'
 
 const Invoice = z.object({
   ledger: z.bigint(),
@@ -17,6 +18,7 @@ const Invoice = z.object({
   fee: z.number().transform(euros => euros * 100),
   $note: z.string(),
   more: z.any(),
+  period: z.any(),
 })
 type Invoice = z.output<typeof Invoice>
 
@@ -55,14 +57,17 @@ export async function valueTasks(t: TestContext, { isCluster, browser }: Fixture
     fee: 2,
     $note: 'x',
     more,
+    period: Temporal.PlainYearMonth.from('2030-02'),
   }
   await runtime.actor(invoice, 'i-1').start(input)
 
   await t.test('copy an id, download a blob, and see each step under its own state', async t => {
     const tab = await Tab.open(t, context, url)
-    await tab.click('Copy ledger')
+    await tab.click('Copy period')
     await tab.shows('Copied.')
-    assert.equal(await tab.page.evaluate('navigator.clipboard.readText()'), '3544790567247868102')
+    assert.equal(await tab.page.evaluate('navigator.clipboard.readText()'), '2030-02')
+    await tab.click('Copy ledger')
+    await untilEqual(() => tab.page.evaluate('navigator.clipboard.readText()'), '3544790567247868102')
     const [file] = await Promise.all([tab.page.waitForEvent('download'), tab.click('Download')])
     assert.deepEqual(
       [file.suggestedFilename(), await text(await file.createReadStream())],
@@ -101,6 +106,7 @@ export async function valueTasks(t: TestContext, { isCluster, browser }: Fixture
     await tab.click('Start')
     await tab.page.waitForURL(/i-2$/)
     const { context: got } = (await runtime.actor(invoice, 'i-2').getSnapshot())!
+    assert.ok(got.period instanceof Temporal.PlainYearMonth && got.period.equals(input.period))
     assert.deepEqual(
       { ...got, more: await got.more.text() },
       { ...input, fee: 300, due: new Date('2030-12-31T23:30:00Z'), more: 'a scan' },

@@ -2,7 +2,7 @@
 
 import type { CallerView } from '#actors/contract/audit.ts'
 import { type Api, type Input, type VerbName, verbOf } from '#actors/contract/contract.ts'
-import { TAGGED_JSON } from '#runtime/api/http/paths.ts'
+import { CONSOLE_JSON, TAGGED_JSON } from '#runtime/api/http/paths.ts'
 import { writeRequest } from '#runtime/api/http/write-request.ts'
 import { apiUrl } from '../urls.ts'
 import { adjustClock } from './clock.ts'
@@ -74,7 +74,7 @@ function request(
     method,
     signal,
     headers: {
-      accept: 'application/json',
+      accept: CONSOLE_JSON,
       ...(method !== 'GET' && { 'content-type': type }),
       ...(secret !== undefined && { authorization: `Bearer ${secret}` }),
     },

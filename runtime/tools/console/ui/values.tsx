@@ -2,6 +2,7 @@
 import './values.css'
 import { useState } from 'preact/hooks'
 import type { ErrorValue, TracedErrorValue } from '#actors/errors/errors.ts'
+import { TEMPORAL_TYPES } from '#actors/util/temporal.ts'
 import { isLibraryFrame, ownFramesFirst } from '#runtime/core/util/stack-frames.ts'
 import { visible } from '#runtime/core/util/visible-text.ts'
 import { Button } from './controls.tsx'
@@ -11,6 +12,9 @@ import { plural, Text } from './text.tsx'
 /** Fields of an object, and characters of a string, that are shown before a click. */
 const FIELDS_SHOWN = 50
 const CHARS_SHOWN = 500
+
+/** The tags of a date and of Temporal's values, each of which holds an ISO string. */
+export const TIME_TAGS = ['$date', ...TEMPORAL_TYPES.map(type => `$${type}`)]
 
 /** Whether the server has hidden a part of the value. */
 export function hasRedacted(value: unknown = null): boolean {
@@ -111,18 +115,22 @@ export function valueText(value: unknown): string {
  * a field, and anything else as JSON.
  */
 function copiedText(value: unknown): string {
-  const { $date, $bigint } = Object(value)
-  return typeof value === 'string' ? value : String($date ?? $bigint ?? JSON.stringify(value, null, 2))
+  if (typeof value === 'string') return value
+  return String(timeText(value) ?? Object(value).$bigint ?? JSON.stringify(value, null, 2))
+}
+
+function timeText(value: unknown): string | undefined {
+  return TIME_TAGS.map(tag => Object(value)[tag]).find(text => text !== undefined)
 }
 
 /**
  * Returns the text of a tagged value that fits on one line, such as a date or a blob, and undefined for other values.
  */
 function taggedText(value: unknown): string | undefined {
-  const { $date, $bigint, $number, $undefined, $blob, name, type, size } = Object(value)
+  const { $bigint, $number, $undefined, $blob, name, type, size } = Object(value)
   if ($blob !== undefined) return `${name ?? 'Blob'} (${type ? `${type}, ` : ''}${plural(size, 'byte')})`
   if ($undefined !== undefined) return 'undefined'
-  return $bigint === undefined ? ($date ?? $number)?.toString() : `${$bigint}n`
+  return $bigint === undefined ? (timeText(value) ?? $number)?.toString() : `${$bigint}n`
 }
 
 /** An error with its causes, details and stack. */

@@ -24,7 +24,7 @@ import {
   stateText,
   Text,
 } from '../../ui/text.tsx'
-import { ErrorDetails, hasRedacted, Json, valueText } from '../../ui/values.tsx'
+import { ErrorDetails, hasRedacted, Json, TIME_TAGS, valueText } from '../../ui/values.tsx'
 import { Card } from '../../ui/view.tsx'
 import { RevisionDialog } from './revision.tsx'
 import { callerText, inputOf, KINDS, kindLabel, nameOf, OUTCOMES, outcomeOf } from './rows.ts'
@@ -329,7 +329,7 @@ function Changes({ before, after, isAgent }: { before: ActorView; after: ActorVi
 
 function Change({ change }: { change: Difference }) {
   // A date is compared as `{ $date }`, and that key is not shown as a part of the path.
-  const path = change.path.filter(key => key !== '$date')
+  const path = change.path.filter(key => !TIME_TAGS.includes(String(key)))
   const short = (value: unknown) => {
     // Strings at the top level, such as the state and the status, are shown without quotes.
     const text = path.length === 1 && typeof value === 'string' ? value : valueText(value)
