@@ -80,6 +80,8 @@ function hasAttachments(error: unknown, depth: number): boolean {
  */
 function withNames(copy: Error, original: Error): Error {
   if (copy.cause instanceof Error && original.cause instanceof Error) withNames(copy.cause, original.cause)
-  Object.assign(copy, classesField(original))
+  // The encoding itself restores a built-in class such as `TypeError`, so such an error needs no further field.
+  if (Object.getPrototypeOf(copy) !== Object.getPrototypeOf(original))
+    Object.assign(copy, classesField(original))
   return Object.defineProperty(copy, 'name', { value: nameOf(original), writable: true, configurable: true })
 }
