@@ -10,6 +10,7 @@ import { encodedLength, toErrorValue } from '#actors/codec/codec.ts'
 import { InvalidEventError, UnserialisableError } from '#actors/errors/errors.ts'
 import type { Command } from '#actors/model/command.ts'
 import { FORMAT_OF } from '#actors/model/formats.ts'
+import { temporalTypeOf } from '#actors/util/temporal.ts'
 import type { Draft } from './draft.ts'
 
 const HELD_VALUE = `a Temporal value or a Float16Array, which needs format ${FORMAT_OF.builtInClasses} (see 'perdure format release')`
@@ -28,8 +29,12 @@ export function withoutHeldKinds(draft: Draft, command: Command): Command {
 
 /** @throws UnserialisableError if the step would store or send such a value */
 export function assertNoHeldKinds(draft: Draft, command: Command): void {
-  if (!mayMeetHeldKinds(draft)) return
+  if (!isHeld(draft)) return
   const { binding, state, record, effects, sends, published } = draft
+  // Unlike the values below, the attributes have not been encoded yet, so `builtInInstances` has not counted them.
+  if (Object.values(record.attributes ?? {}).some(temporalTypeOf))
+    throw new UnserialisableError('', HELD_VALUE)
+  if (!mayMeetHeldKinds(draft)) return
   const output = command.kind === 'result' && command.outcome.status !== 'error' ? command.outcome : undefined
   const begun = effects.flatMap(effect => {
     if (effect.type === 'invoke') return [effect.input]
@@ -37,14 +42,18 @@ export function assertNoHeldKinds(draft: Draft, command: Command): void {
   })
   const encodeAll = () => {
     binding.logic.encode(state)
-    encodedLength([output, begun, sends, published, record.attributes])
+    encodedLength([output, begun, sends, published])
   }
   if (hasHeldKind(encodeAll)) throw new UnserialisableError('', HELD_VALUE)
 }
 
 /** A process that has never encoded or restored such a value needs no search. */
-function mayMeetHeldKinds({ format, deps }: Draft): boolean {
-  return format < FORMAT_OF.builtInClasses && deps.isReplay !== true && builtInInstances.count > 0
+function mayMeetHeldKinds(draft: Draft): boolean {
+  return isHeld(draft) && builtInInstances.count > 0
+}
+
+function isHeld({ format, deps }: Draft): boolean {
+  return format < FORMAT_OF.builtInClasses && deps.isReplay !== true
 }
 
 function hasHeldKind(encode: () => unknown): boolean {

@@ -1,10 +1,19 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { builtInInstances } from '#actors/codec/built-in-classes.ts'
 import { defineStore, defineWorkflow, NonRetryableError, step } from '#runtime/index.ts'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
 
 const logger = { warn() {}, error() {} }
 const day = Temporal.PlainDate.from('2026-01-02')
+
+test('under a hold, the first Temporal value of a process is refused as an attribute too', async () => {
+  const store = { context: {}, on: {} }
+  const box = defineStore({ type: 'box', version: '1', store, attributes: () => ({ day }) })
+  await using runtime = new VirtualTimeRuntime({ actors: [box], logger, format: () => 13 })
+  builtInInstances.count = 0
+  await assert.rejects(runtime.actor(box, 'b').start(), /needs format 14/)
+})
 
 test('under a hold, neither an event nor a transition brings a Temporal value into a state', async () => {
   const on = {
