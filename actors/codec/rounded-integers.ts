@@ -10,11 +10,15 @@ const MANY_DIGITS = /(?<![\d."])\d{16}/
 /** Throws if parsing the JSON would change the digits of an integer. The error does not quote those digits. */
 export function assertExactIntegers(json: string): void {
   if (!MANY_DIGITS.test(json)) return
-  JSON.parse(json, (name, value: unknown, { source = '' }: { readonly source?: string } = {}) => {
-    if (isUnsafe(value) && /^-?\d+$/.test(source) && String(value) !== source)
-      throw new RangeError(wouldBeRounded(name))
-    return value
-  })
+  // A reviver does not know its path. So it keeps only the rounded integers, which are then searched for.
+  const rounded: unknown = JSON.parse(
+    json,
+    (_, value: unknown, { source = '' }: { readonly source?: string } = {}) => {
+      const isRounded = /^-?\d+$/.test(source) && String(value) !== source
+      return isUnsafe(value) && !isRounded ? 0 : value
+    },
+  )
+  assertSafeIntegers(rounded)
 }
 
 /** Like `assertExactIntegers`, for JSON that is parsed already. Its digits are gone, so no such integer is trusted. */

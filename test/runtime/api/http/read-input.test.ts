@@ -1,7 +1,7 @@
 /** When a body is decoded, and what is said about its numbers. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { roundedIntegerIn } from '#actors/codec/rounded-integers.ts'
+import { assertExactIntegers, roundedIntegerIn } from '#actors/codec/rounded-integers.ts'
 import { createRuntime, defineStore, type RuntimeOptions } from '#runtime/index.ts'
 import { json } from '#runtime/tools/cli/input/arguments.ts'
 import { temporaryDirectory } from '#test/support/journal-files.ts'
@@ -54,6 +54,11 @@ test('a start or an event is refused if parsing would change the digits of an in
     assert.ok((await send(id)) < 300, id)
   for (const id of ['9007199254740993', '-730148220395512301']) assert.equal(await send(id), 400, id)
   assert.equal(await post('/actors/wallet/bob/start', '{"input":730148220395512301}'), 400)
+})
+
+test('the error names the path of the integer that would be rounded', () => {
+  const body = '{"exact":9007199254740992,"order":{"ids":[1,9007199254740993]}}'
+  assert.throws(() => assertExactIntegers(body), /in 'order\.ids\[1\]'/)
 })
 
 test('a rounded integer is found at any depth', () => {
