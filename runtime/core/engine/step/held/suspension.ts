@@ -92,10 +92,11 @@ export function suspendCommand(
 }
 
 /**
- * Whether the operation `suspend` would change the actor. An actor that is suspended already keeps its first error, but
- * may come to need an operator.
+ * Whether the operation `suspend` would change the actor. An actor that is suspended already may come to need an operator.
+ * It keeps its error, unless the operation names that suspension in `replaces`.
  */
-export function canSuspend({ quarantine }: ActorRecord, { needsOperator }: Suspend): boolean {
+export function canSuspend({ quarantine }: ActorRecord, { needsOperator, replaces }: Suspend): boolean {
+  if (replaces !== undefined) return quarantine?.suspension?.seq === replaces
   if (quarantine?.suspension === undefined) return quarantine === undefined
   return needsOperator === true && quarantine.suspension.needsOperator !== true
 }
@@ -107,7 +108,8 @@ export function suspend(draft: Draft, { type: _, error: traced, postponed = [], 
   const { stack: __, ...error } = traced
   const reason = `${error.name}: ${error.message}`.slice(0, REASON_CHARS_MAX).toWellFormed()
   // If the actor is suspended already, the fields of that suspension win, and only missing ones are added.
-  const suspension = { error, seq, position, ...details, ...quarantine?.suspension }
+  const replaced = details.replaces === undefined ? undefined : { error, seq }
+  const suspension = { error, seq, position, ...details, ...quarantine?.suspension, ...replaced }
   draft.addSize([reason, suspension])
   // These attempts could not begin, or have failed by the mistake that suspends the actor. They run under the same
   // number when the suspension ends.
@@ -116,7 +118,7 @@ export function suspend(draft: Draft, { type: _, error: traced, postponed = [], 
     if ((task?.state === 'ready' || task?.state === 'started') && !isStopping(record, token))
       replaceTask(draft, invocationOf(draft, token), token.task, { ...task, state: 'waiting', dueAt: since })
   }
-  record.quarantine = { reason, since, held: [], ...quarantine, suspension }
+  record.quarantine = { reason, since, held: [], ...quarantine, ...(replaced && { reason }), suspension }
 }
 
 /** Ends a quarantine or a suspension, and releases the commands that it has held. */
