@@ -4,7 +4,7 @@ import type { Input } from '#actors/contract/contract.ts'
 import type { ProblemMember, ProblemsReply, StateCount, Suggestions } from '#actors/contract/problems.ts'
 import { shownOutput } from '#actors/contract/withheld-inputs.ts'
 import { type ErrorValue, SetupError, type TracedErrorValue } from '#actors/errors/errors.ts'
-import { isNotice } from '#actors/errors/notices.ts'
+import { ACTION_FAILED, isNotice } from '#actors/errors/notices.ts'
 import { typeOf } from '#actors/model/address.ts'
 import type { CallInDoubt } from '#actors/model/commit.ts'
 import {
@@ -210,6 +210,9 @@ function inDoubtView({ command: { outcome }, call }: CallInDoubt): ProblemMember
 function errorOfLetter(id: string, journal: Journal, withStack: boolean): TracedErrorValue | undefined {
   const letter = journal.deadLetter(id)
   if (letter === undefined || !withStack) return letter?.error
+  // A view has no details, so the error that the action has thrown is shown as the cause.
+  if (letter.error.name === ACTION_FAILED)
+    return { ...letter.error, cause: Object(letter.error.details).thrown }
   const { target, commandId } = letter.command
   let [low, high] = [0, journal.read(target)?.record.seq ?? 0]
   while (low < high) {

@@ -149,3 +149,25 @@ test('too little space to commit is bad, too little to compact is poor', () => {
   )
   assert.match(spaceFinding(400, needs).advice ?? '', /free at least 600 bytes/)
 })
+
+test("a suspended actor is no quarantined one, and an action's problem has the thrown error", async t => {
+  const { path, start, doctor } = directory(t)
+  const fail = (): never => {
+    throw new RangeError('no mail server')
+  }
+  const machine = createMachine({ entry: fail, after: { 1: { guard: fail } } })
+  const mailer = defineMachine({ type: 'mailer', version: '1', machine })
+  await using runtime = await start(mailer)
+  await runtime.actor(mailer, 'a').start(undefined)
+  await until(async () => (await runtime.problems()).length === 2 || undefined)
+  await runtime.stop()
+  const found = await doctor()
+  assert.deepEqual(
+    [found['suspended actors'], found['quarantined actors']],
+    ['warning: 1 (mailer/a)', 'ok: none'],
+  )
+  assert.match(
+    (await perdure(path, 'problems')).stdout,
+    /ActionFailed: .*\(last: RangeError: no mail server\)/,
+  )
+})

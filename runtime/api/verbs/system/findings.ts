@@ -5,6 +5,7 @@ import type { Api, Input } from '#actors/contract/contract.ts'
 import type { Finding } from '#actors/contract/system.ts'
 import type { Pause, TypeView } from '#actors/contract/views.ts'
 import type { UnservedQueue } from '#actors/contract/waits.ts'
+import { limits } from '#actors/limits/limits.ts'
 import {
   isOfTasks,
   type ProblemGroup,
@@ -74,17 +75,18 @@ export async function findingsOf(
       api.describe(),
       api.stats(),
       api.deadLetters({ limit: 1 }),
-      found({ quarantined: true }),
+      api.list({ quarantined: true, limit: limits.pageRowsMax }),
       found({ status: 'error' }),
       api.problems({}),
     ])
     const retrying = retryingIn(problems, await found({ retrying: true }))
+    const byOperator = quarantined.filter(({ suspended }) => !suspended).map(({ id }) => id)
     const deadLetters = letter && { count: stats.deadLetters, oldest: new Date(letter.at).toISOString() }
     return [
       ...actorFindings({
         deadLetters,
         lettersExpireAt: stats.deadLettersExpireAt,
-        quarantined,
+        quarantined: quarantinedIn(problems, await api.count({ quarantined: true }), byOperator),
         retrying,
         failed,
         batches: await recentBatches(api),
@@ -156,6 +158,21 @@ export function retryingIn(problems: ActorFigures['problems'], listed: Found): F
   return { count, first: [...new Set(groups.map(({ example }) => example.address))] }
 }
 
+/**
+ * Counts the actors that an operator has quarantined. A suspension is stored as a quarantine, and no filter tells the
+ * two apart, so the suspended actors are subtracted from `total`.
+ * @param listed the actors without a suspension on the first page of all these actors
+ */
+export function quarantinedIn(
+  problems: ActorFigures['problems'],
+  total: number,
+  listed: readonly string[],
+): Found {
+  const suspended = problems.reduce((sum, { kind, count }) => (kind === 'suspended' ? sum + count : sum), 0)
+  const count = total <= limits.pageRowsMax ? listed.length : Math.max(listed.length, total - suspended)
+  return { count, first: listed.slice(0, NAMED_MAX) }
+}
+
 function problemFindings(about: string, groups: ActorFigures['problems'], advice: string): Finding[] {
   if (groups.length === 0) return []
   const count = groups.reduce((sum, group) => sum + group.count, 0)
@@ -195,9 +212,7 @@ export function actorFindings(figures: ActorFigures): Finding[] {
       'quarantined actors',
       quarantined,
       STORED_NAME.warning,
-      suspended.length > 0
-        ? "these include the suspended ones: 'perdure list --quarantined' tells them apart"
-        : "'perdure list --quarantined' lists them; each waits for 'perdure release'",
+      "'perdure list --quarantined' lists them; each waits for 'perdure release'",
     ),
     actors(
       'retrying activities',

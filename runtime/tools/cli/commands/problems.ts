@@ -8,6 +8,7 @@ import { positionOf } from '#actors/contract/filled-page.ts'
 import type { ProblemMember, ProblemsReply, ProblemView } from '#actors/contract/problems.ts'
 import { retrySummary } from '#actors/contract/retry-summary.ts'
 import { InvalidEventError, PerdureError } from '#actors/errors/errors.ts'
+import { ACTION_FAILED } from '#actors/errors/notices.ts'
 import { addressOf, typeOf } from '#actors/model/address.ts'
 import {
   BACKGROUND_TASK,
@@ -176,6 +177,10 @@ function lacksResult({ kind, example }: ProblemView): boolean {
 function causeText({ kind, name, message = '(various messages)', detail, example }: ProblemView): string {
   // All calls in doubt of a problem have one message, whose pattern would hide the option that it names.
   if (kind === 'inDoubt') return `${name}: ${example.error?.message ?? message}`
+  // An action is one problem whatever it throws, so its message cannot have the error.
+  const thrown = name === ACTION_FAILED ? example.error?.cause : undefined
+  if (thrown !== undefined)
+    return `${name}: ${message} (last: ${thrown.name}: ${thrown.message.split('\n', 1)[0]})`
   return `${name}: ${message}${detail === undefined || repeats(message, detail) ? '' : ` (${detail})`}`
 }
 

@@ -35,6 +35,7 @@ import {
   OUTBOX,
   pauseFindings,
   QUEUES,
+  quarantinedIn,
   REPLICA,
   retryingIn,
   versionFindings,
@@ -315,6 +316,11 @@ function actorFigures(journal: Journal): ActorFigures {
     return { count, first: first.map(({ address }) => address) }
   }
   const [letter] = journal.deadLetters(undefined, 1)
+  const quarantined = { roots: true, quarantined: true }
+  const byOperator = journal
+    .list({ ...quarantined, limit: limits.pageRowsMax })
+    .map(({ address }) => address)
+    .filter(address => journal.read(address)?.record.quarantine?.suspension === undefined)
   // The journal computes the problems in slices, so that a runtime can work in between. Here all slices run at once.
   const slices = journal.problems(undefined)
   let slice = slices.next()
@@ -326,7 +332,7 @@ function actorFigures(journal: Journal): ActorFigures {
       oldest: formatTime(letter.at),
     },
     lettersExpireAt: lettersExpireAt(journal, new SystemClock().now()),
-    quarantined: found({ roots: true, quarantined: true }),
+    quarantined: quarantinedIn(slice.value.problems, journal.count(quarantined), byOperator),
     retrying: retryingIn(slice.value.problems, found({ retrying: true })),
     failed: found({ roots: true, status: 'error' }),
     batches: recentBatchesIn(journal, new SystemClock().now()),

@@ -149,7 +149,7 @@ test('a try that fails writes nothing, and an overdue timer precedes an event th
 })
 
 test('a suspension shows in problems, lists, doctor, why and onActorError, until it ends', async t => {
-  const { rt, api, suspendedOrder, deployFix, reports } = shop(t)
+  const { rt, api, wallet, suspendedOrder, deployFix, reports } = shop(t)
   const { id: address } = await suspendedOrder()
   rt.engine.shard.journal.materialize()
   const { problems } = await api.problems({})
@@ -162,6 +162,12 @@ test('a suspension shows in problems, lists, doctor, why and onActorError, until
     (await findingsOf(api)).find(({ about }) => about === 'suspended actors')?.found,
     '1 (order/o)',
   )
+  const quarantined = async () =>
+    (await findingsOf(api)).find(({ about }) => about === 'quarantined actors')?.found
+  assert.equal(await quarantined(), 'none')
+  await rt.actor(wallet, 'w').start()
+  await api.quarantine({ address: 'wallet/w', reason: 'a test' })
+  assert.equal(await quarantined(), '1 (wallet/w)')
   assert.match(problems[0]!.example.error!.stack!, /suspension\.test/)
   assert.equal(
     (await api.why({ address }))?.sentence,
@@ -446,7 +452,7 @@ test('after a kill, no attempt begins before all released commands are stepped',
   assertReplays(rt)
 })
 
-test('if a bug has run a finally block, why and the log say that the fix does not fit, and a patch resumes the run', async t => {
+test('if a bug has run a finally block, why, problems and the log say that the fix does not fit, and a patch resumes the run', async t => {
   let code: 'broken' | 'fixed' | 'patched' = 'broken'
   const effects: string[] = []
   const effect = (name: string) => step(name, () => effects.push(name))
@@ -478,8 +484,16 @@ test('if a bug has run a finally block, why and the log say that the fix does no
   assert.match(await deploy('broken'), /by a bug \(TypeError\)/)
   assert.match(await deploy('fixed'), /reset.*history has 'unlock' next.*patched/)
   assert.equal(logger.logged.filter(line => line.includes('stays suspended')).length, 1)
+  const listed = async () => (await rt.problems()).map(({ example }) => example.error?.message).join()
+  assert.match(await listed(), /history has 'unlock' next/)
+  const { position } = rt.engine.shard.journal
+  assert.match(await deploy('fixed'), /reset.*history has 'unlock' next/)
+  assert.equal(rt.engine.shard.journal.position, position)
+  await deploy('broken')
+  assert.equal(await listed(), 'TypeError: no zip')
   assert.equal(await deploy('patched'), 'has ended')
   assert.deepEqual(effects, ['lock', 'unlock', 'lock', 'ship', 'unlock'])
+  assertReplays(rt)
 })
 
 test('an ask of a suspended actor still takes effect after its timeout, and has none by default', async t => {
