@@ -135,6 +135,11 @@ async function assertReleaseRefuses(members: Member[]): Promise<void> {
   for (const shard of shardsIn(path))
     await assertRefuses(OLD_DIST, 'stats', '--path', join(path, `shard-${shard}`))
   members[0] = { path, ...(await start(NEW, 'member', path)) }
+  await underLoad('the release refused')
+}
+
+/** Call this function once the load has ended. Beside the load, the restore of thousands of blobs takes very long. */
+async function assertReleaseRefusesBackups(): Promise<void> {
   const backup = join(directory, 'raised backup')
   await assertRefuses(OLD_DIST, 'backup', backup, ...IN_CLUSTER)
   await perdure(THIS_DIST, 'backup', backup, ...IN_CLUSTER)
@@ -148,7 +153,6 @@ async function assertReleaseRefuses(members: Member[]): Promise<void> {
     'restored',
     ...IN_CLUSTER,
   )
-  await underLoad('the release refused')
 }
 
 async function isUpgraded(): Promise<boolean> {
@@ -235,6 +239,7 @@ async function upgrade(): Promise<void> {
 try {
   await rollBackDirectory()
   await upgrade()
+  await assertReleaseRefusesBackups()
 } finally {
   await Promise.allSettled([...running].map(stop => stop()))
   await nats.stop()
