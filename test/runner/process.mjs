@@ -64,6 +64,8 @@ function globals() {
     setImmediate,
     'Error.prepareStackTrace': Error.prepareStackTrace,
     'Error.stackTraceLimit': Error.stackTraceLimit,
+    // The command line's code registers tsx, which turns source maps on, and would transform all later test files.
+    'the loader of TypeScript': process.sourceMapsEnabled,
     'the working directory': process.cwd(),
     // Blobs are read from any runtime of the process, so one that was killed or never stopped would answer for later files.
     'the sources of blobs': globalThis[Symbol.for('perdure.blobs')]?.sources.size ?? 0,
