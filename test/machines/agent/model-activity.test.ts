@@ -43,7 +43,7 @@ async function start(t: TestContext, script: Answer[], settings = {}, input: obj
     context: {},
     invoke: {
       src: 'think',
-      input: () => input as never,
+      input: ({ event }) => event.input,
       onDone: { actions: assign({ result: ({ event }) => event.output }) },
       onError: { actions: assign({ error: ({ event }) => event.error as never }) },
     },
@@ -52,7 +52,7 @@ async function start(t: TestContext, script: Answer[], settings = {}, input: obj
   const activityWaitMs = script.includes(hangs) ? 1 : TIMEOUT_MS
   const runtime = await createTestRuntime({ actors: [helper], logger: listeningLogger(), activityWaitMs })
   t.after(() => runtime.stop())
-  await runtime.actor(helper, 'h').start()
+  await runtime.actor(helper, 'h').start(input)
   return async (ms = 4 * 3_600_000) => {
     await runtime.advance(ms)
     const { context } = (await runtime.actor(helper, 'h').getSnapshot())!

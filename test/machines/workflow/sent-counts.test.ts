@@ -44,7 +44,9 @@ test('a run that an earlier format has stored goes on after a moved sendTo or em
   )
   await early.send({ type: 'OUT' })
   await out.send({ type: 'BACK' })
-  assert.equal(logged.filter(line => line.startsWith('the run has')).length, 2)
+  // The deploy pass logs both warnings too, and adds how to find the actors.
+  const ofRun = logged.filter(line => line.startsWith('the run has') && !line.endsWith('names the actors'))
+  assert.equal(ofRun.length, 2)
   assert.equal(await outputOf(rental, 'out'), 'over')
 })
 

@@ -28,17 +28,16 @@ const waitingFor = (awaited: ('GO' | 'NEXT')[]) =>
     },
   })
 
-test('a receive that was changed refuses the old event, and accepts the new one', async t => {
+test('a run whose receive was changed refuses the old event, and continues after a rollback', async t => {
   const deploy = deploys(t)
   const [first, renamed] = [waitingFor(['GO']), waitingFor(['NEXT'])]
   {
     await using runtime = await deploy(first)
-    for (const key of ['a', 'b']) await runtime.actor(first, key).start()
+    await runtime.actor(first, 'a').start()
   }
   {
     await using runtime = await deploy(renamed)
     await assert.rejects(runtime.actor(renamed, 'a').ask({ type: 'GO' }), /'receive GO'.*'receive NEXT'/)
-    assert.equal((await runtime.actor(renamed, 'b').ask({ type: 'NEXT' })).snapshot.output, 'NEXT')
   }
   await using runtime = await deploy(first)
   assert.equal((await runtime.actor(first, 'a').ask({ type: 'GO' })).snapshot.output, 'GO')

@@ -1,6 +1,6 @@
 /** Each error has an HTTP status. The reference lists the error codes that have no HTTP status, because only machines get them. */
 import assert from 'node:assert/strict'
-import { readdirSync, readFileSync } from 'node:fs'
+import { globSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { PerdureError, SetupError } from '#actors/errors/errors.ts'
@@ -13,15 +13,16 @@ const page = readFileSync(join(root, 'docs/reference/errors.md'), 'utf8')
 const ofMachines = /^An error that comes from Perdure itself has(.*?)^#/ms.exec(page)?.[1] ?? ''
 
 test('the docs list every error code that the engine passes to a machine', () => {
-  const sources = ['step', 'dispatch', 'commit', 'extensions', 'inbox'].flatMap(folder => {
-    const directory = join(root, 'runtime/core/engine', folder)
-    return readdirSync(directory).map(file => readFileSync(join(directory, file), 'utf8'))
-  })
+  const cwd = join(root, 'runtime/core/engine')
+  const files = globSync('{step,dispatch,commit,fate,stored-input,inbox}/**/*.ts', { cwd })
+  const sources = files.map(file => readFileSync(join(cwd, file), 'utf8'))
   sources.push(readFileSync(join(root, 'runtime/features/queues/route.ts'), 'utf8'))
   const given = new Set(
     sources.flatMap(text => [...text.matchAll(/\bcode: '(\w+)'/g)].map(([, code]) => code!)),
   )
   given.add(COMPENSATION_FAILED)
+  // This error suspends its actor, and so reaches no machine.
+  given.delete('Poisonous')
   const told = new Set([...ofMachines.matchAll(/`([A-Z]\w+)`/g)].map(([, code]) => code!))
   assert.ok(given.size >= 5)
   assert.deepEqual(
