@@ -65,7 +65,9 @@ export function senderOf(
   if (isRetry) return 'retried'
   const origin = commandOrigin(command, delivery)
   if (origin === 'clientBeforeCrash') return 'crashed'
-  if (origin === 'client' || origin === 'formerOwner') {
+  // A former owner tells nobody of a refusal. So an event that it passes on for a plain promise counts as sent by the
+  // promise's actor, as it does without a takeover.
+  if (origin === 'client' || (origin === 'formerOwner' && command.kind !== 'message')) {
     const isOfBatch = condition !== undefined && isPatientBatchEvent({ ...command, onlyIf: condition })
     if (isOfBatch || command.kind === 'result') return 'batch'
     return command.kind !== 'message' || delivery?.holdIfFailed === true ? 'send' : 'ask'
