@@ -8,6 +8,7 @@
 
 import crypto from 'node:crypto'
 import { syncBuiltinESMExports } from 'node:module'
+import { performance } from 'node:perf_hooks'
 import { timeOfTask } from './async-date.ts'
 import { type RandomBits, randomBelow, randomUuid } from './random.ts'
 
@@ -117,10 +118,9 @@ function wrapTemporal(at: StepSources['at']): void {
 
 /** In a step, `performance.now()` is the time of the command, and its sum with `timeOrigin` must be that time too. */
 function wrapTimeOrigin(at: StepSources['at']): void {
+  // Fake timers replace the global `performance`, so the real object comes from its module.
   const prototype: object = Object.getPrototypeOf(performance)
-  const real = Object.getOwnPropertyDescriptor(prototype, 'timeOrigin')?.get
-  // Fake timers replace `performance` with an object that has no such getter.
-  if (real === undefined) return
+  const real = Object.getOwnPropertyDescriptor(prototype, 'timeOrigin')!.get!
   Reflect.defineProperty(prototype, 'timeOrigin', {
     get() {
       return at() === undefined ? real.call(this) : 0
