@@ -132,7 +132,10 @@ test('an upgraded actor is pruned without its earlier version, and one on a remo
   await rt.actor(v2, 'ann').upgrade()
   await rt.deploy({ actors: [pointsWith({ ms: '8d' }, addTen, { version: '2' })], acceptBrokenRuns: true })
   await rt.advance(5 * DAY)
-  assert.deepEqual([firstSeq(rt), entriesAt(rt, 'points/bob').length], [17, 21])
+  assert.equal(firstSeq(rt), 17)
+  // Bob has his start, his 20 events, and the entry with which the deploy pass has suspended him.
+  assert.equal(entriesAt(rt, 'points/bob').length, 22)
+  assert.ok(rt.engine.shard.journal.read('points/bob')?.record.quarantine)
 })
 
 test('a history that stays beyond the slack is logged once for its type, and heals by further events', async t => {

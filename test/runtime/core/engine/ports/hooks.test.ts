@@ -253,7 +253,7 @@ test('onActorError gets each failure once, after its commit and not again after 
   assert.ok(durable.every(Boolean))
   const { error } = reports[4]!
   assert.ok(error instanceof Error)
-  assert.deepEqual({ ...error }, { code: 'Declined' })
+  assert.deepEqual({ ...error }, { code: 'Declined', errorClasses: ['RangeError'] })
   assert.deepEqual([error.name, (error.cause as Error).message], ['RangeError', '402'])
   assert.match(error.stack!, /hooks\.test/)
 })

@@ -10,6 +10,7 @@ import { SystemClock } from '#runtime/core/util/system-clock.ts'
 import { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
 import { type AnyDefinition, defineMachine } from '#runtime/index.ts'
 import { createRuntime } from '#test/support/runtime-here.ts'
+import { until } from '#test/support/until.ts'
 
 const child = setup({}).createMachine({
   id: 'child',
@@ -53,16 +54,19 @@ test('a pending command survives a runtime that lacks the version of its actor',
   const second = version('2')
   const without = await createRuntime({ actors: [second], path, logger })
   await without.actor(second, 'another').ask({ type: 'GO' }, { until: s => s.value === 'told' })
+  // The deploy pass suspends the actor whose version is missing.
+  await until(() => warnings[1])
   await without.stop()
   assert.deepEqual(warnings, [
     "commands wait for a version that is not registered: list it under 'previous' in the definition",
+    'an actor is suspended until its code is fixed',
   ])
 
   const both = version('2', [first])
   const runtime = await createRuntime({ actors: [both], path, logger })
   await runtime.actor(both, 'f').waitFor(s => s.value === 'told')
   await runtime.stop()
-  assert.equal(warnings.length, 1, 'with both versions there is nothing to warn of')
+  assert.equal(warnings.length, 2, 'with both versions there is nothing to warn of')
   const journal = openJournal({ path, readOnly: true })
   assert.deepEqual([journal.pending(), journal.deadLetters(undefined, 10)], [[], []])
   journal.close()
