@@ -67,7 +67,8 @@ function Letter({ id }: { id: string }) {
   )
 }
 
-function Members({ problem: { id, type, kind, activity = '', count, example } }: { problem: ProblemView }) {
+function Members({ problem }: { problem: ProblemView }) {
+  const { id, type, kind, activity = '', count, example } = problem
   // For each page before the present one, the position of its last member. "Previous" removes the last position.
   const [positions, setPositions] = useState<readonly string[]>([])
   const query = useQuery(
