@@ -5,7 +5,7 @@ import { counterMachine } from './engine-counter.ts'
 export const counter = defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 
 const path = process.argv[2]
-if (path !== undefined && process.argv[1]?.endsWith('control-child.ts')) {
+if (path !== undefined && import.meta.main) {
   await createRuntime({ actors: [counter], path })
   process.stdout.write('ready\n')
 }

@@ -16,9 +16,7 @@ session.on('Debugger.scriptParsed', ({ params }: InspectorNotification<Debugger.
 session.post('Debugger.enable')
 
 function say(): void {
-  const found = [...loaded].filter(url =>
-    /@nats-io|\/cluster\/.+\.ts$|runtime\/hosts\/member\//.test(url),
-  )
+  const found = [...loaded].filter(url => /@nats-io|\/cluster\/.+\.ts$|runtime\/hosts\/member\//.test(url))
   process.stdout.write(`${JSON.stringify({ all: loaded.size, found })}\n`)
 }
 

@@ -1,7 +1,4 @@
 /** What a user's project exports. With `declaration: true`, the package must have a name for each of the inferred types. */
-
-import { setup } from 'xstate'
-import { z } from 'zod'
 import {
   createRuntime,
   type DurableSnapshot,
@@ -11,8 +8,10 @@ import {
   each,
   ref,
   starts,
-} from '#runtime/index.ts'
-import { approver, charge, double, pause, pay } from './helpers.ts'
+} from 'perdure'
+import { setup } from 'xstate'
+import { z } from 'zod'
+import { approver, charge, double, pause, pay } from './helpers.js'
 
 export const plain = defineWorkflow({
   type: 'plain',

@@ -1,5 +1,5 @@
 /** Helpers of workflows, in a file of their own. */
-import { type ActivityArguments, activity, type Steps } from '#runtime/index.ts'
+import { type ActivityArguments, activity, type Steps } from 'perdure'
 
 export const charge = activity(async ({ input }: ActivityArguments<number>) => `receipt of ${input}`)
 export const double = activity(({ input }: ActivityArguments<number>) => 2 * input)

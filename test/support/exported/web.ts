@@ -1,8 +1,7 @@
 /** A client and a hook as a project exports them. Their inferred types must have names that it can import. */
-
-import { createClient } from '#runtime/addons/web/client.ts'
-import { useActor } from '#runtime/addons/web/react.ts'
-import { defineWorkflow } from '#runtime/index.ts'
+import { defineWorkflow } from 'perdure'
+import { createClient } from 'perdure/client'
+import { useActor } from 'perdure/react'
 
 export const ticket = defineWorkflow({
   type: 'ticket',
