@@ -358,11 +358,7 @@ for (const open of [embedded, cluster])
         redact: ['tenant', 'by', 'message'],
       })
       await says('order/o', `parcel › ${FAILS.replace('busy', '[redacted]')}`)
-      // A cluster waits a while for a member that has the version, whereas one process knows that it is missing.
-      await says(
-        'nap/n',
-        open === embedded ? 'is suspended until its code is fixed' : 'waits for the code of nap@1',
-      )
+      await says('nap/n', 'is suspended until its code is fixed')
       await says('routed/r', "pack waits in the queue '[redacted]', which has had no worker for a while")
       await says('sync/s5', "push waits under a limit (1 at once), behind 3 others of the key '[redacted]'")
       for (const route of ['/problems', '/doctor', '/system'])
