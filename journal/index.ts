@@ -16,6 +16,7 @@ export { errorOfEntry, failureIn, retriedTasks } from './common/occurrences.ts'
 export { listedActor, matches, runToCompletion, statePaths } from './common/query.ts'
 export type { Durability } from './files/database.ts'
 export { journalFiles, syncDirectory, syncFile } from './files/directory.ts'
+export { ephemeralStorageOf } from './files/ephemeral-storage.ts'
 export {
   assertNotHeldElsewhere,
   type Holder,
