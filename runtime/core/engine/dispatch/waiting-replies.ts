@@ -2,7 +2,7 @@
  * Replies that wait for the first state, at or after their command, that meets a condition (`Delivery.until`). The
  * sender gets one reply and none of the states between.
  *
- * If the wait ends without such a state, the reply holds the state after the command; the sender then continues with
+ * If the wait ends without such a state, the reply has the state after the command; the sender then continues with
  * the history, so no state is missed. Invariant: waits are bounded in number, bytes and time, and in the commands
  * applied meanwhile. So the actor still remembers the command's id if the reply is lost and the command is repeated.
  */
@@ -68,13 +68,13 @@ export class WaitingReplies {
     }
     const stops = [
       followers.onStep(command.target, onStep),
-      clock.after(limits.untilHeldMs, giveUp),
+      clock.after(limits.waitingRepliesMs, giveUp),
       followers.onEnd(giveUp),
     ]
   }
 
   #hasSpace(bytes: number): boolean {
-    const { untilHeldMax, untilHeldBytesMax } = this.#deps.limits
-    return this.#count < untilHeldMax && this.#bytes + bytes <= untilHeldBytesMax
+    const { waitingRepliesMax, waitingRepliesBytesMax } = this.#deps.limits
+    return this.#count < waitingRepliesMax && this.#bytes + bytes <= waitingRepliesBytesMax
   }
 }

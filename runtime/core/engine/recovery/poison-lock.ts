@@ -11,7 +11,7 @@ export class PoisonLock {
   /** Shards with a command that one more crash would make a dead letter. */
   readonly #atLastAttempt = new Set<object>()
   readonly #delayed = new Set<() => void>()
-  #holder: object | undefined
+  #owner: object | undefined
 
   /**
    * Delays all activities until `endLastAttempt`. If an activity crashed the process now, the command would get the
@@ -42,14 +42,14 @@ export class PoisonLock {
 
   /** Whether the shard may proceed now. If not, `wake` is called when that may have changed. */
   mayProceed(shard: object, wake: () => void): boolean {
-    if (this.#suspicious.size === 0 || this.#holder === undefined || this.#holder === shard) return true
+    if (this.#suspicious.size === 0 || this.#owner === undefined || this.#owner === shard) return true
     this.#waiting.set(shard, wake)
     return false
   }
 
   /** Takes the lock if any shard has suspects. */
   take(shard: object): void {
-    if (this.#suspicious.size > 0) this.#holder ??= shard
+    if (this.#suspicious.size > 0) this.#owner ??= shard
   }
 
   /**
@@ -60,8 +60,8 @@ export class PoisonLock {
     this.endLastAttempt(shard)
     this.#suspicious.delete(shard)
     this.#waiting.delete(shard)
-    if (this.#holder === shard) this.#holder = undefined
-    if (this.#holder !== undefined) return
+    if (this.#owner === shard) this.#owner = undefined
+    if (this.#owner !== undefined) return
     const waiting = [...this.#waiting.values()]
     this.#waiting.clear()
     for (const wake of waiting) wake()

@@ -117,13 +117,16 @@ function withResult(
 ): Pick<ActorRecord, 'state' | 'invocations' | 'quarantine'> {
   const replaceOwn = (result: UnstoredResult) =>
     result.idempotencyKey === key ? replace(result) : markerOf(result)
-  // A holder is a task or the outcome of a result. Its output is that of one call, and never the list of an `each`, so
+  // A carrier is a task or the outcome of a result. Its output is that of one call, and never the list of an `each`, so
   // `mapUnstored` gets `false` for `isEach`.
-  const inOutput = <Holder extends object>(holder: Holder, invocation: Invocation | undefined): Holder => {
+  const inOutput = <Carrier extends object>(
+    carrier: Carrier,
+    invocation: Invocation | undefined,
+  ): Carrier => {
     const isActivity = invocation && taskSource(sourceOf(binding.logic, invocation))?.kind === 'activity'
-    return isActivity && 'output' in holder
-      ? { ...holder, output: mapUnstored(holder.output, false, replaceOwn) }
-      : holder
+    return isActivity && 'output' in carrier
+      ? { ...carrier, output: mapUnstored(carrier.output, false, replaceOwn) }
+      : carrier
   }
   const inCommand = (command: Command): Command =>
     command.kind === 'result'

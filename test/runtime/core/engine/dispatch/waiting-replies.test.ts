@@ -11,7 +11,7 @@ import { VirtualClock } from '#runtime/tools/testing/virtual-clock.ts'
 
 /** Held replies for commands to `job/j`, which by default wait until the state `late`. */
 function fixture(bounds: Parameters<typeof limitsWith>[0] = {}) {
-  const limits = limitsWith({ recentCommandsMax: 8, untilHeldMs: 100, ...bounds })
+  const limits = limitsWith({ recentCommandsMax: 8, waitingRepliesMs: 100, ...bounds })
   const clock = new VirtualClock(0)
   const followers = new Followers(error => assert.fail(String(error)))
   const replies = new WaitingReplies({ followers, clock, limits })
@@ -76,7 +76,7 @@ test('a held reply is sent once, with the first matching state', () => {
   assert.deepEqual(answered, [['late', 5]])
 })
 
-test('after untilHeldMs or too many later steps, the reply has the state after its command', () => {
+test('after waitingRepliesMs or too many later steps, the reply has the state after its command', () => {
   const { ask, step, goTo, answered } = fixture()
   ask('early', 1)
   goTo(99)
@@ -93,12 +93,12 @@ test('after untilHeldMs or too many later steps, the reply has the state after i
 })
 
 test('replies are not held beyond the count and byte limits, or when the shard stops', () => {
-  const many = fixture({ untilHeldMax: 2 })
+  const many = fixture({ waitingRepliesMax: 2 })
   for (const seq of [1, 2, 3]) many.ask('early', seq)
   assert.deepEqual(many.answered, [['early', 3]])
   many.followers.end(new UnavailableError('it stops'))
   assert.equal(many.answered.length, 3)
-  const much = fixture({ untilHeldBytesMax: 30 })
+  const much = fixture({ waitingRepliesBytesMax: 30 })
   for (const seq of [1, 2, 3]) much.ask('early', seq)
   assert.deepEqual(much.answered, [['early', 3]])
   much.step('late', 4)

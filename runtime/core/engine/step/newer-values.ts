@@ -1,5 +1,5 @@
 /**
- * Keeps Temporal values and `Float16Array` out of an actor while its shard is held at format 13. Release 2.0 can read
+ * Keeps Temporal values and `Float16Array` out of an actor while its shard still writes format 13. Release 2.0 can read
  * them (actors/codec/built-in-classes.ts), but would give the actor's code their stored form in place of an instance.
  *
  * Until 3.1: no live step runs below `FORMAT_OF.builtInClasses` after that, so this module can go.
@@ -13,28 +13,28 @@ import { FORMAT_OF } from '#actors/model/formats.ts'
 import { temporalTypeOf } from '#actors/util/temporal.ts'
 import type { Draft } from './draft.ts'
 
-const HELD_VALUE = `a Temporal value or a Float16Array, which needs format ${FORMAT_OF.builtInClasses} (see 'perdure format release')`
+const NEWER_VALUE = `a Temporal value or a Float16Array, which needs format ${FORMAT_OF.builtInClasses} (see 'perdure format release')`
 
 /**
  * Returns the command for a live step. The error of a result loses such values, as it did in 2.0.
  * @throws InvalidEventError if an input or an event has one
  */
-export function withoutHeldKinds(draft: Draft, command: Command): Command {
-  if (!mayMeetHeldKinds(draft) || !hasHeldKind(() => encodedLength(command))) return command
+export function withoutNewerValues(draft: Draft, command: Command): Command {
+  if (!mayMeetNewerValues(draft) || !hasNewerValue(() => encodedLength(command))) return command
   if (command.kind === 'start' || command.kind === 'message')
-    throw new InvalidEventError(command.target, 'a value that can be stored', HELD_VALUE)
+    throw new InvalidEventError(command.target, 'a value that can be stored', NEWER_VALUE)
   if (command.kind !== 'result' || command.outcome.status !== 'error') return command
   return { ...command, outcome: { ...command.outcome, error: toErrorValue(command.outcome.error) } }
 }
 
 /** @throws UnserialisableError if the step would store or send such a value */
-export function assertNoHeldKinds(draft: Draft, command: Command): void {
-  if (!isHeld(draft)) return
+export function assertNoNewerValues(draft: Draft, command: Command): void {
+  if (!writesOlderFormat(draft)) return
   const { binding, state, record, effects, sends, published } = draft
   // Unlike the values below, the attributes have not been encoded yet, so `builtInInstances` has not counted them.
   if (Object.values(record.attributes ?? {}).some(temporalTypeOf))
-    throw new UnserialisableError('', HELD_VALUE)
-  if (!mayMeetHeldKinds(draft)) return
+    throw new UnserialisableError('', NEWER_VALUE)
+  if (!mayMeetNewerValues(draft)) return
   const output = command.kind === 'result' && command.outcome.status !== 'error' ? command.outcome : undefined
   const begun = effects.flatMap(effect => {
     if (effect.type === 'invoke') return [effect.input]
@@ -44,19 +44,19 @@ export function assertNoHeldKinds(draft: Draft, command: Command): void {
     binding.logic.encode(state)
     encodedLength([output, begun, sends, published])
   }
-  if (hasHeldKind(encodeAll)) throw new UnserialisableError('', HELD_VALUE)
+  if (hasNewerValue(encodeAll)) throw new UnserialisableError('', NEWER_VALUE)
 }
 
 /** A process that has never encoded or restored such a value needs no search. */
-function mayMeetHeldKinds(draft: Draft): boolean {
-  return isHeld(draft) && builtInInstances.count > 0
+function mayMeetNewerValues(draft: Draft): boolean {
+  return writesOlderFormat(draft) && builtInInstances.count > 0
 }
 
-function isHeld({ format, deps }: Draft): boolean {
+function writesOlderFormat({ format, deps }: Draft): boolean {
   return format < FORMAT_OF.builtInClasses && deps.isReplay !== true
 }
 
-function hasHeldKind(encode: () => unknown): boolean {
+function hasNewerValue(encode: () => unknown): boolean {
   const before = builtInInstances.count
   encode()
   return builtInInstances.count > before
