@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { test } from 'node:test'
+import { connect as connectToNats } from '@nats-io/transport-node'
 import { shardOf } from '#cluster/connection/names.ts'
 import { SCHEDULE_TYPE } from '#runtime/features/schedules/schedule-actor.ts'
 import { connect, defineStore, defineWorkflow } from '#runtime/index.ts'
@@ -101,4 +102,38 @@ test('a backfill waits for actors of other shards across a change of owner, and 
     assert.equal(await client.count(job), count)
     await actor.send({ type: 'DONE' })
   }
+})
+
+test('the sender of a BACKFILL over NATS is told that the schedule refuses it', async t => {
+  const bill = defineStore({
+    type: 'bill',
+    version: '1',
+    store: { context: (input: { at: number }) => ({ at: input.at }), on: {} },
+    retainMs: 86_400_000,
+  })
+  const server = await startNatsServer()
+  const cluster = { servers: server.url, shards: SHARDS, name: 'refusing' }
+  await runningMember(t, [bill], { ...cluster, member: 'a' })
+  const client = await connect({ ...cluster, actors: [bill], limits: testLimits })
+  const nats = await connectToNats({ servers: server.url })
+  t.after(async () => {
+    await Promise.all([client.close(), nats.close()])
+    await server.stop()
+  })
+  await client.schedule('s', { cron: '@daily', start: bill, input: {}, missed: 'last', overlap: 'allow' })
+  const backfill = async (from: string, to: string, options = {}) => {
+    const event = { type: 'BACKFILL', id: from, from: Date.parse(from), to: Date.parse(to), ...options }
+    const reply = await nats.request(`refusing.ask.${SCHEDULE_TYPE}.s`, JSON.stringify(event), {
+      timeout: 30_000,
+    })
+    return reply.string()
+  }
+
+  assert.match(
+    await backfill('1970-01-01', '2020-01-01', { rerun: true }),
+    /InvalidEvent.*more than 10000 ticks/,
+  )
+  assert.match(await backfill('2020-01-01', '2020-01-02'), /InvalidEvent.*ticks that may have run already/)
+  assert.match(await backfill('2020-01-01', '2020-01-02', { rerun: true }), /"handled":true/)
+  await until(async () => ((await client.count(bill)) === 2 ? true : undefined))
 })
