@@ -32,6 +32,8 @@ const runtime = await createRuntime({
   actors: [order, afterSale, riskProfile],
   services: external.services,
   path: journalDirectory(directory),
+  // The demo may run in a production image, and its orders are made up.
+  acceptEphemeral: true,
   limits: {
     // After a kill, the runtime looks for a poison command among this many arrivals, which is slower than its normal
     // work. No more than `inFlightMax` commands can have been in flight at the kill.

@@ -45,6 +45,7 @@ export async function measureVerdictTime(options: {
     actors: verdictActors,
     services: instantServices,
     path,
+    acceptEphemeral: true,
     metrics: true,
     control: false,
   })

@@ -32,7 +32,9 @@ const MAILS = `
 
 function launch(t: TestContext, path: string, program: string, NODE_ENV = '') {
   const args = ['--input-type=module', '-e', `${PRELUDE}\n${program}`, path]
-  const child = spawn(process.execPath, args, { env: { ...process.env, NODE_ENV } })
+  const child = spawn(process.execPath, args, {
+    env: { ...process.env, NODE_ENV, PERDURE_ACCEPT_EPHEMERAL: 'true' },
+  })
   t.after(() => child.kill('SIGKILL'))
   const lines: string[] = []
   for (const input of [child.stdout, child.stderr])

@@ -36,6 +36,7 @@ async function started(t: TestContext, command: string[], env: Record<string, st
   const server = env.NATS_URL === undefined ? undefined : await startNatsServer()
   const local = {
     PERDURE_PATH: join(path, env.PERDURE_PATH!),
+    PERDURE_ACCEPT_EPHEMERAL: 'true',
     HOST: '127.0.0.1',
     PORT: '0',
     REPLICAS: '1',

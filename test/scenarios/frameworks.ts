@@ -21,7 +21,13 @@ const run = promisify(execFile)
 const blocks = blocksOf(readPage('docs/guides/frameworks.md'))
 const { PERDURE_FRAMEWORKS: kept, NODE_TEST_CONTEXT, ...outside } = process.env
 const installed = kept ?? mkdtempSync(join(tmpdir(), 'perdure-frameworks-'))
-const env = { ...outside, ADMIN_TOKEN: 'secret', VIEWER_TOKEN: 'reader', NEXT_TELEMETRY_DISABLED: '1' }
+const env = {
+  ...outside,
+  ADMIN_TOKEN: 'secret',
+  VIEWER_TOKEN: 'reader',
+  NEXT_TELEMETRY_DISABLED: '1',
+  PERDURE_ACCEPT_EPHEMERAL: 'true',
+}
 const ADMIN = { authorization: 'Bearer secret' }
 const NEXT = join(installed, 'node_modules/next/dist/bin/next')
 const BUN_PACKAGE = `@oven/bun-${process.platform}-${process.arch === 'arm64' ? 'aarch64' : process.arch}`

@@ -21,7 +21,11 @@ test('tokens, redaction and the audit log on the command line', async t => {
   const { path: directory, remove } = temporaryDirectory()
   const [data, tokens] = [join(directory, 'data'), join(directory, 'tokens')]
   writeFileSync(tokens, `# staff\nann:operate:${secretOf('ann')}\nvera:view:${secretOf('vera')}\n`)
-  const env = { PERDURE_TOKENS: `shop:act:${secretOf('shop')}`, NODE_ENV: 'production' }
+  const env = {
+    PERDURE_TOKENS: `shop:act:${secretOf('shop')}`,
+    NODE_ENV: 'production',
+    PERDURE_ACCEPT_EPHEMERAL: 'true',
+  }
   const flags = ['--http', '0', '--metrics', '--tokens', tokens, '--redact', 'customer']
   const running = [new Running(data, ['run', shop, ...flags], undefined, env)]
   t.after(() => Promise.all(running.map(one => one.stop('SIGKILL'))).finally(remove))

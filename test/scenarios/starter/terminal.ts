@@ -5,7 +5,7 @@ import { until } from '#test/support/until.ts'
 
 export function startInTerminal(cwd: string, [program, ...args]: string[], settings: Record<string, string>) {
   const { NODE_TEST_CONTEXT, NATS_URL, PERDURE_PATH, HOST, ...inherited } = process.env
-  const env = { ...inherited, ...settings, PORT: '0', NO_COLOR: '1' }
+  const env = { ...inherited, ...settings, PORT: '0', NO_COLOR: '1', PERDURE_ACCEPT_EPHEMERAL: 'true' }
   const child = spawn(program!, args, { cwd, env, detached: true, stdio: ['ignore', 'pipe', 'inherit'] })
   const closed = once(child, 'close')
   let printed = ''

@@ -12,7 +12,7 @@ suite('versions', () => {
   let path: string
   const warnings: string[] = []
   const logger = { warn: (_: object, message: string) => warnings.push(message), error: () => {} }
-  const run = (...actors: AnyDefinition[]) => createRuntime({ actors, path, logger })
+  const run = (...actors: AnyDefinition[]) => createRuntime({ actors, path, logger, acceptEphemeral: true })
 
   beforeEach(() => {
     path = mkdtempSync(join(tmpdir(), 'perdure-versions-'))

@@ -271,7 +271,7 @@ suite("ifHeld: 'take'", () => {
 
   test('runs the new code, while waits, subscriptions, consumers and workers of the old runtime go on in production', async t => {
     const { env } = process
-    process.env = { ...env, NODE_ENV: 'production' }
+    process.env = { ...env, NODE_ENV: 'production', PERDURE_ACCEPT_EPHEMERAL: 'true' }
     t.after(() => {
       process.env = env
     })
