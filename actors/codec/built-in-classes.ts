@@ -44,7 +44,9 @@ export function encodeBuiltIn(value: object): [className: string, encoded: unkno
 
 type UnbalancedDuration = [text: string, fields: Temporal.DurationLikeObject]
 
-/** The ISO string of `{ milliseconds: 1500 }` is `PT1.5S`, which has other fields. Such a duration keeps its own too. */
+/**
+ * The ISO string of `{ milliseconds: 1500 }` is `PT1.5S`, which has other fields. Such a duration keeps its own too.
+ */
 function encodeDuration(duration: Temporal.Duration): string | UnbalancedDuration {
   const { seconds, milliseconds, microseconds, nanoseconds } = duration
   const isBalanced = [milliseconds, microseconds, nanoseconds].every(field => Math.abs(field) < 1_000)

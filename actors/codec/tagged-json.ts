@@ -1,4 +1,7 @@
-/** Reads the JSON of `toJson` and `toEventJson` back into values. Only for text that is known to be tagged: users' JSON is not. */
+/**
+ * Reads the JSON of `toJson` and `toEventJson` back into values. Only for text that is known to be tagged: users' JSON
+ * is not.
+ */
 
 import { setOwn } from '../util/objects.ts'
 import { reviveJsonBlobs } from './blob.ts'

@@ -80,7 +80,8 @@ function isBuiltIn(type: Class, name: string): boolean {
 /** Gives a restored error a class without running the constructor, unless the error has that class or a subclass. */
 export function giveClass(error: Error, prototype: object): void {
   if (Object.prototype.isPrototypeOf.call(prototype, error)) return
-  // An error with a list of `errors` is restored as an `AggregateError`. Any other class stores that list only as a field.
+  // An error with a list of `errors` is restored as an `AggregateError`. Any other class stores that list only as a
+  // field.
   const isAggregate = Object.getPrototypeOf(error) === AggregateError.prototype
   if (isAggregate && !Object.prototype.isPrototypeOf.call(AggregateError.prototype, prototype))
     Reflect.defineProperty(error, 'errors', { enumerable: true })

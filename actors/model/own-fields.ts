@@ -1,4 +1,7 @@
-/** What an actor stores if a stand-in cannot show the fields of its initial context (runtime/core/engine/step/code-changes/own-fields.ts). */
+/**
+ * What an actor stores if a stand-in cannot show the fields of its initial context
+ * (runtime/core/engine/step/code-changes/own-fields.ts).
+ */
 
 /** The structure of a definition as a tree of names and texts, in which two versions can be compared. */
 export type Outline = string | { readonly [name: string]: Outline }

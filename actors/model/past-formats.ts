@@ -6,7 +6,9 @@
  * than the format that the step ran with. So a row answers only for its own feature, and cannot guard anything new.
  */
 
-/** For each feature, the format that has introduced it. Each comment says what the gate allows, and what came before. */
+/**
+ * For each feature, the format that has introduced it. Each comment says what the gate allows, and what came before.
+ */
 export const PAST_FORMAT_OF = {
   /** An entry records the code changes that its workflow adopts (`JournalEntry.patches`). Before, it recorded none. */
   patches: 2,

@@ -23,7 +23,9 @@ export interface TemporalValue<Type extends string> {
 
 const TYPE_OF_TAG = new Map<unknown, TemporalType>(TEMPORAL_TYPES.map(type => [`Temporal.${type}`, type]))
 
-/** Returns the type of a Temporal value, also of one from another realm or a polyfill. Undefined for any other value. */
+/**
+ * Returns the type of a Temporal value, also of one from another realm or a polyfill. Undefined for any other value.
+ */
 export function temporalTypeOf(value: unknown): TemporalType | undefined {
   if (typeof value !== 'object' || value === null) return undefined
   return TYPE_OF_TAG.get(Reflect.get(value, Symbol.toStringTag))

@@ -1,4 +1,7 @@
-/** Gives an asynchronous task a fixed `Date` and `Temporal.Now`, for tests. A deterministic window ends at the first `await`. */
+/**
+ * Gives an asynchronous task a fixed `Date` and `Temporal.Now`, for tests. A deterministic window ends at the first
+ * `await`.
+ */
 
 import { AsyncLocalStorage } from 'node:async_hooks'
 

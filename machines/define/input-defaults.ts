@@ -14,8 +14,8 @@ import { unrepeatableSeed } from '../common/random-pools.ts'
 import { hashOf, STAND_IN_MS } from './context-fields.ts'
 
 /**
- * Returns the input with what the schema adds to it. `isComplete` says that the schema has no other defaults. The result
- * shows which fields there are, but only `inputWithCertainDefaults` may give values to a context.
+ * Returns the input with what the schema adds to it. `isComplete` says that the schema has no other defaults. The
+ * result shows which fields there are, but only `inputWithCertainDefaults` may give values to a context.
  */
 export function inputWithDefaults(start: KeptStart, parser: Parser): { input: unknown; isComplete: boolean } {
   const parsed = withDefaults(start, parser)

@@ -42,7 +42,9 @@ function resultIn(text: string): readonly Part[] {
   return split(last.parts.slice(last.parts.indexOf('return') + 1), ';')[0] ?? []
 }
 
-/** Outlines an object literal. Any other expression is `VARIES`, and so is a literal with a spread or a computed key. */
+/**
+ * Outlines an object literal. Any other expression is `VARIES`, and so is a literal with a spread or a computed key.
+ */
 function fieldsOf([only, ...more]: readonly Part[]): Outline {
   if (typeof only !== 'object' || more.length > 0) return VARIES
   if (only.bracket === '(') return fieldsOf(only.parts)

@@ -184,7 +184,9 @@ export function assertOmitsNoField(
   throw new Error(`migrate returned a context without ${names}. ${advice}`)
 }
 
-/** If the function spreads or returns its input, the keys of an old version's input are no fields of the new version. */
+/**
+ * If the function spreads or returns its input, the keys of an old version's input are no fields of the new version.
+ */
 function keysCopiedFromInput(logic: ActorLogic, { input, at }: KeptStart): readonly string[] {
   if (!isPlainObject(input)) return []
   const context = contextOf(logic, { ...copyKnown(input), [PROBE_KEY]: 1 }, at)

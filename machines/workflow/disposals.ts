@@ -1,8 +1,9 @@
 /**
  * Tells whether running code is the disposal of a `using` declaration, which is clean-up like a `finally` block.
  *
- * V8 gives a disposal no position of its own: the stack shows its generator at the last expression of the block, whether
- * or not that expression has run. So a disposal is recognized by the function that the generator has called there.
+ * V8 gives a disposal no position of its own: the stack shows its generator at the last expression of the block,
+ * whether or not that expression has run. So a disposal is recognized by the function that the generator has called
+ * there.
  */
 import type { GeneratorSource } from './generator-source.ts'
 import { runningCopy } from './own-generators.ts'

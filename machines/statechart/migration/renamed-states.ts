@@ -1,4 +1,6 @@
-/** Applies the renames of states (machines/define/renames.ts) to a state value, and to the states of an earlier machine. */
+/**
+ * Applies the renames of states (machines/define/renames.ts) to a state value, and to the states of an earlier machine.
+ */
 
 import { type AnyStateMachine, type AnyStateNode, statesById } from '../interpreter/types.ts'
 

@@ -4,8 +4,9 @@
  * 2. At that time its lookup runs (lookups.ts). A result or `'noEffect'` becomes a settlement.
  * 3. If the lookup throws or cannot tell, the call is paused again with that error, and is now listed as paused.
  *
- * A call with `once` and a `lookup` enters at 1 in place of its error, if its attempt has had no answer. If its function
- * has thrown that error, `'noEffect'` fails the call with it. Otherwise a permanent status 500 would be repeated forever.
+ * A call with `once` and a `lookup` enters at 1 in place of its error, if its attempt has had no answer. If its
+ * function has thrown that error, `'noEffect'` fails the call with it. Otherwise a permanent status 500 would be
+ * repeated forever.
  */
 
 import type { ErrorValue } from '#actors/errors/errors.ts'

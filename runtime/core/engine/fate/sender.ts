@@ -37,8 +37,8 @@ export type SilentSender =
   /** The receiver, as by a timer of its own. */
   | 'itself'
   /**
-   * Any sender but the last two, once the machine has deferred the event, and an operator whose retried letter the actor
-   * has held. These were told that the event is kept.
+   * Any sender but the last two, once the machine has deferred the event, and an operator whose retried letter the
+   * actor has held. These were told that the event is kept.
    */
   | 'deferred'
 

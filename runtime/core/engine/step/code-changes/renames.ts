@@ -1,4 +1,7 @@
-/** Finds what the option `renamed` has renamed between an actor's build and the present one (machines/define/renames.ts). */
+/**
+ * Finds what the option `renamed` has renamed between an actor's build and the present one
+ * (machines/define/renames.ts).
+ */
 
 import { addressOf, typeOf } from '#actors/model/address.ts'
 import type { Outline } from '#actors/model/definition.ts'

@@ -92,7 +92,8 @@ export function suspendCommand(
 }
 
 /**
- * Whether the operation `suspend` would change the actor. An actor that is suspended already may come to need an operator.
+ * Whether the operation `suspend` would change the actor. An actor that is suspended already may come to need an
+ * operator.
  * It keeps its error, unless the operation names that suspension in `replaces`.
  */
 export function canSuspend({ quarantine }: ActorRecord, { needsOperator, replaces }: Suspend): boolean {
