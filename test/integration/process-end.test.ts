@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
-import { type TestContext, test } from 'node:test'
+import { describe, it, type TestContext, test } from 'node:test'
 import { temporaryDirectory } from '#test/support/journal-files.ts'
 import { until } from '#test/support/until.ts'
 
@@ -12,7 +12,7 @@ const ENTRY_POINT = new URL('../../runtime/index.ts', import.meta.url)
 const PRELUDE = `
   import { once } from 'node:events'
   import { rmSync } from 'node:fs'
-  import { createRuntime, defineWorkflow, step } from '${ENTRY_POINT}'
+  import { activity, createRuntime, createWorker, defineWorkflow, step } from '${ENTRY_POINT}'
   const [path] = process.argv.slice(1)
   const welcome = defineWorkflow({ type: 'welcome', version: '1', *run() {
     yield* step('mail', async ({ signal }) => {
@@ -108,6 +108,59 @@ for (const method of ['on', 'once', 'prependOnceListener'])
     assert.deepEqual(await closed, [0, null])
     assert.deepEqual(lines.slice(2), ['is stopping: false', `listeners: ${method === 'on' ? 1 : 0}`])
   })
+
+/** Starts the activity `mail` in a worker, or else in the runtime. `running` is the one that runs it. */
+const mailsIn = (place: string) => `
+  const mail = activity(async ({ signal }) => {
+    console.log('mailing')
+    await once(process.stdin, 'data', { signal })
+    console.log('mailed')
+  }, { queue: 'mail' })
+  const job = defineWorkflow({ type: 'job', version: '1', actors: { mail }, *run({ mail }) { yield* mail() } })
+  const limits = { onceGraceMs: 0, stopMsMax: 100, leaveMsMax: 100 }
+  const runtime = await start({ actors: [job], limits, queues: ${place === 'worker'} ? 'elsewhere' : undefined })
+  const running = ${place === 'worker'} ? await createWorker({ path, queue: 'mail', activities: { mail } }) : runtime`
+
+describe('a running activity ends undisturbed', { concurrency: true }, () => {
+  for (const place of ['runtime', 'worker'])
+    it(`in a ${place} whose program stops it with a long grace period, although SIGTERM comes twice`, async t => {
+      const program = `${mailsIn(place)}
+        process.once('SIGTERM', async () => {
+          console.log('signaled')
+          // The program closes its server first.
+          await new Promise(resolve => setTimeout(resolve, 1_000))
+          setTimeout(() => console.log('overdue'), 10_000)
+          await running.stop({ graceMs: '10m' })
+        })
+        await runtime.actor(job, 'j').start()`
+      const { child, lines, printed, closed } = launch(t, directoryFor(t), program)
+      await printed('mailing')
+      child.kill('SIGTERM')
+      await printed('signaled')
+      child.kill('SIGTERM')
+      // By now, a stop with the default grace period would have ended the process.
+      await Promise.race([printed('overdue'), closed])
+      child.stdin.on('error', () => {}).write('sent\n')
+      assert.deepEqual(await closed, [null, 'SIGTERM'])
+      assert.deepEqual(lines, ['mailing', 'signaled', 'overdue', 'mailed'])
+    })
+
+  it('in a worker whose program does not listen, and the runtime beside it records the result', async t => {
+    const path = directoryFor(t)
+    const program = `${mailsIn('worker')}
+      await runtime.actor(job, 'j').start()
+      while (process.listenerCount('SIGTERM') === 1) await new Promise(resolve => setTimeout(resolve, 10))
+      console.log('stopping')
+      console.log((await runtime.actor(job, 'j').waitFor(({ status }) => status === 'done')).status)`
+    const { child, lines, printed, closed } = launch(t, path, program)
+    await printed('mailing')
+    child.kill('SIGTERM')
+    await printed('stopping')
+    child.stdin.write('sent\n')
+    assert.deepEqual(await closed, [null, 'SIGTERM'])
+    assert.deepEqual(lines, ['mailing', 'stopping', 'mailed', 'done'])
+  })
+})
 
 test('a stop ends its grace period although fake timers are installed', async t => {
   const program = `

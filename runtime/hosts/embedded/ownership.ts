@@ -44,8 +44,13 @@ export interface OwnershipDeps<Owner> extends HostDeps {
    * Starts a runtime on the directory.
    * @param onHandover called when the given process asks for the directory
    * @param isTried whether `assertRunsReplay` has just accepted this code
+   * @param onCreated may be called with the runtime before that has started, and before it begins any activity
    */
-  open(onHandover: (process: string) => void, isTried: boolean): Promise<Owner>
+  open(
+    onHandover: (process: string) => void,
+    isTried: boolean,
+    onCreated: (owner: Owner) => void,
+  ): Promise<Owner>
   /** Checks this code against the journal without locking it. @throws SetupError if `open` would refuse the code */
   assertAccepted(): void
   /** Tries this code on runs that wait at the owner. @throws SetupError if it breaks them */
@@ -72,6 +77,8 @@ export class Ownership<Owner extends Resigning> {
   readonly #detached = new Set<DetachedSession>()
   /** Whether a hot reload has replaced this runtime, which now polls the locks only when it gets a call. */
   #isDormant = false
+  /** Set once a stop has begun. From then on, no runtime of this process begins an activity on the directory. */
+  #grace: Grace | undefined
   #isStopped = false
 
   constructor(deps: OwnershipDeps<Owner>) {
@@ -129,6 +136,16 @@ export class Ownership<Owner extends Resigning> {
   /** Wakes a dormant runtime. Call it for each request to another owner. */
   readonly used = (): void => {
     if (this.#isDormant) this.#wakeup.notify()
+  }
+
+  /** Lets no further activity begin. The directory may still be taken over, so that requests get their replies. */
+  beginStop(grace: Grace): void {
+    this.#grace = grace
+    if (!this.isHandingOver) this.#joinStop(this.owner)
+  }
+
+  readonly #joinStop = (owner: Owner | undefined): void => {
+    if (this.#grace !== undefined) void owner?.beginGracePeriod?.(this.#grace)
   }
 
   /**
@@ -204,7 +221,8 @@ export class Ownership<Owner extends Resigning> {
   async #open(isTried = false): Promise<boolean> {
     if (lockedError(this.#deps.path) !== undefined) return false
     try {
-      this.owner = await this.#deps.open(process => this.#handOver(process), isTried)
+      this.owner = await this.#deps.open(process => this.#handOver(process), isTried, this.#joinStop)
+      this.#joinStop(this.owner)
       this.#standingBy = undefined
       return true
     } catch (error) {
