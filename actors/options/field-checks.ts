@@ -2,6 +2,7 @@
 
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { whereProblem } from '../model/attributes.ts'
+import { valuesOf } from '../util/one-or-more.ts'
 import { A_DURATION, toMs } from './duration.ts'
 import { suggestion } from './option-names.ts'
 
@@ -44,11 +45,30 @@ const isDuration: Check = value => {
 const isAge: Check = value =>
   isDuration(value) ?? ((toMs(value) as number) < 0 ? 'must not be negative' : undefined)
 
+/** The most states, tags or statuses that one query may name. */
+const VALUES_MAX = 100
+
+/** An empty list is refused, since a query string cannot tell it from a missing condition, which matches all actors. */
+function isOneOrMore(check: Check): Check {
+  return given => {
+    const values = valuesOf(given)
+    if (values.length === 0 || values.length > VALUES_MAX) return `must have 1 to ${VALUES_MAX} values`
+    return Array.from(values, check).find(problem => problem !== undefined)
+  }
+}
+
+export const isStatus = isOneOf('active', 'done', 'error', 'stopped')
+
+/** The conditions that may have several values. */
+export const choiceFields = {
+  state: isOneOrMore(isString),
+  tag: isOneOrMore(isString),
+  status: isOneOrMore(isStatus),
+} satisfies Fields
+
 /** The conditions of `list`, `count` and `batch`. */
 export const filterFields = {
-  state: isString,
-  tag: isString,
-  status: isOneOf('active', 'done', 'error', 'stopped'),
+  ...choiceFields,
   version: isString,
   retrying: isOneOf(true, false),
   idleMs: isDuration,

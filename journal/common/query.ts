@@ -3,26 +3,35 @@
  * ids of dead letters.
  */
 import { encodeToken, parentOf, typeOf } from '#actors/model/address.ts'
-import { matchesWhere } from '#actors/model/attributes.ts'
+import { type Comparable, comparablesOf, matchesWhere } from '#actors/model/attributes.ts'
 import type { RecordIndex } from '#actors/model/commit.ts'
+import { attributeNamedBy } from '#actors/model/group-counts.ts'
+import { isAmong } from '#actors/model/list.ts'
 import type { ActorRecord } from '#actors/model/record.ts'
 import type { ActorCount, ListedActor, ListFilter, TimeSliced } from '#actors/ports/journal.ts'
 
 export function matches(query: ListFilter, actor: ListedActor): boolean {
   if (query.type !== undefined && !actor.address.startsWith(`${encodeToken(query.type)}/`)) return false
   if (query.roots === true && parentOf(actor.address) !== undefined) return false
-  if (query.status !== undefined && actor.status !== query.status) return false
+  if (!isAmong(query.status, actor.status)) return false
   if (query.version !== undefined && actor.version !== query.version) return false
   if (query.quarantined !== undefined && query.quarantined !== (actor.quarantined === true)) return false
   if (query.retrying !== undefined && query.retrying !== (actor.retrying === true)) return false
-  if (query.tag !== undefined && !actor.tags.includes(query.tag)) return false
+  if (query.tag !== undefined && !actor.tags.some(tag => isAmong(query.tag, tag))) return false
   if (query.idleSince !== undefined && actor.at > query.idleSince) return false
   if (query.prefix !== undefined && !hasKeyPrefix(actor.address, query.prefix)) return false
   // A comparison with undefined is false, so this passes if a bound is missing, or if the actor is listed without its
   // times.
   if (actor.startedAt! < query.startedFrom! || actor.startedAt! > query.startedUntil!) return false
   if (query.where !== undefined && !matchesWhere(query.where, actor.attributes)) return false
-  return query.state === undefined || presentStates(actor, query).includes(query.state)
+  return query.state === undefined || presentStates(actor, query).some(state => isAmong(query.state, state))
+}
+
+/** Returns the groups in which an actor counts. They are the values by which a filter on that field finds the actor. */
+export function groupsOf(actor: ListedActor, groupBy: string, filter: ListFilter): Comparable[] {
+  if (groupBy === 'state') return presentStates(actor, filter)
+  if (groupBy === 'status' || groupBy === 'version') return [actor[groupBy]]
+  return comparablesOf(actor.attributes, attributeNamedBy(groupBy)!)
 }
 
 function presentStates(

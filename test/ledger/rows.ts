@@ -37,6 +37,7 @@ import { moveIn } from './moving-in.ts'
 import { onceToolRow } from './once-tools.ts'
 import * as operator from './operator.ts'
 import type { Fault } from './outside.ts'
+import { pagedListRow } from './paged-lists.ts'
 import { keepsPast } from './past-states.ts'
 import { prunedAcrossEditRow } from './pruned-histories.ts'
 import { overflow, QUEUE_FATES } from './queued-events.ts'
@@ -741,6 +742,7 @@ const table = {
   gainsTimer,
   renamedClaim: renamedClaimRow(deploys.editedMachine.run, machine.crash.run),
   listedRun: listedRunRow(machine.crash.run),
+  pagedList: pagedListRow(machine.crash.run),
   changeInPlace,
   keptValues,
   rescheduledTimer: rescheduledTimerRow('renewal', deploys.newVersion.run, machine.crash.run),

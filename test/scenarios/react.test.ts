@@ -11,16 +11,16 @@ import { TIMEOUT_MS } from '#test/support/timeouts.ts'
 import { until } from '#test/support/until.ts'
 import { account, webFixture } from '#test/support/web-fixture.ts'
 
-test('the client and the hook need nothing of Node.js, and have less than 16 KB gzipped', async t => {
+test('the client and the hook need nothing of Node.js, and have less than 17 KB gzipped', async t => {
   const source = "export { createClient, PerdureError } from 'perdure/client'; export * from 'perdure/react'"
   const { length } = gzipSync(await pageScript(source, { minify: true, external: ['react'] }))
   t.diagnostic(`${length} bytes`)
-  assert.ok(length < 16_000, `${length} bytes`)
+  assert.ok(length < 17_000, `${length} bytes`)
 })
 
 const PAGE = `
 import { createClient } from 'perdure/client'
-import { useActor } from 'perdure/react'
+import { useActor, usePage } from 'perdure/react'
 import { StrictMode } from 'react'
 import { hydrateRoot } from 'react-dom/client'
 const client = createClient({ url: '/', pauseWhenHidden: true })
@@ -33,6 +33,13 @@ const page = ids => <StrictMode>{ids.map((id, index) => <Total key={index} id={i
 window.rendered = new Set()
 const root = hydrateRoot(document.querySelector('main'), page(window.ids))
 window.show = ids => root.render(page(ids))
+function Accounts({ prefix }) {
+  const { rows, next, previous, reload } = usePage(client, 'account', { prefix, limit: 4, select: 'times', argument: 2n })
+  window.rendered.add(prefix + ':' + rows?.map(row => row.key))
+  window.turns = { next, previous, reload, reconnect: client.reconnect }
+  return <p>{rows?.map(row => row.key + '=' + row.selected).join(' ')}{rows && !next && ' end'}</p>
+}
+window.showAccounts = prefix => root.render(<StrictMode><Accounts prefix={prefix} /></StrictMode>)
 // A headless browser hides no tab by itself.
 window.hide = value =>
   Object.defineProperty(document, 'hidden', { value, configurable: true }).dispatchEvent(new Event('visibilitychange'))
@@ -99,6 +106,25 @@ test('fifty hooks are rendered on the server, hydrate under StrictMode, and shar
     await until(() => streams.every(stream => stream.destroyed) || undefined)
     await page.evaluate("show(['a1'])")
     await page.getByText('a1 2 true').waitFor()
+  })
+  await t.test('a list turns its pages, reloads, and begins anew for another query or caller', async () => {
+    const shows = async (script: string, text: string) => {
+      await page.evaluate(script)
+      await page.getByText(text, { exact: true }).waitFor()
+    }
+    await shows("showAccounts('a2')", 'a2=4 a20=40 a21=42 a22=44')
+    await shows('turns.next()', 'a23=46 a24=48 a25=50 a26=52')
+    await shows('turns.next()', 'a27=54 a28=56 a29=58 end')
+    await shows('turns.previous()', 'a23=46 a24=48 a25=50 a26=52')
+    await runtime.actor(account, 'a23').send({ type: 'ADD', n: 1 })
+    await shows('turns.reload()', 'a23=48 a24=48 a25=50 a26=52')
+    await shows('turns.reconnect()', 'a2=4 a20=40 a21=42 a22=44')
+    await shows("turns.next(); rendered.clear(); showAccounts('b')", 'b=1002 end')
+    const rendered = await page.evaluate<string[]>('[...rendered]')
+    assert.deepEqual(
+      rendered.filter(text => text.startsWith('b')),
+      ['b:undefined', 'b:b'],
+    )
   })
   await page.evaluate('show([])')
   await until(() => streams.every(stream => stream.destroyed) || undefined)

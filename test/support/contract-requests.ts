@@ -159,6 +159,7 @@ export function sampleInput(name: VerbName, key: string, letter: string): Record
     addresses: [address],
     name: 'orders',
     texts: ['ann'],
+    groupBy: 'state',
     ...{ call: 'charge', as: 'sameKey' },
     ...{ address, token, id: letter, type: 'payment', key: `${key}-copy`, queue: 'bank', selector: 'all' },
     ...{ event: { type: 'NOTE', card }, reason: 'a test', toSeq: 2, reports: [{ token, type: 'beat' }] },

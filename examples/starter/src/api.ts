@@ -10,7 +10,7 @@ const HEALTH_CHECKS = ['/healthz', '/readyz']
 const NO_TOKEN = "send ADMIN_TOKEN or VIEWER_TOKEN as 'Authorization: Bearer TOKEN'"
 
 export function createApi(
-  runtime: Pick<Runtime, 'actor' | 'handler'>,
+  runtime: Pick<Runtime, 'actor' | 'page' | 'handler'>,
 ): FastifyInstance {
   const api = Fastify({ logger: { level: 'error' } })
 
@@ -22,6 +22,16 @@ export function createApi(
     if (caller === undefined)
       return reply.code(401).send({ code: 'Unauthorized', message: NO_TOKEN })
     if (caller === false) return reply.code(403).send({ code: 'Forbidden' })
+  })
+
+  // The newest orders. `next` is the address of the following page.
+  api.get<{ Querystring: { cursor?: string } }>('/', async request => {
+    const { rows, cursor } = await runtime.page(order, {
+      order: 'newest',
+      cursor: request.query.cursor,
+    })
+    const orders = rows.map(({ key, value }) => ({ id: key, state: value }))
+    return { orders, next: cursor && `/?cursor=${cursor}` }
   })
 
   api.post<OrderRoute<OrderInput>>('/orders/:id', async request => {

@@ -16,6 +16,8 @@ export type AddressSource = (after: Address, length: number) => TimeSliced<Addre
 
 /** Rows of an index that are read in one time slice. */
 const SLICE_ROWS = 512
+/** Short ranges, such as those of rare kinds, that are read in one time slice. */
+const SLICE_RANGES = 4
 /** Rows that `byValue` returns in one time slice. */
 const SORTED_ROWS = 256
 
@@ -91,30 +93,23 @@ export class SecondaryIndex {
 
   /**
    * Yields the rows of a range in the order of their values. A list sorts equal values by address, and the index does
-   * not, so a page would have to read all rows of a value. Therefore, while one value fills whole time slices, its rows
-   * are also looked for in address order. That finds a page sooner, the more actors have the value.
+   * not. So the rows of a value that fills a whole time slice come from `inAddressOrder`, if that can give them.
    */
   *byValue(
     range: IndexRange,
     isDescending: boolean,
-    inAddressOrder: (value: SortKey['value']) => OrderedRows,
+    inAddressOrder: (value: SortKey['value']) => OrderedRows | undefined,
   ): OrderedRows {
     const sql = isDescending ? this.#sql.descending : this.#sql.ascending
     const [firstNo, lastNo] = isDescending ? [Number.MAX_SAFE_INTEGER, -1] : [-1, Number.MAX_SAFE_INTEGER]
     let cursor: Cursor | undefined = { value: isDescending ? range.to : range.from, no: firstNo }
-    let common: { readonly value: unknown; readonly rows: OrderedRows } | undefined
     while (cursor !== undefined) {
       const rows: (Cursor & SortKey)[] = this.#db.all(sql, { ...range, ...cursor })
       const last = rows[SORTED_ROWS - 1]
-      cursor = last
-      if (last !== undefined && last.value === rows[0]!.value) {
-        const { value } = last
-        if (common?.value !== value) common = { value, rows: inAddressOrder(value) }
-        const found = common.rows.next()
-        if (found.done === true) cursor = { value, no: lastNo }
-        else yield found.value
-      }
-      yield rows
+      const common =
+        last !== undefined && last.value === rows[0]!.value ? inAddressOrder(last.value) : undefined
+      yield* common ?? [rows]
+      cursor = common === undefined ? last : { value: last!.value, no: lastNo }
     }
   }
 
@@ -123,7 +118,7 @@ export class SecondaryIndex {
    */
   *#first(ranges: readonly IndexRange[], after: Address, length: number): TimeSliced<AddressPage> {
     let first: Address[] = []
-    for (const range of ranges)
+    for (const [index, range] of ranges.entries())
       for (let cursor: Cursor | undefined = { value: range.from, no: -1 }; cursor !== undefined;) {
         // `after` finds the row at which this slice ends, and `between` reads the slice's lowest addresses. The last
         // slice has no such row, and ends with the range.
@@ -134,7 +129,7 @@ export class SecondaryIndex {
         const found = this.#db.values<Address>(this.#sql.between, { ...range, ...cursor, ...bounds, length })
         if (found.length > 0) first = merged(first, found).slice(0, length)
         cursor = next
-        yield
+        if (next !== undefined || (index + 1) % SLICE_RANGES === 0) yield
       }
     return addressPageOf(first, length)
   }

@@ -1,7 +1,7 @@
 /** Completes keys, attribute names and attribute values. Each result costs one search in an index, however many actors share it. */
 
 import { type Address, encodeToken, idOf, parentOf } from '#actors/model/address.ts'
-import { type Attributes, type Comparable, comparable } from '#actors/model/attributes.ts'
+import { type Attributes, type Comparable, comparablesOf } from '#actors/model/attributes.ts'
 import { joinedSuggestions, type Suggested, type SuggestionQuery } from '#actors/model/summaries.ts'
 import type { Connection } from '../../files/database.ts'
 import type { MemTables } from '../memtable/memtables.ts'
@@ -37,9 +37,7 @@ export class SuggestionIndex {
     const attributes = recent.map(({ index }) => index.attributes ?? {})
     if (attribute !== undefined) {
       const stored = rangesOf(prefix).flatMap(range => this.#attributes(type + attribute, range, limit))
-      const values = [...attributes, ...stored].flatMap(candidate =>
-        Object.hasOwn(candidate, attribute) ? [comparable(candidate[attribute]!)] : [],
-      )
+      const values = [...attributes, ...stored].flatMap(candidate => comparablesOf(candidate, attribute))
       return joinedSuggestions([{ values: values.filter(fits) }], limit)
     }
     const start = type + encodeToken(prefix)
@@ -86,7 +84,7 @@ export class SuggestionIndex {
     return names
   }
 
-  /** The attributes of one actor for each value in the range. The index has booleans as numbers. */
+  /** The attributes of one actor for each value in the range. The index has no booleans, but numbers in their place. */
   #attributes(name: string, [first, to]: Range, limit: number): Attributes[] {
     const found: Attributes[] = []
     for (let [from, beyond] = [first, '>=']; found.length < limit; beyond = '>') {
@@ -109,8 +107,9 @@ export class SuggestionIndex {
 function rangesOf(prefix: string): Range[] {
   if (prefix === '') return [[Number.NEGATIVE_INFINITY, LAST]]
   const text: Range = [prefix, prefix + LAST]
-  // The index has false as 0 and true as 1. The upper bound of a range is excluded.
-  if ('true'.startsWith(prefix) || 'false'.startsWith(prefix)) return [[0, 2], text]
+  // The index has the booleans as the infinities, or under a hold as 0 and 1. The upper bound of a range is excluded.
+  if ('true'.startsWith(prefix)) return [[Number.POSITIVE_INFINITY, ''], [1, 2], text]
+  if ('false'.startsWith(prefix)) return [[Number.NEGATIVE_INFINITY, -Number.MAX_VALUE], [0, 1], text]
   const [, sign, digits, fraction] = /^(-?)(\d*)(?:\.(\d*))?$/.exec(prefix) ?? []
   // `digits` is undefined if the prefix cannot begin a number, and empty for '-', which begins all negative numbers.
   if (digits === undefined) return [text]

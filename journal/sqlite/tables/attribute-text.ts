@@ -1,6 +1,7 @@
 /**
  * Encoding of the `attributes` column: a JSON object, with dates as `{"$date":"2026-01-01T00:00:00.000Z"}`. The index
  * takes the text under `$date`. A Temporal value has that field too, and beside it its type and its exact ISO string.
+ * A list is an array of such values.
  */
 import { decodeBuiltIn } from '#actors/codec/built-in-classes.ts'
 import {
@@ -9,6 +10,7 @@ import {
   type Comparable,
   comparable,
 } from '#actors/model/attributes.ts'
+import type { OneOrMore } from '#actors/util/one-or-more.ts'
 import { type TemporalType, temporalTypeOf } from '#actors/util/temporal.ts'
 
 interface WrittenDate {
@@ -18,8 +20,18 @@ interface WrittenDate {
 }
 
 export function writeAttributes(attributes: Attributes): string {
-  return JSON.stringify(
-    Object.fromEntries(Object.entries(attributes).map(([name, value]) => [name, writeValue(value)])),
+  return JSON.stringify(mapValues(attributes, writeValue))
+}
+
+function mapValues<From, To>(
+  attributes: Readonly<Record<string, OneOrMore<From>>>,
+  map: (value: From) => To,
+): Record<string, OneOrMore<To>> {
+  return Object.fromEntries(
+    Object.entries(attributes).map(([name, value]) => [
+      name,
+      Array.isArray(value) ? value.map(map) : map(value as From),
+    ]),
   )
 }
 
@@ -31,8 +43,7 @@ function writeValue(value: AttributeValue): Comparable | WrittenDate {
 }
 
 export function readAttributes(text: string): Attributes {
-  const attributes = JSON.parse(text) as Record<string, Comparable | WrittenDate>
-  return Object.fromEntries(Object.entries(attributes).map(([name, value]) => [name, readValue(value)]))
+  return mapValues<Comparable | WrittenDate, AttributeValue>(JSON.parse(text), readValue)
 }
 
 function readValue(written: Comparable | WrittenDate): AttributeValue {

@@ -6,12 +6,14 @@ import type { AnyDefinition } from '#machines/index.ts'
 import { Connection } from './connection.ts'
 import { FetchHandle } from './handle.ts'
 import { problemOfOptions } from './options.ts'
+import { readCount, readPage } from './searches.ts'
 import type { WebClient, WebClientOptions, WebDefinitions } from './types.ts'
+import type { Fields } from './values.ts'
 import { Watches } from './watches.ts'
 
 export { defineClass } from '#actors/codec/classes.ts'
 export { PerdureError } from '#actors/errors/errors.ts'
-export type { Live, WebClient, WebClientOptions, WebHandle, WebSnapshot } from './types.ts'
+export type { Live, WebClient, WebClientOptions, WebHandle, WebQuery, WebRow, WebSnapshot } from './types.ts'
 
 /**
  * Creates a client of the HTTP API, for browsers, edge functions and other services. The client connects on demand, and
@@ -37,10 +39,14 @@ export function createClient<Actors extends WebDefinitions = readonly AnyDefinit
   const connection = new Connection(options)
   const shared = { connection, watches: new Watches(connection), sequencer: new Sequencer() }
   return {
+    connection,
     actor: (type, key) => new FetchHandle(type, key, shared) as never,
+    page: (type: string, query?: Fields) => readPage(connection, type, query) as never,
+    count: (type: string, query?: Fields) => readCount(connection, type, query) as never,
     reconnect() {
       connection.interruptStreams()
       shared.watches.reset()
+      for (const listener of connection.onReconnect) listener()
     },
-  }
+  } as WebClient<Actors>
 }

@@ -1,10 +1,13 @@
-/** `perdure/react`: a watch of `perdure/client` as a hook. */
+/** `perdure/react`: the watches and pages of `perdure/client` as hooks. */
 
 import { useMemo, useSyncExternalStore } from 'react'
 import type { AnyActorLogic } from 'xstate'
+import type { SelectedBy, Selection } from '#runtime/core/handle/query-types.ts'
 import type { FetchHandle } from './handle.ts'
-import type { Live, SelectedBy, Selection, WebHandle, WebSnapshot } from './types.ts'
+import type { Live, WebHandle, WebSnapshot } from './types.ts'
 import { PENDING } from './watches.ts'
+
+export { type UsedPage, usePage } from './use-page.ts'
 
 /**
  * What `useActor` returns. `send` and `call` work like the handle's methods. They remain the same function objects

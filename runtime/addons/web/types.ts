@@ -2,11 +2,20 @@
 
 import type { AnyActorLogic, EventFromLogic, InputFrom, OutputFrom, Subscription } from 'xstate'
 import type { PerdureError } from '#actors/errors/errors.ts'
+import type { GroupCount } from '#actors/model/group-counts.ts'
 import type { Duration } from '#actors/options/duration.ts'
-import type { AnyDefinition } from '#machines/index.ts'
+import type { AnyDefinition, Searchable } from '#machines/index.ts'
+import type {
+  GroupBy,
+  KnownState,
+  Listed,
+  Page,
+  PageQuery,
+  SelectedBy,
+  Selection,
+} from '#runtime/core/handle/query-types.ts'
 import type {
   ActorHandle,
-  ArgumentOf,
   DurableSnapshot,
   Receipt,
   Sendable,
@@ -51,6 +60,34 @@ type ByName<Actors extends WebDefinitions> = Actors extends readonly (infer Acto
 
 type HandleOf<Actor> = Actor extends AnyDefinition ? WebHandle<Actor['machine'], Actor['selectors']> : never
 
+export type TypeIn<Actors extends WebDefinitions> = keyof ByName<Actors> & string
+export type ActorIn<Actors extends WebDefinitions, Type extends TypeIn<Actors>> = Extract<
+  ByName<Actors>[Type],
+  AnyDefinition
+>
+type FoundOf<Actor> = Actor extends Searchable<infer Found> ? Found : never
+export type SelectorIn<Actor extends AnyDefinition> = keyof Actor['selectors']
+
+/** The query of a page over HTTP. `signal` aborts the request. */
+export type WebQuery<Actor extends AnyDefinition, State extends string = string> = Omit<
+  PageQuery<FoundOf<Actor>, KnownState<State, Actor['machine']>>,
+  'complete'
+> &
+  Wait
+
+/** A row of a page over HTTP. A caller with a grant gets only the fields and attributes that the grant shows. */
+export type WebRow<Actor> = Pick<Listed, 'id' | 'key'> &
+  Partial<Omit<Listed, 'attributes'>> & { readonly attributes: Partial<FoundOf<Actor>> }
+
+export type SelectedRow<Actor extends AnyDefinition, K extends SelectorIn<Actor>> = WebRow<Actor> & {
+  readonly selected: SelectedBy<Actor['selectors'][K]>
+}
+
+type WebFilter<Actor extends AnyDefinition, State extends string> = Omit<
+  WebQuery<Actor, State>,
+  'cursor' | 'limit'
+>
+
 export interface WebClient<Actors extends WebDefinitions> {
   /**
    * Returns a handle on a root actor. No request is sent until you use the handle. @throws PerdureError `InvalidEvent`
@@ -58,7 +95,39 @@ export interface WebClient<Actors extends WebDefinitions> {
    */
   actor<Type extends keyof ByName<Actors> & string>(type: Type, key: string): HandleOf<ByName<Actors>[Type]>
   /**
-   * Opens all streams again with the current credentials, and makes watches discard their values. Call it after a login
+   * Returns one page of the actors of a type, and a cursor for the next page, as a runtime's `page` does.
+   * @example
+   * const { rows, cursor } = await client.page('order', { order: 'newest', select: 'amount' })
+   */
+  page<
+    Type extends TypeIn<Actors>,
+    K extends SelectorIn<ActorIn<Actors, Type>>,
+    State extends string = string,
+  >(
+    type: Type,
+    query: WebQuery<ActorIn<Actors, Type>, State> & Selection<ActorIn<Actors, Type>['selectors'], K>,
+  ): Promise<Page<SelectedRow<ActorIn<Actors, Type>, K>>>
+  page<Type extends TypeIn<Actors>, State extends string = string>(
+    type: Type,
+    query?: WebQuery<ActorIn<Actors, Type>, State>,
+  ): Promise<Page<WebRow<ActorIn<Actors, Type>>>>
+  /**
+   * Counts the actors of a type that match the query, or with `groupBy` those of each group, as a runtime's `count` does.
+   * @example
+   * const byState = await client.count('order', { groupBy: 'state' })
+   */
+  count<Type extends TypeIn<Actors>, State extends string = string>(
+    type: Type,
+    query: WebFilter<ActorIn<Actors, Type>, State> & {
+      readonly groupBy: GroupBy<FoundOf<ActorIn<Actors, Type>>>
+    },
+  ): Promise<readonly GroupCount[]>
+  count<Type extends TypeIn<Actors>, State extends string = string>(
+    type: Type,
+    query?: WebFilter<ActorIn<Actors, Type>, State>,
+  ): Promise<number>
+  /**
+   * Opens all streams again with the current credentials, and makes watches and `usePage` discard their values. Call it after a login
    * or logout.
    */
   reconnect(): void
@@ -72,13 +141,6 @@ type WebApplied<L extends AnyActorLogic> = Receipt & {
   readonly handled: boolean
   readonly snapshot: WebSnapshot<L>
 }
-
-export type SelectedBy<Selector> = Selector extends (...args: never[]) => infer Value ? Value : never
-
-/** A selector's name, and its argument if it takes one. */
-export type Selection<S, K extends keyof S> = { readonly select: K } & ([] extends ArgumentOf<S[K]>
-  ? { readonly argument?: ArgumentOf<S[K]>[number] }
-  : { readonly argument: ArgumentOf<S[K]>[number] })
 
 /** The latest value of a watch, with the state of its connection. */
 export interface Live<Data> {

@@ -53,6 +53,12 @@ export async function* permissionsFor(
   input: Fields,
   deps: PermissionDeps,
 ): AsyncGenerator<Permission> {
+  // A hook that knows `list`, `count` and `select` by name also decides the verbs that show the same.
+  if (name === 'countBy') return yield* permissionsFor('count', input, deps)
+  if (name === 'page') {
+    if (input.select !== undefined) yield* permissionsFor('select', { type: input.type }, deps)
+    return yield* permissionsFor('list', input, deps)
+  }
   const asked = { verb: name, role: verbOf(name).role }
   if (name === 'poll') return yield* onQueue({ ...asked, queue: String(input.queue) }, deps)
   const actors = await actorsOf(name, input, deps.api)

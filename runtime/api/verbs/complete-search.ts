@@ -8,8 +8,13 @@
 
 import type { Api, Input } from '#actors/contract/contract.ts'
 import { UnavailableError } from '#actors/errors/errors.ts'
+import { attributeNamedBy } from '#actors/model/group-counts.ts'
+import { isAmong } from '#actors/model/list.ts'
 
-type Search = Pick<Input<'list'>, 'where' | 'orderBy' | 'version' | 'status'> & { readonly type: string }
+type Search = Pick<Input<'list'>, 'where' | 'orderBy' | 'version' | 'status'> & {
+  readonly type: string
+  readonly groupBy?: string | undefined
+}
 
 const NO_PROOF =
   "A search by attribute can miss actors even if it passes this check: for an erasure, use 'mentions'"
@@ -36,13 +41,21 @@ export async function assertComplete(
     )
   for (const version of await searchedVersions(api, search))
     for (const name of attributesIn(search)) {
-      // A list that is sorted by an attribute has only the actors with that attribute.
-      const [found] = await api.list({ type, version, orderBy: `-${name}`, limit: 1 })
-      if (found === undefined)
+      if (!(await hasAttribute(api, { type, version }, name)))
         throw refusal(
           `no actor of version '${version}' has the attribute '${name}'. List that version under 'previous', and let its 'attributes' return '${name}'`,
         )
     }
+}
+
+/** Together these conditions match every value. */
+const ANY_VALUE = [{ gte: '' }, { gte: -Number.MAX_VALUE }, { gte: false }]
+
+async function hasAttribute(api: Pick<Api, 'list'>, query: Input<'list'>, name: string): Promise<boolean> {
+  for (const condition of ANY_VALUE)
+    if ((await api.list({ ...query, where: { [name]: condition }, limit: 1, after: '' })).length > 0)
+      return true
+  return false
 }
 
 /** The versions that have stored actors, as far as the search does not exclude them. */
@@ -53,12 +66,12 @@ async function searchedVersions(
   const { actors } = await api.stats()
   const stored = actors.filter(row => row.type === type && row.count > 0)
   const searched = stored.filter(
-    row => (version ?? row.version) === row.version && (status ?? row.status) === row.status,
+    row => (version ?? row.version) === row.version && isAmong(status, row.status),
   )
   return new Set(searched.map(row => row.version))
 }
 
-function attributesIn({ where = {}, orderBy }: Search): string[] {
-  const names = Object.keys(where)
-  return orderBy === undefined ? names : [...names, orderBy.replace(/^-/, '')]
+function attributesIn({ where = {}, orderBy, groupBy = '' }: Search): string[] {
+  const names = [...Object.keys(where), orderBy?.replace(/^-/, ''), attributeNamedBy(groupBy)]
+  return names.filter(name => name !== undefined)
 }

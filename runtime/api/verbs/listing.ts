@@ -8,8 +8,10 @@ import { InvalidEventError, NoActorsOfTypeError, UnknownTypeError } from '#actor
 import type { Limits } from '#actors/limits/limits.ts'
 import { typeOf } from '#actors/model/address.ts'
 import { whereProblem } from '#actors/model/attributes.ts'
-import { orderOf, startBounds } from '#actors/model/list.ts'
+import { A_GROUPED_FIELD, type GroupCount, isGroupedField } from '#actors/model/group-counts.ts'
+import { isAmong, orderOf, startBounds } from '#actors/model/list.ts'
 import { kindOfProblem } from '#actors/model/problem.ts'
+import { choiceFields, hasFields } from '#actors/options/field-checks.ts'
 import type { Clock } from '#actors/ports/clock.ts'
 import type { Journal, ListedActor, ListFilter, TimeSliced } from '#actors/ports/journal.ts'
 import { defined } from '#actors/util/defined.ts'
@@ -17,7 +19,7 @@ import { renamedValue } from '#machines/index.ts'
 import { type Bindings, renamedStatesOf } from '#runtime/core/engine/index.ts'
 import { listedView } from '#runtime/core/views/views.ts'
 import { rootsWithProblem } from './problem-roots.ts'
-import { countingWithAgents, listingWithAgents } from './waiting-agents.ts'
+import { countingByWithAgents, countingWithAgents, listingWithAgents } from './waiting-agents.ts'
 
 type Filter = Omit<Input<'list'>, 'after' | 'limit' | 'orderBy' | 'order' | 'problem'>
 
@@ -95,18 +97,37 @@ export async function counted({ upTo, ...filter }: Input<'count'>, deps: Listing
     .filter(
       count =>
         (type ?? count.type) === count.type &&
-        (status ?? count.status) === count.status &&
+        isAmong(status, count.status) &&
         (version ?? count.version) === count.version,
     )
     .reduce((sum, { count }) => sum + count, 0)
   return Math.min(count, upTo ?? count)
 }
 
+/** @throws as `listed`, and InvalidEventError for more groups than a page has rows */
+export async function countedBy(
+  { groupBy, ...filter }: Input<'countBy'>,
+  deps: ListingDeps,
+): Promise<readonly GroupCount[]> {
+  assertKnownType(filter, deps)
+  if (!isGroupedField(groupBy)) throw new InvalidEventError("'groupBy'", A_GROUPED_FIELD, `'${groupBy}'`)
+  return deps.scan(
+    countingByWithAgents(rootsOf(filter, deps), groupBy, deps.limits.pageRowsMax, deps.journal),
+  )
+}
+
+const hasValidChoices = hasFields({}, choiceFields)
+
 /**
  * Checks that the type of a query is known, and that its conditions are valid.
  * @throws as `listed`
  */
-export function assertKnownType({ type, where, prefix }: Filter, { journal, bindings }: ListingDeps): void {
+export function assertKnownType(
+  { type, where, prefix, state, tag, status }: Filter,
+  { journal, bindings }: ListingDeps,
+): void {
+  const invalid = hasValidChoices({ state, tag, status })
+  if (invalid !== undefined) throw new InvalidEventError(type ?? 'actors', 'a valid query', `that ${invalid}`)
   if (prefix?.isWellFormed() === false)
     throw new InvalidEventError("'prefix'", 'well-formed Unicode', 'a lone surrogate')
   const problem = where === undefined ? undefined : whereProblem(where)

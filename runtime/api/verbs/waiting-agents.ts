@@ -8,8 +8,11 @@
 
 import { joined } from '#actors/codec/split-bytes.ts'
 import { type Address, idOf, rootOf } from '#actors/model/address.ts'
-import { orderOf } from '#actors/model/list.ts'
+import { type GroupCount, GroupCounts } from '#actors/model/group-counts.ts'
+import { isAmong, orderOf } from '#actors/model/list.ts'
 import type { Journal, ListedActor, ListFilter, ListQuery, TimeSliced } from '#actors/ports/journal.ts'
+import { valuesOf } from '#actors/util/one-or-more.ts'
+import { groupsOf } from '#journal/index.ts'
 import { readerOf } from '#machines/index.ts'
 
 const WAITING = 'waiting'
@@ -19,7 +22,7 @@ const PAGE_AGENTS = 500
 
 export function* listingWithAgents(query: ListQuery, journal: Journal): TimeSliced<readonly ListedActor[]> {
   const page = yield* journal.listing(query)
-  if (query.tag !== WAITING) return page
+  if (!asksForWaiting(query)) return page
   const { after, limit, order, orderBy, ...filter } = query
   const all = [...page, ...(yield* workflowsAbove(filter, journal))]
   const sorted = orderOf({ order, orderBy }, after || undefined)
@@ -34,19 +37,40 @@ export function* countingWithAgents(
   upTo = Number.POSITIVE_INFINITY,
 ): TimeSliced<number> {
   const count = yield* journal.counting(filter, upTo)
-  return filter.tag === WAITING
+  return asksForWaiting(filter)
     ? Math.min(upTo, count + (yield* workflowsAbove(filter, journal)).length)
     : count
 }
 
-/** The workflows that lack the tag, meet the other conditions, and have a waiting agent. A machine's tags are its author's alone. */
-function* workflowsAbove({ tag: _, ...filter }: ListFilter, journal: Journal): TimeSliced<ListedActor[]> {
+export function* countingByWithAgents(
+  filter: ListFilter,
+  groupBy: string,
+  groupsMax: number,
+  journal: Journal,
+): TimeSliced<readonly GroupCount[]> {
+  const groups = new GroupCounts(groupsMax)
+  for (const { value, count } of yield* journal.countingBy(filter, groupBy, groupsMax))
+    groups.add([value], count)
+  if (asksForWaiting(filter))
+    for (const actor of yield* workflowsAbove(filter, journal)) groups.add(groupsOf(actor, groupBy, filter))
+  return groups.list()
+}
+
+function asksForWaiting({ tag }: ListFilter): boolean {
+  return valuesOf(tag).includes(WAITING)
+}
+
+/** The workflows that lack the query's tags, meet the other conditions, and have a waiting agent. A machine's tags are its author's alone. */
+function* workflowsAbove({ tag, ...filter }: ListFilter, journal: Journal): TimeSliced<ListedActor[]> {
   const found: ListedActor[] = []
   for (const root of yield* rootsOfWaitingChildren(filter, journal)) {
     const { type, key } = idOf(root)
     // Listing with the root's key as the prefix tests it against the other conditions. If it matches, it comes first.
     const [actor] = yield* journal.listing({ ...filter, type, prefix: key, limit: 1 })
-    const state = actor?.address === root && !actor.tags.includes(WAITING) && journal.read(root)?.record.state
+    const state =
+      actor?.address === root &&
+      !actor.tags.some(own => isAmong(tag, own)) &&
+      journal.read(root)?.record.state
     // The state of a workflow has a reader, and that of a machine has none.
     if (state && readerOf(joined(state)) !== undefined)
       found.push({ ...actor, tags: [...actor.tags, WAITING] })

@@ -21,7 +21,8 @@ export async function listAddresses(
 ): Promise<Address[]> {
   const { roots: _, idleSince, startedFrom, startedUntil, ...same } = filter
   const found: Address[] = []
-  for (let last = after, delayMsMax = FIRST_DELAY_MS; found.length < limit;) {
+  // With any `after`, a state is not refused as unknown, which it may be once a batch has moved its last actor on.
+  for (let last: Address | undefined = after ?? '', delayMsMax = FIRST_DELAY_MS; found.length < limit;) {
     const now = clock.now()
     const age = (at: number | undefined, marginMs: number) =>
       at === undefined ? undefined : Math.max(0, Math.round(now - at + marginMs))

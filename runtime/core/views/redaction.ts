@@ -15,6 +15,7 @@ import { STATE_FIELD } from '#actors/contract/views.ts'
 import { type ErrorValue, PerdureError } from '#actors/errors/errors.ts'
 import { AccessError, errorOf } from '#actors/errors/wire-error.ts'
 import { isBuiltIn } from '#actors/model/address.ts'
+import { attributeNamedBy } from '#actors/model/group-counts.ts'
 import { causeOf } from '#actors/model/problem.ts'
 import {
   type Fields,
@@ -27,6 +28,9 @@ import {
   redacted,
 } from '../util/redacted-value.ts'
 import { callByName, forwardingApi } from './forwarding-api.ts'
+
+/** The key under which an input has the conditions that come from a grant. They reveal nothing to the caller. */
+export const GRANTED_WHERE = Symbol('conditions of a grant')
 
 /**
  * Wraps an API so that its results and errors are redacted. Workers' verbs are not, since an activity needs its input.
@@ -76,10 +80,13 @@ export function redactingApi(api: Api, names: Names, refresh?: (verb: VerbName) 
  * @throws AccessError
  */
 function assertNoHiddenName(verb: VerbName, input: Fields, names: Names): void {
-  const { where, orderBy, attribute, address } = input
+  const { where, orderBy, attribute, address, groupBy, select } = input
+  const granted: object = Reflect.get(input, GRANTED_WHERE) ?? {}
   const inBatches = typeof address === 'string' && isBuiltIn(address) ? queriedAttributes(input) : []
   const used = [
-    ...Object.keys(Object(where)),
+    ...Object.keys(Object(where)).filter(name => !Object.hasOwn(granted, name)),
+    attributeNamedBy(String(groupBy)),
+    select,
     // A leading `-` asks for descending order, and is not part of the attribute's name.
     String(orderBy ?? '').replace(/^-/, ''),
     attribute,
@@ -89,7 +96,7 @@ function assertNoHiddenName(verb: VerbName, input: Fields, names: Names): void {
   if (hidden !== undefined)
     throw new AccessError(
       'Forbidden',
-      `'${verb}' cannot use the attribute '${hidden}', because it is redacted`,
+      `'${verb}' cannot use the ${hidden === select ? 'selector' : 'attribute'} '${hidden}', because it is redacted`,
       {
         attribute: hidden,
       },

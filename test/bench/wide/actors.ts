@@ -9,10 +9,12 @@ export interface TicketInput {
   readonly priority: number
   readonly total: number
   readonly region: string
+  readonly agents: readonly string[]
 }
 
 export function ticketOf(n: number): TicketInput {
-  return { customer: `c-${Math.floor(n / 3)}`, priority: n % 3, total: n, region: n % 2 ? 'north' : 'south' }
+  const [region, agents] = [n % 2 ? 'north' : 'south', [`a-${n % 5}`, `a-${n % 7}`]]
+  return { customer: `c-${Math.floor(n / 3)}`, priority: n % 3, total: n, region, agents }
 }
 
 export const ticket = defineMachine({
@@ -28,6 +30,7 @@ export const ticket = defineMachine({
     },
   }),
   attributes: ({ context }) => ({ ...context }),
+  selectors: { total: ({ context }) => context.total },
 })
 
 const increment = assign({ count: ({ context }: { context: { count: number } }) => context.count + 1 })

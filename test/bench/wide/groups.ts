@@ -25,6 +25,8 @@ const PAGES = {
   'of the newest of one customer': { order: 'newest', where: { customer: 'c-7' } },
   'of the longest': { order: 'longest' },
   'of the longest in a state': { order: 'longest', state: 'open' },
+  'of several states': { state: ['open', 'escalated'], order: 'oldest' },
+  'of a value in a list': { where: { agents: 'a-3' }, order: 'oldest' },
 } as const
 
 const lists: Group = {
@@ -36,6 +38,8 @@ const lists: Group = {
     await times(25, n => survey.runtime.actor(ticket, `t-${n * 7 + 1}`).terminate('by the bench'))
     await survey.restart()
     const { runtime } = survey
+    // The pass after a start would run between the time slices of a query, and count as its time.
+    await until(async () => (await runtime.api.system()).deployPasses === undefined)
     const [page, all] = ['a page of 20', 'all, for each actor']
     await survey.measureCall(page, () => take(runtime.list(ticket, { limit: 20 })))
     for (const [name, query] of Object.entries(PAGES))
@@ -44,10 +48,25 @@ const lists: Group = {
         () => take(runtime.list(ticket, { ...query, limit: 20 })),
         page,
       )
+    const longest = { order: 'longest', limit: 20 } as const
+    const { cursor } = await runtime.page(ticket, { ...longest, limit: size - 100 })
+    await survey.measureCall(
+      'a later page of the longest',
+      () => runtime.page(ticket, { ...longest, cursor }),
+      page,
+    )
+    await survey.measureCall(
+      'a page with a selector',
+      () => runtime.page(ticket, { limit: 20, select: 'total' }),
+      page,
+    )
+    await survey.measureCall('counts by state', () => runtime.count(ticket, { groupBy: 'state' }), page)
     await survey.measureCall('a count of a state', () => runtime.count(ticket, { state: 'open' }), page)
     await survey.measureCall('stats', () => runtime.stats(), page)
     await survey.measureCall('problems', () => runtime.api.problems(), page)
     await survey.measure(all, size, () => take(runtime.list(ticket)))
+    const byAgent = () => runtime.count(ticket, { groupBy: 'attributes.agents' })
+    await survey.measure('counts by an attribute, for each actor', size, byAgent, all)
     for (const name of ['of a range', 'by a distinct value', 'by a common value', 'of the longest'] as const)
       await survey.measure(
         `all ${name}, for each actor`,

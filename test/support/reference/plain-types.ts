@@ -16,15 +16,15 @@ const SHOWN_AS: Readonly<Record<string, string>> = {
   'Snapshot & { version: string; input: Input }': 'OldSnapshot',
   Reply: 'ReplyFrom AnyReply',
   Selected: 'SelectedBy ReturnType',
-  Attributes: 'Found',
+  Attributes: 'Found FoundOf',
   boolean: 'Changes',
-  string: 'Type K T Name Selector StatePath',
+  string: 'Type K T Name Selector StatePath State KnownState TypeIn SelectorIn',
   Command: 'Command',
   Problem: 'ProblemView',
   ErrorClass: 'ErrorClass',
   ErrorValue: 'TracedErrorValue',
   EventObject: 'ActorEvent',
-  AnyDefinition: 'Asked Called Receiver Started',
+  AnyDefinition: 'Asked Called Receiver Started ActorIn',
   'AnyDefinition[]': 'Previous',
   AnyStateMachine: 'Machine',
   StandardSchemaV1: 'InputSchema',
@@ -41,6 +41,8 @@ const SHOWN_AS: Readonly<Record<string, string>> = {
   'Start<$1>': 'DetachedStart',
   ActorHandle: 'Chat Conversation Target',
   WebHandle: 'HandleOf',
+  'WebRow & { selected: Selected }': 'SelectedRow',
+  WebQuery: 'WebFilter',
   Until: 'WebUntil',
   AgentSettings: 'ScopedSettings',
   '{ model, headers?, providerOptions?, telemetry? }': 'SummarySettings',
@@ -72,13 +74,14 @@ const BY_TEXT: readonly (readonly [RegExp, string])[] = [
   [/^\(Value & SnapshotFrom/, 'StateValue'],
   [/^S\[K\] extends/, 'Selected'],
   [/^'\*' extends T/, 'Emitted'],
+  [/^`attributes\./, '`attributes.NAME`'],
   [/^\[keyof Found\] extends/, 'object'],
   [/^\(?keyof \S+ & string\)?$|^`\$\{('' |string)/, 'string'],
   [/^Snapshot<unknown>\['status'\]$/, 'ActorStatus'],
 ]
 
 /** The package's types whose arguments tell a reader something. */
-const WITH_ARGUMENTS = /^(Step|BackgroundTask|ActivityArguments|Live|Start)$/
+const WITH_ARGUMENTS = /^(Page|UsedPage|Step|BackgroundTask|ActivityArguments|Live|Start)$/
 
 export function plainType(all: Declarations, source: Source, node: SyntaxNode): string {
   const plain = (part: SyntaxNode) => plainType(all, source, part)

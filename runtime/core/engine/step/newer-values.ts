@@ -1,6 +1,7 @@
 /**
  * Keeps Temporal values and `Float16Array` out of an actor while its shard still writes format 13. Release 2.0 can read
  * them (actors/codec/built-in-classes.ts), but would give the actor's code their stored form in place of an instance.
+ * It also refuses a batch that selects several states or tags, since 2.0 would skip all its actors.
  *
  * Until 3.1: no live step runs below `FORMAT_OF.builtInClasses` after that, so this module can go.
  */
@@ -8,18 +9,24 @@
 import { builtInInstances } from '#actors/codec/built-in-classes.ts'
 import { encodedLength, toErrorValue } from '#actors/codec/codec.ts'
 import { InvalidEventError, UnserialisableError } from '#actors/errors/errors.ts'
+import { encodeToken } from '#actors/model/address.ts'
 import type { Command } from '#actors/model/command.ts'
 import { FORMAT_OF } from '#actors/model/formats.ts'
+import { hasSeveralValues, type ListFilter } from '#actors/model/list.ts'
 import { temporalTypeOf } from '#actors/util/temporal.ts'
 import type { Draft } from './draft.ts'
 
 const NEWER_VALUE = `a Temporal value or a Float16Array, which needs format ${FORMAT_OF.builtInClasses} (see 'perdure format release')`
+
+const NEWER_LIST = `a list, which needs format ${FORMAT_OF.listValues} (see 'perdure format release')`
 
 /**
  * Returns the command for a live step. The error of a result loses such values, as it did in 2.0.
  * @throws InvalidEventError if an input or an event has one
  */
 export function withoutNewerValues(draft: Draft, command: Command): Command {
+  if (writesOlderFormat(draft) && isBatchOfSeveralValues(command))
+    throw new InvalidEventError(command.target, 'one state and one tag', NEWER_LIST)
   if (!mayMeetNewerValues(draft) || !hasNewerValue(() => encodedLength(command))) return command
   if (command.kind === 'start' || command.kind === 'message')
     throw new InvalidEventError(command.target, 'a value that can be stored', NEWER_VALUE)
@@ -50,6 +57,11 @@ export function assertNoNewerValues(draft: Draft, command: Command): void {
 /** A process that has never encoded or restored such a value needs no search. */
 function mayMeetNewerValues(draft: Draft): boolean {
   return writesOlderFormat(draft) && builtInInstances.count > 0
+}
+
+function isBatchOfSeveralValues(command: Command): boolean {
+  if (command.kind !== 'start' || !command.target.startsWith(`${encodeToken('perdure:batch')}/`)) return false
+  return hasSeveralValues((command.input as { readonly query?: ListFilter } | undefined)?.query ?? {})
 }
 
 function writesOlderFormat({ format, deps }: Draft): boolean {

@@ -5,7 +5,7 @@ import type { Api } from '#actors/contract/contract.ts'
 import { seenList, type Target } from '#actors/contract/decide-each.ts'
 import { retrySummary } from '#actors/contract/retry-summary.ts'
 import type { ActorView, ListedView } from '#actors/contract/views.ts'
-import { PerdureError, StepFailedError } from '#actors/errors/errors.ts'
+import { InvalidEventError, PerdureError, StepFailedError } from '#actors/errors/errors.ts'
 import { addressOf } from '#actors/model/address.ts'
 import { countedNoteText } from '#actors/model/upgrade-note.ts'
 import { defined } from '#actors/util/defined.ts'
@@ -127,7 +127,10 @@ export function withIdOption(command: Command): Command {
 }
 
 function run(type: string, operation: BatchOperation, flags: Flags): Promise<void> {
-  const input = { query: { ...defined(filterOf(flags)), type }, order: operation }
+  const { status, ...filter } = filterOf(flags)
+  if (typeof status === 'object')
+    throw new InvalidEventError(type, 'one --status for a batch', status.join(', '))
+  const input = { query: { ...defined({ ...filter, status }), type }, order: operation }
   if (flags.preview) return previewBatch(input, flags)
   return runBatch(input, flags, async api => seenActors(await matchingActors(api, input)))
 }
@@ -231,8 +234,7 @@ async function invalidFilterReason(
   { type, state, tag }: BatchInput['query'],
 ): Promise<string | undefined> {
   // An empty name, as from an unset variable of a script, matches no actor. Such a batch has always succeeded.
-  const problem = await unknownFilter(api, { type, state: state || undefined, tag: tag || undefined })
-  return problem && (await api.count({ type, ...defined({ state, tag }) })) === 0 ? problem : undefined
+  return unknownFilter(api, { type, state: state || undefined, tag: tag || undefined })
 }
 
 /** Prints progress until the batch has ended. */

@@ -2,23 +2,28 @@
 
 import { Command, Option } from 'commander'
 import type { Api, Input } from '#actors/contract/contract.ts'
-import type { ListedView } from '#actors/contract/views.ts'
+import { filledList } from '#actors/contract/filled-page.ts'
+import type { ListedView, PageView } from '#actors/contract/views.ts'
 import { EXPLAINED_MAX } from '#actors/contract/waits.ts'
+import { PerdureError } from '#actors/errors/errors.ts'
 import type { Attributes } from '#actors/model/attributes.ts'
+import { valuesOf } from '#actors/util/one-or-more.ts'
 import { assertComplete } from '#runtime/api/verbs/complete-search.ts'
+import { pageOf } from '#runtime/api/verbs/page.ts'
 import { pageReader } from '#runtime/core/handle/service.ts'
 import { SystemClock } from '#runtime/core/util/system-clock.ts'
-import { parseInteger } from '../input/arguments.ts'
+import { json, parseInteger } from '../input/arguments.ts'
 import { type FilterFlags, filterOf, withFilterOptions } from '../input/filter-flags.ts'
 import { unknownFilter } from '../input/known-names.ts'
 import { withHelp } from '../input/with-help.ts'
-import { exitCodes } from '../output/exit-codes.ts'
-import { printError, printJson, printLine, printTable } from '../output/output.ts'
-import { formatState, formatTime } from '../output/text.ts'
+import { fields, printError, printJson, printLine, printTable } from '../output/output.ts'
+import { formatState, formatTime, formatValue } from '../output/text.ts'
 import { pagesOf, type SourceFlags, withApi, withSourceOptions } from '../sources/source.ts'
 
 /** Default number of rows. */
 const defaultRows = 100
+
+const PAGE_FLAGS = ['page', 'cursor', 'select'] as const
 
 interface Flags extends SourceFlags, FilterFlags {
   readonly orderBy?: string
@@ -26,7 +31,12 @@ interface Flags extends SourceFlags, FilterFlags {
   readonly oldest?: boolean
   readonly longest?: boolean
   readonly limit?: number
+  readonly page?: boolean
+  readonly cursor?: string
+  readonly select?: string
+  readonly argument?: unknown
   readonly count?: boolean
+  readonly groupBy?: string
   readonly why?: boolean
   readonly complete?: boolean
 }
@@ -49,7 +59,17 @@ export function listCommand(): Command {
       ]),
     )
     .option('--limit <n>', `maximum number to show (${defaultRows}; with --json all)`, parseInteger)
-    .option('--count', 'print only the number of actors')
+    .option('--page', 'with --json, print one page: its rows, and the cursor of the next')
+    .option('--cursor <cursor>', 'continue after the page that gave this cursor; implies --page')
+    .option('--select <selector>', "show this selector's answer for each actor; implies --page")
+    .option('--argument <json>', 'the argument of that selector', json)
+    .addOption(new Option('--count', 'print only the number of actors').conflicts([...PAGE_FLAGS]))
+    .addOption(
+      new Option(
+        '--group-by <field>',
+        'count for each state, status, version, or value of attributes.NAME',
+      ).conflicts([...PAGE_FLAGS, 'why']),
+    )
     .option('--complete', "fail if the index is known to be incomplete; for an erasure, use 'mentions'")
     .addOption(new Option('--why', 'say why each active actor waits').conflicts('count'))
     .action(list)
@@ -57,6 +77,8 @@ export function listCommand(): Command {
     'list order --in approval --idle 1h --why',
     'list order --status error --count',
     "list order --where 'customer=ann' --where 'total>100'",
+    'list order --in approval --in charging --oldest --page --json',
+    'list order --group-by state',
     'list order --retrying',
     'list order --prefix eu- --newer-than 1d --newest',
     'list --json | jq -r .id',
@@ -69,14 +91,30 @@ async function list(type: string | undefined, flags: Flags, command: Command): P
   const order = (['newest', 'oldest', 'longest'] as const).find(name => flags[name])
   const asked: Input<'list'> = { ...filter, orderBy: flags.orderBy, order }
   await withApi(flags, async api => {
-    if (flags.complete) await assertComplete(api, { ...asked, type: type! })
+    if (flags.complete) await assertComplete(api, { ...asked, type: type!, groupBy: flags.groupBy })
     if (filter.retrying) await noteOtherRetries(api, type)
+    const unknown = await unknownFilter(api, filter)
+    if (unknown !== undefined) throw new PerdureError('InvalidEvent', unknown)
+    if (flags.groupBy !== undefined) {
+      const groups = await api.countBy({ ...filter, groupBy: flags.groupBy })
+      if (flags.json) return printJson({ groups })
+      return groups.length === 0
+        ? printLine('no actors')
+        : printTable(groups, fields('value', 'count'), ['count'])
+    }
     if (flags.count) {
       const count = await api.count(filter)
       return flags.json ? printJson({ count }) : printLine(String(count))
     }
-    if (!flags.json) return printRows(api, asked, flags)
-    for await (const actor of listed(api, asked, flags)) printJson(actor)
+    if (!flags.json) return printRows(await readPage(api, asked, flags), asked, flags)
+    if (PAGE_FLAGS.some(name => flags[name] !== undefined))
+      return printJson(await readPage(api, asked, flags))
+    const read = async (request: Input<'list'>) => {
+      const rows = await api.list({ ...request, limit: flags.why ? EXPLAINED_MAX : flags.limit })
+      return flags.why ? explained(api, rows) : rows
+    }
+    for await (const actor of pagesOf<Row>(pageReader<Row>(asked, new SystemClock(), read), flags.limit))
+      printJson(actor)
   })
 }
 
@@ -94,36 +132,37 @@ async function noteOtherRetries(api: Api, type: string | undefined): Promise<voi
     )
 }
 
-type Row = ListedView & { readonly why?: string | undefined }
+type Row = PageView['rows'][number] & { readonly why?: string | undefined }
 
-function listed(
-  api: Api,
-  asked: Input<'list'>,
-  { limit, why }: Pick<Flags, 'limit' | 'why'>,
-): AsyncGenerator<Row> {
-  const page = (request: Input<'list'>) =>
-    why ? explainedPage(api, request) : api.list({ ...request, limit })
-  return pagesOf<Row>(pageReader<Row>(asked, new SystemClock(), page), limit)
+interface RowPage extends PageView {
+  readonly rows: readonly Row[]
 }
 
-async function explainedPage(api: Api, request: Input<'list'>): Promise<readonly Row[]> {
-  const rows = await api.list({ ...request, limit: EXPLAINED_MAX })
-  const views = await api.whyEach({
-    addresses: rows.flatMap(({ id, status }) => (status === 'active' ? id : [])),
-  })
-  const sentences = new Map(views.map(({ id, sentence }) => [id, sentence]))
+/** Makes the page here, from as many lists as it needs, since `--limit` may exceed the runtime's largest page. */
+async function readPage(api: Api, asked: Input<'list'>, flags: Flags): Promise<RowPage> {
+  const { limit = defaultRows, cursor, select, argument } = flags
+  if (limit === 0) return { rows: [] }
+  const list = (query: Input<'list'> = {}) => filledList(request => api.list(request), query)
+  const deps = { api: { ...api, list }, now: new SystemClock().now(), rowsMax: Number.POSITIVE_INFINITY }
+  const page = await pageOf({ ...asked, limit, cursor, select, argument }, deps)
+  return flags.why ? { ...page, rows: await explained(api, page.rows) } : page
+}
+
+async function explained(api: Api, rows: readonly ListedView[]): Promise<readonly Row[]> {
+  const active = rows.flatMap(({ id, status }) => (status === 'active' ? id : []))
+  const sentences = new Map<string, string>()
+  for (let from = 0; from < active.length; from += EXPLAINED_MAX)
+    for (const { id, sentence } of await api.whyEach({ addresses: active.slice(from, from + EXPLAINED_MAX) }))
+      sentences.set(id, sentence)
   return rows.map(row => (sentences.has(row.id) ? { ...row, why: sentences.get(row.id) } : row))
 }
 
-async function printRows(
-  api: Api,
+function printRows(
+  { rows: shown, cursor }: RowPage,
   asked: Input<'list'>,
-  { limit = defaultRows, why = false }: Flags,
-): Promise<void> {
-  // One row beyond the limit shows whether there are more.
-  const rows = await Array.fromAsync(listed(api, asked, { limit: limit + 1, why }))
-  if (rows.length === 0) return printNone(api, asked)
-  const shown = rows.slice(0, limit)
+  { why = false, select }: Flags,
+): void {
+  if (shown.length === 0) return printLine('no actors')
   // A column that is `false` below is left out. The start time is shown only if a time sorts or filters the list.
   const isByAge = (asked.order ?? asked.olderThanMs ?? asked.newerThanMs) !== undefined
   printTable(
@@ -146,26 +185,18 @@ async function printRows(
       last: actor => formatTime(actor.at),
       attributes:
         shown.some(actor => actor.attributes !== undefined) && (actor => formatAttributes(actor.attributes)),
+      selected: select !== undefined && (actor => formatValue(actor.selected)),
       why: why && (actor => actor.why),
     },
     ['entries'],
   )
-  if (rows.length > limit)
-    printError(`showing the first ${limit} actors: use --limit for more, or --count for the total`)
+  if (cursor !== undefined)
+    printError(`showing ${shown.length} actors: for the next ones, add --cursor ${cursor}`)
 }
 
 function formatAttributes(attributes: Attributes = {}): string {
+  const textOf = (value: unknown) => (value instanceof Date ? value.toISOString() : value)
   return Object.entries(attributes)
-    .map(([name, value]) => `${name}=${value instanceof Date ? value.toISOString() : value}`)
+    .map(([name, value]) => `${name}=${valuesOf(value).map(textOf)}`)
     .join(' ')
-}
-
-/**
- * Reports that no actor matches. An empty list is an error only if the filter names a state or tag that does not exist.
- */
-async function printNone(api: Api, asked: Input<'list'>): Promise<void> {
-  const why = await unknownFilter(api, asked)
-  if (why === undefined) return printLine('no actors')
-  process.exitCode = exitCodes.no
-  printError(why)
 }

@@ -6,6 +6,7 @@ import type { Api, Input } from '#actors/contract/contract.ts'
 import type { TypeView } from '#actors/contract/views.ts'
 import { InvalidEventError } from '#actors/errors/errors.ts'
 import { type Address, parentOf, typeOf } from '#actors/model/address.ts'
+import { namedStatesOf } from '#actors/model/list.ts'
 import { nearestFirst } from '#actors/util/similar-names.ts'
 import { statePaths } from '#journal/index.ts'
 
@@ -56,13 +57,20 @@ export async function assertKnownType(api: Api, actor: Address, type: string): P
   if (!types.includes(type)) throw new InvalidEventError(actor, `a type of ${types.join(', ')}`, `'${type}'`)
 }
 
-/** Explains that the state or the tag of a filter does not exist in its type; undefined when both may exist. */
+/**
+ * Explains that a state or tag of a filter is neither in its type nor in a stored actor. A runtime refuses such a query
+ * itself, but the command line has no definitions with which to check a query of a cluster, or one without a type.
+ */
 export async function unknownFilter(
   api: Api,
   { type, state, tag }: Input<'count'>,
 ): Promise<string | undefined> {
-  const ofState = state === undefined ? undefined : await unknownState(api, type, state)
-  return ofState ?? (tag === undefined ? undefined : unknownState(api, type, `#${tag}`))
+  for (const { name, filter } of namedStatesOf({ state, tag })) {
+    const isStored = (await api.count({ type, ...filter, upTo: 1 })) > 0
+    const problem = isStored ? undefined : await unknownState(api, type, name)
+    if (problem !== undefined) return problem
+  }
+  return undefined
 }
 
 /**

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import type { Where } from '#actors/model/attributes.ts'
+import { CURRENT_FORMAT } from '#actors/model/formats.ts'
 import { AttributeOrder, orderOf, positionOf } from '#actors/model/list.ts'
 import type { ListedActor, ListQuery } from '#actors/ports/journal.ts'
 import { runToCompletion } from '#journal/common/query.ts'
@@ -108,6 +109,7 @@ async function helpDesk(t: TestContext, size: number) {
     startedAt: T0 + Math.floor(n / 2),
     enteredAt: T0 + Math.floor(n / 2) + (n % 20 === 0 ? 15 + (n % 7) : 0),
   }))
+  journal.raiseFormat(CURRENT_FORMAT)
   const maker = new CommitMaker()
   const starts = tickets.map(({ address, attributes, startedAt }) => ({
     address,
@@ -175,9 +177,65 @@ test('such a page reads no more rows from ten times the actors', async t => {
     { orderBy: 'priority', after: 'ticket/t-5,1' },
     { orderBy: 'priority', after: 'ticket/t-9999,0' },
     { orderBy: 'queue' },
+    { orderBy: 'isOpen', after: 'ticket/t-5,true' },
+    { order: 'longest', after: `ticket/t-0,${T0 + 400}` },
+    { order: 'newest', where: { queue: 'new' } },
   ]
   for (const query of queries) {
     const [few, many] = [rowsRead(small, query), rowsRead(large, query)]
     assert.ok(many <= 1.5 * few, `${JSON.stringify(query)}: ${few} and ${many} rows`)
   }
+})
+
+test('a later page of the longest reads no ended actor before its position', async t => {
+  const { list } = await helpDesk(t, 10_000)
+  const { mock } = t.mock.method(Connection.prototype, 'all')
+  assert.equal(list({ order: 'longest', status: 'stopped', after: `ticket/t-0,${T0 + 4_500}` }).length, 20)
+  assert.ok(mock.calls.flatMap(({ result }) => result).length < 200)
+})
+
+test('a held journal sorts booleans as 2.0 does, and its index tells them from numbers once the hold ends', async t => {
+  const { path, remove } = temporaryDirectory()
+  const journal = openForTest(path)
+  t.after(() => {
+    journal.close()
+    remove()
+  })
+  // So many new actors are indexed in a sorted pass, and are too many to be sorted without the index.
+  const values = Array.from({ length: 600 }, (_, n) => [true, 1, false, 0][n % 4]!)
+  const maker = new CommitMaker()
+  await journal.append(
+    maker.make(values.map((flag, n) => ({ address: `order/${1_000 + n}`, index: { attributes: { flag } } }))),
+  )
+  journal.materialize()
+  const first = (after?: string) =>
+    journal
+      .list({ type: 'order', orderBy: '-flag', after, limit: 3 })
+      .map(({ attributes }) => attributes!.flag)
+  const counts = () => [true, 1].map(flag => journal.count({ type: 'order', where: { flag } }))
+  assert.deepEqual(
+    [first(), counts()],
+    [
+      [true, 1, true],
+      [150, 150],
+    ],
+  )
+
+  journal.raiseFormat(CURRENT_FORMAT)
+  assert.deepEqual(
+    [first(), first('order/1592,true'), counts()],
+    [
+      [true, true, true],
+      [true, 1, 1],
+      [150, 150],
+    ],
+  )
+  assert.deepEqual(journal.suggestions({ type: 'order', attribute: 'flag', prefix: 't', limit: 5 }).values, [
+    true,
+  ])
+  const groups = runToCompletion(journal.countingBy({ type: 'order', roots: true }, 'attributes.flag', 9))
+  assert.deepEqual(
+    groups,
+    [false, 0, 1, true].map(value => ({ value, count: 150 })),
+  )
 })

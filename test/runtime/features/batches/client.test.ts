@@ -62,7 +62,7 @@ suite('a batch', () => {
       await assert.rejects(runtime.batch('typo', account, query as never, { terminate: 'left' }), {
         code: 'InvalidEvent',
       })
-    await assert.rejects(runtime.count(account, { customer: 'bob' } as never), /unknown field 'customer'/)
+    await assert.rejects(runtime.count(account, { customer: 'bob' } as never), /no option 'customer'/)
     assert.equal(await runtime.count(account, { status: 'active' }), 2)
   })
 

@@ -50,7 +50,7 @@ export function withoutCode(
   const indexedAttributes = () => {
     const gained = {
       ...indexed?.attributes,
-      ...(own && endedAttributes(record, logic, own)),
+      ...(own && endedAttributes(record, logic, own, journal.format)),
       ...record.attributes,
     }
     return Object.keys(gained).length > 0 ? gained : undefined
@@ -63,13 +63,14 @@ function endedAttributes(
   record: ActorRecord,
   logic: ActorLogic,
   { attributes }: Behavior,
+  format: number,
 ): Attributes | undefined {
   if (attributes === undefined || record.status === 'active' || record.child !== undefined) return undefined
   try {
     const computed = runDeterministically({ at: record.at, seed: 0 }, () =>
       attributes.of(logic.snapshot(undefined)),
     )
-    return storedAttributes(computed, limits)
+    return storedAttributes(computed, limits, format)
   } catch {
     // The late event must not fail for this. The backfill logs the error.
     return undefined

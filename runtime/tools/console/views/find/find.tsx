@@ -1,7 +1,6 @@
 /** Finds actors by key, attributes, state and tag. Everything that it shows follows from its link. */
 import './find.css'
 import { useState } from 'preact/hooks'
-import type { ListedView } from '#actors/contract/views.ts'
 import { isBuiltIn, typeOf } from '#actors/model/address.ts'
 import { useQuery } from '../../api/queries.ts'
 import { useDescription, useRefusal } from '../../api/runtime.ts'
@@ -21,7 +20,6 @@ import { AGES, type Filter, searchOf } from './search.ts'
 import { SearchBox } from './search-box.tsx'
 import { SelectionBar, useSelection } from './selection.tsx'
 
-const PAGE_ROWS = 50
 /** Counting by a filter reads a row for each actor, so it stops here. */
 const COUNT_MAX = 10_000
 const ORDERS = [
@@ -174,17 +172,15 @@ function Found({ filter, problem, onBatch }: FoundProps) {
     group !== undefined
       ? 'key'
       : (ORDERS.find(([name]) => name === parameters.value.get('order'))?.[0] ?? 'newest')
-  const after = parameters.value.get('after') ?? undefined
   const page = {
     ...filter,
     // The list also shows an actor as retrying if one of its children is.
     withChildren: true,
     problem: group,
     order: order === 'key' ? undefined : order,
-    after,
-    limit: PAGE_ROWS + 1,
+    cursor: parameters.value.get('after') ?? undefined,
   }
-  const query = useQuery('list', page, { keepsPrevious: true })
+  const query = useQuery('page', page, { keepsPrevious: true })
   // A count by type, status and version alone is cheap, so only other counts stop at `COUNT_MAX`.
   const isPlain = Object.entries(filter).every(
     ([name, value]) => value === undefined || /^(type|status|version)$/.test(name),
@@ -194,14 +190,10 @@ function Found({ filter, problem, onBatch }: FoundProps) {
     { ...filter, withChildren: filter.retrying, upTo: isPlain ? undefined : COUNT_MAX },
     { keepsPrevious: true, enabled: group === undefined },
   ).data
-  const found = query.data ?? []
+  const found = query.data?.rows ?? []
   const selection = useSelection(found, JSON.stringify(page))
-  const last = found.length > PAGE_ROWS ? found[PAGE_ROWS - 1] : undefined
   // A batch is offered for the type of the first actor that is not built in, as schedules and batches are.
   const first = found.find(({ id }) => !isBuiltIn(id))
-  // The next page begins after the last actor's address and, in an order by time, the time by which it is sorted.
-  const next = ({ id, startedAt, enteredAt }: ListedView) =>
-    order === 'key' ? id : `${id},${order === 'longest' ? enteredAt : startedAt}`
   const title =
     count === undefined || group !== undefined
       ? 'Actors'
@@ -229,19 +221,15 @@ function Found({ filter, problem, onBatch }: FoundProps) {
           <Text>{problem}</Text>
         </Notice>
       )}
-      {filter.where && query.data?.length === 0 && <AttributeHint type={filter.type} />}
+      {filter.where && query.data?.rows.length === 0 && <AttributeHint type={filter.type} />}
       {group !== undefined && <ProblemFilter id={group} search={{ filter, problem }} />}
       <Card title={title + note} actions={group === undefined && actions} isFlush>
         <Loaded query={query}>
-          {actors =>
-            actors.length === 0 ? (
-              <NothingFound />
-            ) : (
-              <Results actors={actors.slice(0, PAGE_ROWS)} selection={selection} />
-            )
+          {({ rows }) =>
+            rows.length === 0 ? <NothingFound /> : <Results actors={rows} selection={selection} />
           }
         </Loaded>
-        <Pager next={last && next(last)} />
+        <Pager next={query.isPrevious ? undefined : query.data?.cursor} />
       </Card>
       {selection.actors.length > 0 && <SelectionBar selection={selection} />}
     </>

@@ -175,5 +175,6 @@ function Attributes({ actor: { attributes = {} } }: { actor: ListedView }) {
 }
 
 function attributeText(value: unknown): string {
+  if (Array.isArray(value)) return value.map(attributeText).join(', ')
   return typeof value === 'string' ? value : valueText(value)
 }

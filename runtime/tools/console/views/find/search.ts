@@ -1,9 +1,15 @@
 /** Turns the link of the view Find, with the text of its box, into the filter of a list. */
 import type { Input } from '#actors/contract/contract.ts'
 import type { AttributeValue, Where } from '#actors/model/attributes.ts'
+import type { ActorStatus } from '#actors/model/logic.ts'
 import { withCondition } from '#runtime/core/util/conditions.ts'
 
-export type Filter = Omit<Input<'count'>, 'upTo'>
+/** The view's controls choose one state, tag and status at most. */
+export interface Filter extends Omit<Input<'count'>, 'upTo'> {
+  readonly state?: string | undefined
+  readonly tag?: string | undefined
+  readonly status?: ActorStatus | undefined
+}
 
 export interface Search {
   readonly filter: Filter

@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { builtInInstances } from '#actors/codec/built-in-classes.ts'
 import { defineStore, defineWorkflow, NonRetryableError, step } from '#runtime/index.ts'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
+import { claim } from '#test/support/claims.ts'
 
 const logger = { warn() {}, error() {} }
 const day = Temporal.PlainDate.from('2026-01-02')
@@ -73,3 +74,15 @@ for (const [format, kept] of [
     const { error } = (await runtime.actor(booking, 'b').getSnapshot())!
     assert.deepEqual([Object(error).seen, String(Object(error).opensOn)], [kept, kept])
   })
+
+test('under a hold, neither an attribute nor the query of a batch has a list', async () => {
+  await using runtime = new VirtualTimeRuntime({ actors: [claim], logger, format: () => 13 })
+  await assert.rejects(
+    runtime.actor(claim, 'c').start({ customer: 'ann', reviewers: ['bob'] }),
+    /needs format 14/,
+  )
+  await assert.rejects(
+    runtime.batch('b', claim, { state: ['review', 'paid'] }, { terminate: 'a test' }),
+    /needs format 14/,
+  )
+})
