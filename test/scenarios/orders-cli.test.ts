@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { after, describe, it } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { afterSale, order, riskProfile } from '#test/support/edited-orders.ts'
+import { blocksOf, readPage } from '#test/support/manual.ts'
 import { perdure as called } from './cli/in-process.ts'
 
 const main = fileURLToPath(new URL('../../dist/bundle/main.js', import.meta.url))
@@ -63,6 +64,8 @@ describe('perdure demo', () => {
     assert.doesNotMatch(stdout, /without a kill/)
     const commands = /(\d+) commands acknowledged/.exec(stdout)?.[1]
     assert.match(stdout, new RegExp(`^100 %: 100 orders, ${commands} commands applied`, 'm'))
+    const shown = blocksOf(readPage('README.md')).find(({ title }) => title === 'demo')!.code
+    assert.ok(stdout.includes(shown.replace(/[\d,]+ commands/, `${commands} commands`)), "the README's lines")
   })
 
   it('reads a file of orders, ends with a summary or a table, and compares with the orders.csv beside it', () => {
