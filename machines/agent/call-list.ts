@@ -1,6 +1,18 @@
 /**
  * The list of the tool calls and the staff's replies that have left the window. It is made without the model, so it
  * can stand in for messages or a summary that the provider refuses. It keeps the model from paying a refund again.
+ *
+ * The list says of each call that it was `done`, `denied` or `not run`, or that it `may have run`. It has the first 200
+ * characters of a call's input and the first 1,000 of a reply, but no results.
+ *
+ * `not run` means that a `steer` message has skipped the call. Any other call that has ended with an error is listed as
+ * `may have run`, even if its input was invalid, or the answer was stopped before the call began.
+ *
+ * The list's entries have at most 12,000 characters together. Beyond that, the tool with the most entries loses its
+ * oldest, and the list says that entries are missing.
+ *
+ * If the steps of a long answer leave the window while its question stays, the list of that answer's calls is added to
+ * the end of the question.
  */
 import { getToolName, isToolUIPart, type ModelMessage, type UIMessage } from 'ai'
 import { bigintsAsText } from './files.ts'

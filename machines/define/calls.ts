@@ -25,6 +25,13 @@ const CALLS_OPTIONS = new OptionNames<CallsOptions>('calls', { timeoutMs: true }
  * Creates logic that calls a workflow and waits for its reply. Invoke the logic with `{ key, event }`. The event is
  * sent once to the workflow with that key, and the value that the workflow passes to `reply` becomes the output. The
  * logic fails with the same errors as `handle.call`.
+ *
+ * Suppose that a workflow has failed while calling another workflow with `calls`, and an operator retries the caller.
+ * The call is then repeated with the same id, so it gets the same reply or rejection as the first time. If a caller and
+ * the workflow that it called have both failed, retry the called workflow first.
+ *
+ * Perdure warns of a cycle of up to six actors, and of a workflow that calls its own key. If an actor waits for more
+ * than 20 other actors, the check follows only the first 20.
  * @throws SetupError `InvalidDefinition` if the definition is not a workflow.
  * @example
  * const actors = { callCart: calls(cart) }

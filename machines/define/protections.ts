@@ -69,7 +69,8 @@ function lackedProtections(older: Behavior, newest: Behavior): Lacked[] {
     const byEvent = older.kind === 'workflow' ? ['events', 'accepts', 'replies'] : ['events']
     lacked.push(...byEvent.map(option => uncheckedEvents(older, newest, option)))
   } else {
-    if (isLacked('tokenBudget')) lacked.push({ option: 'tokenBudget' })
+    if (isLacked('tokenBudget'))
+      lacked.push({ option: 'tokenBudget', waiver: 'a budget that it will not reach' })
     const names = unapprovedTools(older, newest)
     lacked.push({ option: 'toolApproval', names, waiver: "'not-applicable' for each of these tools" })
   }
@@ -95,7 +96,8 @@ function uncheckedEvents(older: Behavior, newest: Behavior, option: string): Lac
   const unchecked = keysOf(newest.options[option]).filter(type => !keysOf(own).includes(type))
   // If the older version has the option at all, its author has listed the events that Perdure cannot see.
   const names = unchecked.filter(type => takesEvent(older, type) ?? own === undefined)
-  return { option, names }
+  const check = option === 'accepts' ? 'a function' : 'a schema'
+  return { option, names, waiver: `${check} that lets everything pass` }
 }
 
 /** Whether the version has that type of event. Undefined if only a workflow's TypeScript types or code would tell. */

@@ -1,4 +1,4 @@
-/** Runs the export of the guide to activities, which deletes its file when no retry follows, as the page has it. */
+/** Runs the export of the recipes, which deletes its file when no retry follows, as the page has it. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type TestContext, test } from 'node:test'
@@ -8,7 +8,7 @@ import { engineFixture } from '#test/support/engine-fixture.ts'
 import { blocksOf, readPage } from '#test/support/manual.ts'
 import { untilEqual } from '#test/support/until.ts'
 
-const { code } = blocksOf(readPage('docs/guides/activities.md')).find(block =>
+const { code } = blocksOf(readPage('docs/guides/recipes.md')).find(block =>
   block.code.includes('const exportOrders'),
 )!
 const exportWith = new Function(

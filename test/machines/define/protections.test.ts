@@ -105,6 +105,18 @@ test('a definition is refused until an older version states a protection that co
   }
 })
 
+test('the refusal names the value that leaves the older actors as they are', () => {
+  const waivers: readonly [object, string, Define?][] = [
+    [{ events: { PAY: schema } }, 'a schema that lets everything pass'],
+    [{ accepts: { PAY: accept } }, 'a function that lets everything pass', asWorkflow],
+    [{ tokenBudget: 1_000 }, 'a budget that it will not reach', asAgent],
+  ]
+  for (const [newest, waiver, define] of waivers)
+    assert.throws(() => twoVersions({}, newest, define), {
+      message: new RegExp(`such as ${waiver} to leave`),
+    })
+})
+
 test('an older version needs no protection for an event or a tool that it does not have', () => {
   const forLater = { internalEvents: ['LATER'], events: { LATER: schema }, cancelEvent: { type: 'LATER' } }
   const unconcerned: readonly [object, object, Define?][] = [
