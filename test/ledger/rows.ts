@@ -44,6 +44,7 @@ import { overflow, QUEUE_FATES } from './queued-events.ts'
 import { chargeCard } from './redaction.ts'
 import { repeatAfterErasureRow } from './removed-ids.ts'
 import { renamedClaimRow } from './renamed-claims.ts'
+import { repeatedAskRow } from './repeated-asks.ts'
 import { repeatedToolCallRow } from './repeated-tool-calls.ts'
 import { rescheduledTimerRow } from './rescheduled-timers.ts'
 import { sagaRows } from './saga-trouble.ts'
@@ -750,6 +751,7 @@ const table = {
   prunedAcrossEdit: prunedAcrossEditRow(deploys.editedMachine.run, machine.crash.run),
   answers: answerRow(machine.crash.run),
   onceTool: onceToolRow(machine.crash.run),
+  repeatedAsk: repeatedAskRow(machine.crash.run),
   repeatedToolCall: repeatedToolCallRow(machine.crash.run),
   staffedChat: staffedChatRow(machine.crash.run),
   payroll,
