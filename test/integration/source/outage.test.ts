@@ -138,6 +138,29 @@ for (const victim of ['source', "source's member"])
     assert.deepEqual(await outputs(), ['shipped', 'canceled', 'canceled'])
   })
 
+test('idle members ask about their source once a second, and at once when their timers begin to wait', async t => {
+  const { servers, start } = await fixture(t)
+  const startMember = (member: string) =>
+    start({}, { cluster: { servers, shards: 2, member } }) as Promise<ClusterMember>
+  const members = [await startMember('m-1'), await startMember('m-7')]
+  await owningAll(...members)
+  for (const member of members) await untilCatchingUp(member, 0)
+  const questions = t.mock.method(SourceReader.prototype, 'stateSince').mock
+  const isIdle = (call: { arguments: [number] }) => call.arguments[0] === 0
+  const began = performance.now()
+  await until(() => questions.calls.filter(isIdle).length >= 6 || undefined)
+  assert.ok(performance.now() - began > 1_500, 'each member has asked three times')
+
+  // From now on, the reader never answers an idle member.
+  questions.resetCalls()
+  questions.mockImplementation(async since => (since === 0 ? new Promise(() => {}) : 'read'))
+  await until(() => questions.calls.filter(isIdle).length >= 2 || undefined)
+  const { catchUp } = members[0]!.shard(members[0]!.owned[0]!)!.running!.host
+  const reports = t.mock.method(catchUp, 'report').mock
+  catchUp.resumed()
+  assert.equal(await until(() => reports.calls[0]?.arguments[1]), 'read')
+})
+
 test('a source leaves a server that is cut off from the others', async t => {
   const { start } = await fixture(t)
   const partitionable = await startPartitionableCluster({ servers: 3 })

@@ -202,6 +202,7 @@ export class CatchUp implements Extension {
       pendingMax: 0,
     }
     this.#checkLater(this.#round)
+    for (const listener of this.#options.catchUpListeners?.all() ?? []) listener()
   }
 
   #checkLater(round: Round): void {

@@ -43,7 +43,7 @@ export interface AttachedReader {
   view(): SourceView
   /**
    * Tells whether the reader has delivered what was stored by `since`, and is not far behind now. With 0, it only tells
-   * whether the reader is stalled.
+   * whether the reader has stopped, and may wait up to a second for that.
    */
   stateSince(since: number): Promise<InputState>
   /** Ends a wait for an operator. Resolves with whether there was one. */
