@@ -10,15 +10,12 @@ import { MemoryJournal } from '#test/support/memory-journal.ts'
 
 const SECONDS = 60
 
-/** How many actors a host samples in a minute with one commit per second. */
-function taken(hosts: number): number {
+/** Returns the actors that a host samples in a minute, if it commits these actors once a second. */
+function sampled(hosts: number, addresses = ['order/1']): string[] {
   const clock = new VirtualClock(T0)
   const journal = new MemoryJournal()
-  let reads = 0
-  journal.read = () => {
-    reads++
-    return undefined
-  }
+  const reads: string[] = []
+  journal.read = address => void reads.push(address)
   const limits = limitsWith({ verifyEveryMs: 1_000 })
   const logger = { warn() {}, error() {} }
   const deps = {
@@ -33,12 +30,23 @@ function taken(hosts: number): number {
   const sampler = new Sampler(deps, { submit() {} })
   const maker = new CommitMaker()
   for (let second = 1; second <= SECONDS; second++) {
-    sampler.committed(maker.make([{ address: 'order/1' }]))
+    sampler.committed(maker.make(addresses.map(address => ({ address }))))
     while (clock.ring(T0 + second * 1_000));
   }
   sampler.stop()
   return reads
 }
+
+const taken = (hosts: number) => sampled(hosts).length
+
+test('a rare type is sampled as often as a busy one, and a built-in actor never', () => {
+  const orders = Array.from({ length: 50 }, (_, n) => `order/${n}`)
+  const samples = sampled(1, ['perdure:group/a', ...orders, 'refund/1'])
+  const types = samples.map(address => address.split('/')[0])
+  assert.deepEqual(types.slice(0, 4), ['order', 'refund', 'order', 'refund'])
+  assert.deepEqual(new Set(types), new Set(['order', 'refund']))
+  assert.ok(new Set(samples).size > 5, 'the actors of a type take turns too')
+})
 
 test('the hosts of one process together sample no more actors than a single host may', () => {
   const alone = taken(1)

@@ -4,8 +4,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { limits } from '#actors/limits/limits.ts'
+import type { JournalEntry } from '#actors/model/commit.ts'
 import { openJournal } from '#journal/index.ts'
 import { Bindings, checkDefinitions, verifyJournal } from '#runtime/core/engine/index.ts'
+import { VerifyingReplay } from '#runtime/core/engine/verify/verify.ts'
 import { defineMachine, type RuntimeOptions } from '#runtime/index.ts'
 import { fickleDice } from '#test/support/faulty-machines.ts'
 import { createRuntime } from '#test/support/runtime-here.ts'
@@ -98,6 +100,21 @@ test('with `quarantine: true`, only the actor that differs is quarantined', asyn
   )
   await honest.send({ type: 'PASS' })
   assert.equal(logged.length, 1)
+})
+
+test('a long replay pauses between its entries, and lets other work run', async t => {
+  const { runtime, counted } = await running(t, undefined)
+  const { take } = VerifyingReplay.prototype
+  const turns: number[] = []
+  t.mock.method(VerifyingReplay.prototype, 'take', function (this: VerifyingReplay, entry: JournalEntry) {
+    turns.push(performance.nodeTiming.uvMetricsInfo.loopCount)
+    // Each entry takes longer than a slice.
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2)
+    return take.call(this, entry)
+  })
+  await Promise.all([1, 2, 3, 4].map(() => runtime.actor(dice, 'slow').send({ type: 'PASS' })))
+  await until(async () => (await counted('perdure_verified_entries_total')) >= 5 || undefined)
+  assert.equal(new Set(turns).size, turns.length)
 })
 
 test('with `verify: false`, nothing is replayed', async t => {
