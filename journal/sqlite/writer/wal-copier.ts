@@ -14,9 +14,8 @@ import { type Connection, isDiskFull, openDatabase } from '../../files/database.
  */
 const [ABSENT, STARTING, READY, COPYING, COPIED, FAILED] = [0, 1, 2, 3, 4, 5]
 
-/** The thread is started once WAL checkpoints follow each other within this time, and ends when it has had no work for `IDLE_MS`. */
-const BUSY_MS = 1_000
-const IDLE_MS = 10_000
+/** The thread is started for a long log, and ends when it has had no work for this long. */
+const IDLE_MS = 120_000
 const COPY_MS_MAX = 60_000
 /**
  * SQLite syncs the database only in a pass during which nothing is committed. Each pass covers what was committed during
@@ -33,7 +32,6 @@ export interface CopierJob {
 export class WalCopier {
   readonly #job: CopierJob
   readonly #start: (job: CopierJob) => void
-  #checkpointedAt = Number.NEGATIVE_INFINITY
 
   /** @param start runs `copyWhenAsked` in a new thread. */
   constructor(journal: string, start: (job: CopierJob) => void) {
@@ -42,21 +40,18 @@ export class WalCopier {
   }
 
   /**
-   * Asks the thread to copy a long log. Returns whether it is copying, in which case the WAL checkpoint should wait.
+   * Asks the thread to copy a long log. Returns whether it is starting or copying, in which case the WAL checkpoint
+   * should wait.
    */
   copies(): boolean {
     const { state } = this.#job
     const before = Atomics.compareExchange(state, 0, READY, COPYING)
     if (before === READY) Atomics.notify(state, 0)
-    if (before === READY || before === COPYING) return true
-    // The writer makes its checkpoint now. If there is no thread and the last one was recent, start one for the next.
-    const now = performance.now()
-    if (before === ABSENT && now - this.#checkpointedAt < BUSY_MS) {
+    if (before === ABSENT) {
       Atomics.store(state, 0, STARTING)
       this.#start(this.#job)
     }
-    this.#checkpointedAt = now
-    return false
+    return before !== COPIED && before !== FAILED
   }
 
   /** Waits until the thread has closed its connection. @throws if the disk has failed: the log must then be kept. */

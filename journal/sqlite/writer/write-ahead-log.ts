@@ -2,8 +2,8 @@
  * Checkpoints the write-ahead log: when it is long, or at a lower threshold when the writer is idle.
  *
  * A busy writer reuses the file, since overwriting and syncing blocks costs less than allocating them. A file that has
- * grown during a long read, such as a backup, shrinks in steps, since freeing it at once would hold up commits. Under
- * load another thread does most of the copying (wal-copier.ts).
+ * grown during a long read, such as a backup, shrinks in steps, since freeing it at once would hold up commits. While
+ * commits keep coming, another thread does most of the copying (wal-copier.ts).
  */
 import type { Limits } from '#actors/limits/limits.ts'
 import {

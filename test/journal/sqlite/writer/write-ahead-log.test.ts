@@ -63,7 +63,7 @@ test('a long log that another connection has checkpointed is not freed by the ne
   assert.ok(walBytes() >= 16 * MB)
 })
 
-test('another thread copies a log that is often long, and ends with the writer', async t => {
+test('another thread copies each long log, even the first, and ends with the writer', async t => {
   const { db, write } = opened(t)
   const exits: Promise<unknown>[] = []
   const copier = new WalCopier(db.name, job => exits.push(once(startThread({ role: 'wal', job }), 'exit')))
@@ -75,7 +75,7 @@ test('another thread copies a log that is often long, and ends with the writer',
   for (const round of [1, 2]) {
     write(MB)
     assert.ok(wal.isLong && uncopied() > 100)
-    await until(() => wal.isLeftToCopier() || undefined)
+    assert.ok(wal.isLeftToCopier())
     await until(() => !wal.isLeftToCopier() || undefined)
     assert.equal(uncopied(), 0, `round ${round}`)
     // SQLite begins the log again by itself.
