@@ -28,10 +28,9 @@ export interface BenchOptions {
   readonly rounds?: number
   /** Multiplies the amount of work in the benches loads, peers, members, busy and wide. */
   readonly scale?: number
-  /** For the benches members and deploy: the sizes of the cluster, another built checkout, and whether V8 optimizes. */
+  /** For the benches members and deploy: the sizes of the cluster, and another built checkout. */
   readonly members?: readonly number[]
   readonly checkout?: string
-  readonly optimizers?: boolean
   /**
    * For the cluster bench: whether to measure only the messaging baseline, the
    * number of shards, and the directory for CPU profiles of member and client.

@@ -43,7 +43,9 @@ import { recoveryBench } from './recovery.ts'
 import { jsonLine, table } from './report.ts'
 import { retentionBench } from './retention.ts'
 import { searchBench } from './search.ts'
-import { SETUPS, serviceBench, signalsBench } from './service.ts'
+import { serviceBench, signalsBench } from './service.ts'
+import { SERVICE_CASES } from './service-cases.ts'
+import { SETUPS } from './service-setup.ts'
 import { shopAgeBench } from './shop-age.ts'
 import { sourceBench } from './source.ts'
 import { GROUPS } from './wide/groups.ts'
@@ -103,7 +105,7 @@ const program = new Command('bench')
   .option('--seconds <n>', 'length of a steady run', positive, 60)
   .option(
     '--orders <n>',
-    'orders in flight at once (order, growth: 256; cluster, sizing: 2048; recovery: 100000; goals: 2000)',
+    'orders in flight at once (order, growth: 256; cluster, sizing: 2048; recovery: 100000; goals: 2000; members: 32 for each member)',
     positive,
   )
   .option(
@@ -125,6 +127,7 @@ const program = new Command('bench')
   .addOption(
     new Option('--cases <name...>', 'what to measure (loads, against, peers)').choices([
       ...Object.keys(CASES),
+      ...Object.keys(SERVICE_CASES),
       'workflow',
       'machine',
     ]),
@@ -139,9 +142,12 @@ const program = new Command('bench')
     'multiplies the amount of work (loads, against, peers, members, busy, wide)',
     positive,
   )
-  .option('--members <n...>', 'the sizes of the cluster (members: 1 2 4 8, deploy: 2 3 4)', addPositive)
-  .option('--checkout <directory>', 'measure this built checkout instead (members, deploy)', builtCheckout)
-  .option('--no-optimizers', "turn V8's optimizers off, so that the warm-up matters less (members)")
+  .option('--members <n...>', 'the sizes of the cluster (members: 1 2 4 8 16, deploy: 2 3 4)', addPositive)
+  .option(
+    '--checkout <directory>',
+    'measure this built checkout instead (members, deploy, service)',
+    builtCheckout,
+  )
   .option('--floor', 'the same messages, and nothing done for them (cluster)')
   .option('--shards <n>', 'shards of the member (cluster: 16, cold: 64)', positive)
   .option('--profiles <directory>', 'leave profiles of member and client there (cluster)')
@@ -149,7 +155,9 @@ const program = new Command('bench')
   .action(runNamed)
 program
   .command('against')
-  .description('compares the cases of the loads bench with another build, in alternating pairs')
+  .description(
+    'compares the cases of the loads bench, or of the order service, with another build, in alternating pairs',
+  )
   .argument('<directory>', 'a built checkout of Perdure', builtCheckout)
   .option('--pairs <n>', 'measurements of each case on each build', positive, 3)
   .option('--together', 'run both builds at the same time, to compare CPU times and bytes', false)

@@ -9,7 +9,8 @@ import type { AddressInfo } from 'node:net'
 import { setTimeout as delay } from 'node:timers/promises'
 import { limits } from '#actors/limits/limits.ts'
 import { LIVE_SETTINGS, type OrderService } from '#test/support/order-service.ts'
-import type { Figure } from './bench.ts'
+import type { Figures } from './loads/cases.ts'
+import type { RunningSetup } from './service-setup.ts'
 import { Latencies, round } from './statistics.ts'
 
 const ORDERS_PER_SECOND = 2
@@ -56,16 +57,12 @@ export class DayProviders implements AsyncDisposable {
   }
 }
 
-/** @param placeOrders places orders at a rate, and returns the time of each verdict */
-export async function measureOrdinaryDay(
-  service: OrderService,
-  providers: DayProviders,
-  placeOrders: (perSecond: number) => Promise<number[]>,
-): Promise<Record<string, Figure>> {
+export async function measureOrdinaryDay(running: RunningSetup, seconds: number): Promise<Figures> {
+  const [service, providers] = [running.services[0]!, running.providers!]
   await providers.waitForSilence()
   providers.answerMs = PROVIDER_MS
   const before = await readUsage(service)
-  const times = await placeOrders(ORDERS_PER_SECOND)
+  const times = await running.placeAtRate(ORDERS_PER_SECOND, seconds)
   await providers.waitForSilence()
   const after = await readUsage(service)
 
@@ -75,7 +72,7 @@ export async function measureOrdinaryDay(
   return {
     perSecond: ORDERS_PER_SECOND,
     commits: perOrder('commits'),
-    writtenKb: Number.isNaN(after.writtenKb) ? null : perOrder('writtenKb'),
+    ...(!Number.isNaN(after.writtenKb) && { writtenKb: perOrder('writtenKb') }),
     cpuMs: perOrder('cpuMs'),
     p50Ms: latencies.percentile(50),
     p99Ms: latencies.percentile(99),

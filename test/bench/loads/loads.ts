@@ -13,18 +13,22 @@ import { root } from '#test/support/root.ts'
 import { buildAsShipped } from '../as-shipped.ts'
 import type { Bench, BenchOptions, Line } from '../bench.ts'
 import { fill } from '../fill.ts'
+import { measureServiceCase, SERVICE_CASES } from '../service-cases.ts'
 import { median, round } from '../statistics.ts'
 import { CASES, type Case, COMPARED, type Figures, type Setting } from './cases.ts'
 
 const ROUNDS = 3
 const THIS_BUILD = root
+/** The first of these that a case measures is its main figure. */
+const MAIN_FIGURES = ['cpuMs', 'cpuMsPerSecond', 'perSecond', 'p99Ms']
 
 export const loadsBench: Bench = {
   name: 'loads',
   question: 'the rate and latency of typical kinds of work, and the CPU time and disk space of one unit',
   async *run(options) {
     const unknown = options.cases?.find(name => !Object.hasOwn(CASES, name))
-    if (unknown !== undefined) throw new Error(`--cases: '${unknown}' is a case of the peers bench`)
+    if (unknown !== undefined)
+      throw new Error(`--cases: '${unknown}' is a case of the peers bench, or of 'against'`)
     const cases = (options.cases ?? Object.keys(CASES)).map(name => ({ name, runs: [] as Figures[] }))
     const turns = [...cases]
     for (let n = 1; n <= (options.rounds ?? ROUNDS); n++) {
@@ -58,17 +62,29 @@ export function againstBench(other: string, pairs: number, isTogether: boolean):
         ]
         for (let pair = 1; pair <= pairs; pair++) {
           options.progress(`${name}, pair ${pair}`)
-          const settings = await Promise.all(sides.map(({ build }) => prepare(name, build, options)))
-          const run = async (side: number) => sides[side]!.runs.push(await measure(settings[side]!))
+          const measurements = await Promise.all(sides.map(({ build }) => prepareCase(name, build, options)))
+          const run = async (side: number) => sides[side]!.runs.push(await measurements[side]!())
           await (isTogether ? Promise.all([run(0), run(1)]) : run(0).then(() => run(1)))
           sides.reverse()
         }
-        if (before[0]!.perSecond === undefined)
+        if (Object.keys(before[0]!).length === 0)
           options.progress(`${name} is left out: ${other} cannot run it`)
         else yield { bench: 'against', case: name, ...compared(before, after) }
       }
     },
   }
+}
+
+/** Returns the function that measures the case on that build. */
+async function prepareCase(
+  name: string,
+  build: string,
+  options: BenchOptions,
+): Promise<() => Promise<Figures>> {
+  if (Object.hasOwn(SERVICE_CASES, name))
+    return () => measureServiceCase(name, { ...options, checkout: build })
+  const setting = await prepare(name, build, options)
+  return () => measure(setting)
 }
 
 function compared(before: readonly Figures[], after: readonly Figures[]): Line {
@@ -77,7 +93,9 @@ function compared(before: readonly Figures[], after: readonly Figures[]): Line {
     [figure, [before, after].map(runs => medianOf(runs, figure))],
     [`${figure}Ratio`, round(median(ratios(figure)))],
   ])
-  return { perSecondRatios: ratios('perSecond').map(round).join(' '), ...Object.fromEntries(figures) }
+  // The ratio of each pair shows how far the pairs agree.
+  const main = MAIN_FIGURES.find(figure => figure in after[0]!)!
+  return { [`${main}Ratios`]: ratios(main).map(round).join(' '), ...Object.fromEntries(figures) }
 }
 
 function medianOf(runs: readonly Figures[], figure: string): number {
