@@ -2,6 +2,10 @@
  * The members bench: what an order of the order service costs its members, by their number. Each member has the same
  * number of shards, of orders in flight and of earlier orders, so a flat cost means that capacity grows with the
  * members.
+ *
+ * It counts function calls, messages and bytes, since members that share cores take several times the CPU time for the
+ * same work. What the members do by the clock, such as heartbeats, is measured in an idle cluster, and subtracted.
+ * Only a single member is timed. The rates of larger clusters are calculated from its time and their function calls.
  */
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
@@ -12,46 +16,56 @@ import { startNatsServer } from '#runtime/tools/testing/index.ts'
 import { OrderService } from '#test/support/order-service.ts'
 import { root } from '#test/support/root.ts'
 import { until, untilCostly } from '#test/support/until.ts'
-import type { Bench, BenchOptions } from '../bench.ts'
+import type { Bench, BenchOptions, Line } from '../bench.ts'
 import { inFlight } from '../in-flight.ts'
 import { round } from '../statistics.ts'
 import type { Probe } from './probe.ts'
 import { Shop } from './shop.ts'
 
 const MEMBER_PROGRAM = fileURLToPath(new URL('./member.ts', import.meta.url))
-const MEMBERS = [1, 2, 4, 8]
-const PER_MEMBER = { shards: 4, inFlight: 32, warmUpOrders: 500, orders: 300 }
+const MEMBERS = [1, 2, 4, 8, 16]
+const PER_MEMBER = { shards: 4, inFlight: 32, warmUpOrders: 32, orders: 160 }
+/** A time needs a warm-up for V8's optimizers, which counts do not. */
+const TIMED = { warmUpOrders: 3_000, orders: 1_000 }
 const CORES_PER_MEMBER = 2
 /** Lets the consumers report the last orders, before the cluster counts as idle. */
 const REST_MS = 3_000
 /** A consumer's poll waits this long for events, so each poll is repeated once in this time. */
 const IDLE_MS = 10_000
 
-interface Measurement {
-  readonly mainCpuMs: number
-  readonly eventsHandled: number
-  readonly readPerHandled: number
-  readonly repeatedDeliveries: number
-  readonly warnings: number
-  readonly idleRequestsPerSecond: number
-}
-
 export const membersBench: Bench = {
   name: 'members',
-  question: "what an order costs the main threads of the order service's members, by their number",
-  async *run(options) {
-    let firstCpuMs: number | undefined
-    for (const members of options.members ?? MEMBERS) {
+  question:
+    "the function calls, messages and bytes of an order in the order service's members, by their number",
+  async *run(options): AsyncGenerator<Line> {
+    options.progress('members: the CPU time of one')
+    const { mainCpuMs } = await measure(1, options, true)
+    yield { bench: 'members', members: 1, mainCpuMs }
+    let first: Measurement | undefined
+    for (const members of new Set([1, ...(options.members ?? MEMBERS)])) {
       options.progress(`members: ${members}`)
-      const { mainCpuMs, ...figures } = await measure(members, options)
-      firstCpuMs ??= mainCpuMs
-      yield { bench: 'members', members, mainCpuMs, relativeCpu: round(mainCpuMs / firstCpuMs), ...figures }
+      const { mainCpuMs: _, ...counts } = await measure(members, options)
+      first ??= { mainCpuMs, ...counts }
+      const capacity = (members * first.calls) / counts.calls
+      const calculated = {
+        capacity: round(capacity),
+        calculatedPerSecond: round((1000 * capacity) / mainCpuMs),
+      }
+      yield { bench: 'members', members, ...counts, ...calculated }
     }
   },
 }
 
-async function measure(members: number, options: BenchOptions): Promise<Measurement> {
-  const { directory, scale = 1, checkout = root, optimizers = true } = options
+type Measurement = Readonly<Record<string, number> & Record<'calls' | 'mainCpuMs', number>>
+
+/** The probes of all members, and when they were taken. */
+interface Reading {
+  readonly probes: readonly Probe[]
+  readonly at: number
+}
+
+async function measure(members: number, options: BenchOptions, isTimed = false): Promise<Measurement> {
+  const { directory, scale = 1, checkout = root, orders: inFlightEach = PER_MEMBER.inFlight } = options
   await using server = await startNatsServer()
   await using shop = new Shop()
   const nats = await connect({ servers: server.url })
@@ -61,17 +75,22 @@ async function measure(members: number, options: BenchOptions): Promise<Measurem
     SHARDS: String(PER_MEMBER.shards * members),
     SIGNAL_KEY: 'a secret of the bench',
     GATEWAY_RELEASE: 'true',
+    BENCH_TIMED: String(isTimed),
     BENCH_SLOWDOWN: String(Math.ceil((CORES_PER_MEMBER * members) / availableParallelism())),
   }
   const services = Array.from({ length: members }, (_, n) => {
-    return new OrderService({ ...env, ZONE: `zone-${n}`, PERDURE_PATH: join(directory, `${members}-${n}`) })
+    return new OrderService({
+      ...env,
+      ZONE: `zone-${n}`,
+      PERDURE_PATH: join(directory, `${members}-${isTimed}-${n}`),
+    })
   })
   /** Returns the number of orders that it has placed. The services get them in turn, as from a load balancer. */
   async function placeOrders(perMember: number): Promise<number> {
     const orders = members * Math.ceil(scale * perMember)
     await inFlight(
       orders,
-      members * PER_MEMBER.inFlight,
+      Math.ceil(members * inFlightEach),
       n => shop.place(services[n % members]!.url),
       () => {},
     )
@@ -79,22 +98,20 @@ async function measure(members: number, options: BenchOptions): Promise<Measurem
     return orders
   }
   try {
-    await startAll(services, [...(optimizers ? [] : ['--no-opt', '--no-maglev']), MEMBER_PROGRAM, checkout])
-    await placeOrders(PER_MEMBER.warmUpOrders)
-    const before = await probeAll(services)
-    const orders = await placeOrders(PER_MEMBER.orders)
-    const after = await probeAll(services)
-    const grown = (figure: keyof Probe): number => sumOf(after, figure) - sumOf(before, figure)
-    if (grown('eventsRead') < grown('eventsHandled') / 2)
-      throw new Error('the consumers of this build read their events in a way that probe.ts does not count')
+    await startAll(services, [MEMBER_PROGRAM, checkout])
+    await placeOrders(isTimed ? TIMED.warmUpOrders : PER_MEMBER.warmUpOrders)
+    const read = async () => ({ probes: await probeAll(services), at: performance.now() })
+    await delay(REST_MS)
+    const idleFrom = await read()
+    await delay(IDLE_MS)
+    const before = await read()
+    const requests = countRequests(nats)
+    const orders = await placeOrders(isTimed ? TIMED.orders : PER_MEMBER.orders)
     return {
-      mainCpuMs: round(grown('mainCpuMs') / orders),
-      eventsHandled: round(grown('eventsHandled') / orders),
-      readPerHandled: round(grown('eventsRead') / grown('eventsHandled')),
+      ...perOrder([idleFrom, before, await read()], orders),
+      followRequests: round(requests.follow / orders),
       repeatedDeliveries: shop.repeated,
       warnings: services.flatMap(({ output }) => output.match(/"level":[45]0/g) ?? []).length,
-      // A member's requests to its own shards stay in its process.
-      idleRequestsPerSecond: members === 1 ? 0 : await countIdleRequests(nats),
     }
   } finally {
     await Promise.all(services.map(service => service.stop('SIGKILL')))
@@ -121,14 +138,39 @@ function probeAll(services: readonly OrderService[]): Promise<Probe[]> {
   )
 }
 
-function sumOf(probes: readonly Probe[], figure: keyof Probe): number {
-  return probes.reduce((sum, probe) => sum + probe[figure], 0)
+/** The cluster is idle between the first two readings, and handles the orders between the last two. */
+function perOrder(
+  [idleFrom, before, after]: readonly [Reading, Reading, Reading],
+  orders: number,
+): Measurement {
+  const grown = (figure: keyof Probe, from: Reading, to: Reading): number =>
+    to.probes.reduce((sum, probe, n) => sum + probe[figure] - from.probes[n]![figure], 0)
+  const idlePerMs = (figure: keyof Probe): number =>
+    grown(figure, idleFrom, before) / (before.at - idleFrom.at)
+  const each = (figure: keyof Probe): number =>
+    (grown(figure, before, after) - idlePerMs(figure) * (after.at - before.at)) / orders
+  if (each('eventsRead') < each('eventsHandled') / 2)
+    throw new Error('the consumers of this build read their events in a way that probe.ts does not count')
+  return {
+    mainCpuMs: round(each('mainCpuMs')),
+    calls: round(each('calls')),
+    messagesSent: round(each('messagesSent')),
+    messagesReceived: round(each('messagesReceived')),
+    kbSent: round(each('bytesSent') / 1000),
+    kbReceived: round(each('bytesReceived') / 1000),
+    eventsHandled: round(each('eventsHandled')),
+    readPerHandled: round(each('eventsRead') / each('eventsHandled')),
+    idleMessagesPerSecond: round((1000 * idlePerMs('messagesSent')) / before.probes.length),
+  }
 }
 
-/** Returns the requests a second that the members send to the owners of shards. */
-async function countIdleRequests(nats: NatsConnection): Promise<number> {
-  await delay(REST_MS)
-  const requests = nats.subscribe('perdure.o.>', { callback() {} })
-  await delay(IDLE_MS)
-  return round((1000 * requests.getReceived()) / IDLE_MS)
+/** Counts the requests to follow and unfollow actors. A member's requests to its own shards stay in its process. */
+function countRequests(nats: NatsConnection): { readonly follow: number } {
+  const counts = { follow: 0 }
+  nats.subscribe('perdure.o.>', {
+    callback(_, { subject }) {
+      if (subject.endsWith('follow')) counts.follow++
+    },
+  })
+  return counts
 }

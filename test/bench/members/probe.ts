@@ -1,7 +1,8 @@
 /**
- * Replaces `createRuntime` in the order service, for the members bench. It counts the events that the member's
- * consumers read and handle, and prints a `Probe` as a line of JSON at each SIGUSR2.
+ * Replaces `createRuntime` in the order service, for the members bench. It counts the member's function calls, its
+ * traffic with NATS, and the events that its consumers read and handle, and prints a `Probe` as a line of JSON at each SIGUSR2.
  */
+import { Session } from 'node:inspector/promises'
 import {
   type ConsumerOptions,
   createRuntime as createOriginal,
@@ -20,11 +21,23 @@ export interface Probe {
   readonly eventsRead: number
   readonly eventsHandled: number
   readonly mainCpuMs: number
+  readonly calls: number
+  readonly messagesSent: number
+  readonly messagesReceived: number
+  readonly bytesSent: number
+  readonly bytesReceived: number
 }
 
 /** How many times slower the member runs than on a machine of its own, because it shares the cores with others. */
 const slowdown = Number(process.env.BENCH_SLOWDOWN)
-const counts = { eventsRead: 0, eventsHandled: 0 }
+const counts = { eventsRead: 0, eventsHandled: 0, calls: 0 }
+
+/** Counting calls slows the member down, so a run that is timed counts none. */
+const countsCalls = process.env.BENCH_TIMED !== 'true'
+const session = new Session()
+session.connect()
+await session.post('Profiler.enable')
+if (countsCalls) await session.post('Profiler.startPreciseCoverage', { callCount: true })
 
 /** A slow member must not lose its shards, since the takeovers would count as the orders' cost. */
 const PATIENT_LIMITS = {
@@ -39,9 +52,20 @@ export async function createRuntime(options: RuntimeOptions): Promise<Runtime> {
   const member = runtime as unknown as ClusterMember
   countReadEvents(member)
   countHandledEvents(runtime)
-  process.on('SIGUSR2', () => {
-    const { user, system }: NodeJS.CpuUsage = Reflect.get(process, 'threadCpuUsage')()
-    const probe: Probe = { ...counts, owned: member.owned.length, mainCpuMs: (user + system) / 1000 }
+  process.on('SIGUSR2', async () => {
+    const { result } = countsCalls ? await session.post('Profiler.takePreciseCoverage') : { result: [] }
+    const { user, system } = process.threadCpuUsage()
+    for (const { functions } of result) for (const { ranges } of functions) counts.calls += ranges[0]!.count
+    const { outMsgs, inMsgs, outBytes, inBytes } = member.sourceNetwork.connection.nc.stats()
+    const probe: Probe = {
+      ...counts,
+      owned: member.owned.length,
+      mainCpuMs: (user + system) / 1000,
+      messagesSent: outMsgs,
+      messagesReceived: inMsgs,
+      bytesSent: outBytes,
+      bytesReceived: inBytes,
+    }
     console.log(`probe: ${JSON.stringify(probe)}`)
   })
   return runtime
