@@ -4,6 +4,7 @@ import type { AfterSale, GatewayNotice } from './after-sale/context.ts'
 import { caseIdOf, hasPurchase } from './after-sale/gateway-notices.ts'
 import { amountHeld } from './after-sale/money.ts'
 import { type Case, caseKinds } from './common/cases.ts'
+import type { Sale } from './common/messages.ts'
 
 export interface CaseDetails
   extends Partial<Pick<GatewayNotice, 'reference' | 'amount' | 'currency' | 'dueAt'>> {
@@ -12,6 +13,8 @@ export interface CaseDetails
   readonly text: string
   /** For a refund that was not paid: what the shop still holds of the order, in the purchase's currency. */
   readonly held?: number
+  /** Where the text advises the staff to make a refund. */
+  readonly refundsAt?: 'shop' | 'gateway' | 'platform'
 }
 
 /** How much of an order the carriers have delivered. */
@@ -86,6 +89,9 @@ const noticeTexts: Partial<Record<GatewayNotice['cause'] | 'secondPayment', Case
 const refundAtGateway =
   'The order has ended, and its refund was not paid. Refund it at the gateway, unless someone has done so since, and close this case. A refund through the shop cannot pay it.'
 
+const unknownRefund =
+  'The gateway reports that a refund has failed, but the service does not know that refund yet. Look it up at the gateway.'
+
 const refundAtPlatform =
   'A refund was not paid, and the service moves no money for this order. If the customer is still owed it, refund it at the shop’s platform.'
 
@@ -108,9 +114,18 @@ function describeUnpaidRefund(id: string, context: AfterSale): CaseDetails {
   // refund. The refunds of cancellations and releases are recognized by their absence from `context.refunds`.
   const isOfEnding =
     failure && !context.refunds.some(one => one.id === failure.refundId && !one.isReplacement)
-  const atGateway = isOfEnding ? refundAtGateway : caseKinds.unpaidRefund
-  const advice = intake?.isPaidElsewhere ? refundAtPlatform : atGateway
-  return { text: advice, reference: failure?.reference, held: amountHeld(context) }
+  const details = { reference: failure?.reference, held: amountHeld(context) }
+  if (intake?.isPaidElsewhere) return { ...details, text: refundAtPlatform, refundsAt: 'platform' }
+  if (!isOfEnding) return { ...details, text: caseKinds.unpaidRefund, refundsAt: 'shop' }
+  // A REFUND_FAILED may overtake its REFUNDED, also for an order that has not ended.
+  const hasRefundedAtEnd = context.releases !== undefined || hasCancellationRefunds(context.sale)
+  if (!hasRefundedAtEnd) return { ...details, text: unknownRefund }
+  return { ...details, text: refundAtGateway, refundsAt: 'gateway' }
+}
+
+/** The cancellation takes each refund that it plans from `kept`, even before that refund is paid. */
+function hasCancellationRefunds(sale: Sale | undefined): boolean {
+  return sale?.kept.some(({ amount }, index) => amount < sale.purchase!.instruments[index]!.amount) ?? false
 }
 
 /** Returns the text of a case for the staff, with the payment, the amount and the deadline where it has them. */
@@ -120,6 +135,8 @@ export function describeCase(
   delivery?: Delivery,
 ): CaseDetails {
   const text = caseKinds[kind]
+  if (kind === 'partCancel' || kind === 'reversal' || kind === 'unclearRefund')
+    return { text, refundsAt: 'shop' }
   if (context === undefined) return { text }
   if (kind === 'platformRefund')
     return {

@@ -90,7 +90,11 @@ export function minorUnitsOf(currency: string): number {
 export const hasFractions = (currency: string): boolean =>
   !zeroDecimal.test(currency) && !wholeOnly.test(currency)
 
+/** Stripe does not take these two dinars, so its list of currencies with three decimals lacks them. */
+const otherThreeDecimal = /^(iqd|lyd)$/i
+
 /** The number of decimals with which people write an amount, such as 2 for euros, 0 for yen and 3 for dinars. */
 export function decimalsOf(currency: string): number {
+  if (otherThreeDecimal.test(currency)) return 3
   return hasFractions(currency) ? Math.log10(minorUnitsOf(currency)) : 0
 }

@@ -256,7 +256,7 @@ test("the reviewers' forms", async t => {
   await t.test('a first order does not speak of what its customer has spent', async t => {
     await placeDoubtful('first')
     const text = await textOf(await open(t, '/order?id=first'))
-    assert.match(text, /^The amount$/m)
+    assert.match(text, /^The amount: 50.00 EUR$/m)
     assert.doesNotMatch(text, /has spent/)
   })
 

@@ -87,6 +87,14 @@ export function owedByCancellation(sale: Sale, context: AfterSale): number {
   return roundToCents(notPaid + (sale.noted?.refunded ?? 0) - sumAmounts(countedParts(context.refunds)))
 }
 
+/** What the chargebacks that stand have taken from the order's charges. */
+export function takenByChargebacks(sale: Sale, context: AfterSale): number {
+  return roundToCents(
+    sumAmounts(remainingCharges([], context, sale)) -
+      sumAmounts(remainingCharges(unreversedChargebacks(context), context, sale)),
+  )
+}
+
 /** The cause for money that a cancellation still owes. */
 function findCancellationDebtCause(sale: Sale, context: AfterSale): CaseId | undefined {
   const owed = owedByCancellation(sale, context)
@@ -95,12 +103,8 @@ function findCancellationDebtCause(sale: Sale, context: AfterSale): CaseId | und
   // The shop has won every chargeback, so it has the money of a cancelled order again.
   if (!isChargedBack(context) && context.reversals.length > 0) return `reversal:${context.reversals.at(-1)}`
 
-  const takenByChargebacks = roundToCents(
-    sumAmounts(remainingCharges([], context, sale)) -
-      sumAmounts(remainingCharges(unreversedChargebacks(context), context, sale)),
-  )
   // The chargebacks give the customer less than the cancellation owes.
-  if (owed > takenByChargebacks) return 'unpaidRefund'
+  if (owed > takenByChargebacks(sale, context)) return 'unpaidRefund'
   // A refund that a cancellation has withheld is a case while the dispute is open, unless only the chargeback has
   // cancelled the order.
   if (!sale.isStopped && openDisputeIds(context).length > 0) return 'unpaidRefund'

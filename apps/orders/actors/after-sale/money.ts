@@ -110,16 +110,21 @@ export function remainingCharges(
  * before the charge, and after a failed refund that has no amount or belongs to no charge.
  */
 export function amountHeld(context: AfterSale): number | undefined {
-  const { sale, refunds, failures = [] } = context
+  const { sale, failures = [] } = context
   if (!sale?.isCharged) return undefined
   if (failures.some(failure => hasUnknownEffect(failure, context, sale))) return undefined
+  const left = sumAmounts(remainingCharges(unreversedChargebacks(context), context, sale))
   // A failed refund of the cancellation is missing from `kept`, but the shop has that money until it replaces the
   // refund.
-  const unreplaced = refunds
+  return roundToCents(left + amountUnreplaced(context))
+}
+
+/** How much of the cancellation's refunds has failed, and has not been refunded at the gateway since. */
+export function amountUnreplaced(context: AfterSale): number {
+  const unreplaced = context.refunds
     .filter(isPaidReplacement)
     .reduce((rest, { amount }) => rest - amount, failedCancellationAmount(context))
-  const left = sumAmounts(remainingCharges(unreversedChargebacks(context), context, sale))
-  return roundToCents(left + Math.max(0, unreplaced))
+  return Math.max(0, unreplaced)
 }
 
 /** Whether the books cannot tell how much money a failed refund has left with the shop. */

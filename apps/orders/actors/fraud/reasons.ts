@@ -1,6 +1,8 @@
 /** The reasons of a verdict, in words for the staff. */
 import { shopPrefix } from './curves.ts'
+import { purchasesMax } from './risk-features.ts'
 import type { FraudVerdict, Reason } from './scoring.ts'
+import { customersMax } from './signal-features.ts'
 import { underpaid } from './verdict.ts'
 
 /**
@@ -61,15 +63,26 @@ const signalNames = new Map([
 
 export const signalInWords = (name: string): string => signalNames.get(name) ?? name
 
+/** The inputs whose values are amounts in the order's currency. */
+const amountInputs = ['amount', 'amountDay']
+
 /**
  * For example `Accounts in about a month with this card: 10`. A name that only a shop's own model knows stays as it is.
+ * @param formatAmount writes an amount in the order's currency
  */
-export function reasonInWords(reason: Reason): string {
-  const text = inputInWords(reason)
-  return reason.condition === undefined ? text : `${text} (the shop's rule ${reason.condition})`
+export function reasonInWords(reason: Reason, formatAmount: (amount: number) => string = String): string {
+  const text = inputInWords(reason, formatAmount)
+  if (reason.condition === undefined) return text
+  const condition = amountInputs.includes(reason.signal)
+    ? reason.condition.replace(
+        /([<>]?=)(.+)/,
+        (_, operator, limit) => ` ${operator} ${formatAmount(Number(limit))}`,
+      )
+    : reason.condition
+  return `${text} (the shop's rule ${condition})`
 }
 
-function inputInWords({ signal, value, category }: Reason): string {
+function inputInWords({ signal, value, category }: Reason, formatAmount: (amount: number) => string): string {
   // A reason about a signal has a name such as `card.ordersDay`. Any other reason leaves both parts empty.
   const [, name = '', feature = ''] = /^(\w+)\.(\w+)$/.exec(signal) ?? []
   const ofSignal = signalWords.get(feature)
@@ -80,8 +93,16 @@ function inputInWords({ signal, value, category }: Reason): string {
   if (value === undefined) return text
   // These two inputs are 0 or 1, for no and yes.
   if (signal === 'night' || signal === 'hastyNewcomer') return value === 0 ? `${text}: no` : text
+  if (amountInputs.includes(signal)) return `${text}: ${formatAmount(value)}`
   // The counts of a signal fade, and so have decimals. From 1 on, they are shown as whole numbers.
-  return `${text}: ${Number(value.toFixed(ofSignal && value >= 1 ? 0 : 2))}`
+  const shown = Number(value.toFixed(ofSignal && value >= 1 ? 0 : 2))
+  return shown === highestCountOf(signal) ? `${text}: ${shown} or more` : `${text}: ${shown}`
+}
+
+/** A profile remembers only so many customers or purchases, so its count stops there. */
+function highestCountOf(signal: string): number | undefined {
+  if (/^\w+\.customers(Day|Month)$/.test(signal)) return customersMax
+  return /^orders(Hour|Day|Month)$/.test(signal) ? purchasesMax : undefined
 }
 
 /**

@@ -104,6 +104,8 @@ export interface LeaveOut {
   readonly type: 'LEAVE_OUT'
   readonly at?: never
   readonly by: string
+  /** The note of the form. Events that were stored before release 3.0 have none. */
+  readonly note?: string
 }
 
 /** The staff closes a case (../common/cases.ts) that needs no other decision. `case` is its id. */

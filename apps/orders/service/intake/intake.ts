@@ -12,14 +12,18 @@ import { Message } from './schemas.ts'
 /**
  * An order ignores an event that it has already, so a message may come twice.
  * @param receivedAt the time of a message that has none
+ * @param orderCurrency the currency of the message's order, if that was looked up
  * @throws BadMessage
  */
 export function readMessage(
   bytes: Uint8Array,
   receivedAt: number,
   options: IntakeOptions = {},
+  orderCurrency?: string,
 ): OrderMessage | ClaimMessage {
-  const { data, error } = Message.safeParse(readThreeDecimals(fieldsOf(bytes), options.currencies))
+  const { data, error } = Message.safeParse(
+    readThreeDecimals(fieldsOf(bytes), options.currencies, orderCurrency),
+  )
   if (error) throw new BadMessage(issuesOf(error))
   if (data.type === 'OrderCreated' || data.type === 'PURCHASED')
     return readPurchase(data, receivedAt, options)

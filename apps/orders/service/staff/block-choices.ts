@@ -8,7 +8,7 @@ import { useBy } from '../../actors/fraud/signal-features.ts'
 import type { OrderContext } from '../../actors/order/context.ts'
 import { type orderAttributes, signalPrefix } from '../../actors/order/options.ts'
 import { order, signalProfile } from '../definitions.ts'
-import { findReturning, mayBeAccepted, wasAccepted } from './cautions.ts'
+import { findKnownBuyers, mayBeAccepted, wasAccepted } from './cautions.ts'
 import {
   isGuestPurchase,
   isOfOnePerson,
@@ -46,10 +46,12 @@ interface JudgedOrder {
 }
 
 /** Returns what can be blocked on an order's page. */
-export function readBlockChoices(client: Client, { orderId, purchase }: OrderFile): Promise<BlockChoice[]> {
-  return mapInChunks(subjectsOf(purchase), subject =>
-    readBlockChoice(client, subject, { orderId, purchase: purchase! }),
-  )
+export function readBlockChoices(
+  client: Client,
+  { orderId, purchase }: OrderFile,
+  subjects: readonly Subject[] = subjectsOf(purchase),
+): Promise<BlockChoice[]> {
+  return mapInChunks(subjects, subject => readBlockChoice(client, subject, { orderId, purchase: purchase! }))
 }
 
 /** Decides whether other buyers share a value of this order. All forms that block or preselect follow the result. */
@@ -111,7 +113,7 @@ async function findOtherBuyers(
   const isTyped = typedSignals.includes(subject.signal)
   if (accepted.some(other => !isTyped || isStranger(other, purchase, subject))) return accepted
   const ofWaiting = (await readOthers(waiting)).map(other => other.purchase!)
-  return [...accepted, ...(await findReturning(client, ofWaiting))]
+  return [...accepted, ...(await findKnownBuyers(client, ofWaiting)).keys()]
 }
 
 /** An import creates no orders, so only the signal's profile knows of the imported buyers. It lacks their cards. */

@@ -2,6 +2,7 @@
  * Carries out the form that rejects several orders. Each rejection is an ordinary REFUSE of the reviewer. Nothing else
  * records the form's progress, so after a crash the same form is simply sent again.
  */
+import { hash } from 'node:crypto'
 import { HTTPException } from 'hono/http-exception'
 import type { Client } from 'perdure'
 import type { LeaveOut } from '../../actors/order/events.ts'
@@ -9,7 +10,7 @@ import { order } from '../definitions.ts'
 import { callApi } from '../http/api.ts'
 import { isKey } from '../intake/fields.ts'
 import { bulkNotePrefix } from './answers.ts'
-import { ordersPerFormMax, waitsForReview } from './bulk-orders.ts'
+import { ordersPerFormMax, readProtections, waitsForReview } from './bulk-orders.ts'
 import { type Form, readDays, readNote } from './forms.ts'
 import { readOrderHistory } from './history.ts'
 import { changeMark, mapInChunks, readMarks, type SignalSubject } from './marks.ts'
@@ -22,11 +23,11 @@ import type { Pace } from './pace.ts'
  */
 export const orderFieldPrefix = 'order.'
 
-/** A hidden field with this prefix and an order's id says how the form has shown the order. */
+/**
+ * A hidden field with this prefix and an order's id says how the form has shown the order: as `selected`, or with the
+ * names of the protections and the caution for which it began unselected.
+ */
 export const shownFieldPrefix = 'shown.'
-
-/** `leftOut` means that the form has told the reviewer that someone had left the order out. */
-export type ShownAs = 'selected' | 'unselected' | 'leftOut'
 
 export interface BulkResult {
   readonly rejected: number
@@ -34,6 +35,8 @@ export interface BulkResult {
   readonly left: number
   /** The selected orders that a reviewer has left out after the form was shown. */
   readonly skipped: number
+  /** The selected orders whose customer was allowed after the form was shown. */
+  readonly allowed: number
   /** The orders that this reviewer has left out, but that someone had rejected already. */
   readonly lost: number
 }
@@ -45,8 +48,7 @@ export interface Submission {
   readonly selected: readonly string[]
   /** The orders that began selected, and whose checkbox the reviewer has cleared. */
   readonly cleared: readonly string[]
-  /** The orders of which the reviewer knows that someone had left them out. */
-  readonly knownLeftOut: readonly string[]
+  readonly form: Form
   readonly note: string
   readonly blockDays: number | undefined
   /** Is the same for both requests of a double click, so that an order records each event only once. */
@@ -59,14 +61,15 @@ function orderIdsAfter(prefix: string, form: Form): string[] {
 
 export const selectedOrderIds = (form: Form): string[] => orderIdsAfter(orderFieldPrefix, form)
 
-export function orderIdsShownAs(shownAs: ShownAs, form: Form): string[] {
-  return orderIdsAfter(shownFieldPrefix, form).filter(id => form(shownFieldPrefix + id) === shownAs)
-}
+export const readShownAs = (form: Form, orderId: string): string[] =>
+  form(shownFieldPrefix + orderId).split(' ')
 
 /** @throws HTTPException with a message for the reviewer */
 export function readSubmission(reviewer: string, subject: SignalSubject, form: Form): Submission {
   const selected = selectedOrderIds(form)
-  const cleared = orderIdsShownAs('selected', form).filter(id => !selected.includes(id))
+  const cleared = orderIdsAfter(shownFieldPrefix, form).filter(
+    id => readShownAs(form, id).includes('selected') && !selected.includes(id),
+  )
   // A form that rejects nothing still records which orders the reviewer has left out.
   const isEmpty = selected.length === 0 && cleared.length === 0
   const fitsForm = (ids: string[]) => ids.length <= ordersPerFormMax && ids.every(isKey)
@@ -77,7 +80,7 @@ export function readSubmission(reviewer: string, subject: SignalSubject, form: F
     subject,
     selected,
     cleared,
-    knownLeftOut: orderIdsShownAs('leftOut', form),
+    form,
     note: readNote(form),
     blockDays: form('block') ? readDays(form, 'block') : undefined,
     commandId: form('shownAt') ? `bulk-rejection:${reviewer}:${form('shownAt')}` : undefined,
@@ -101,7 +104,7 @@ export async function rejectSelected(
 
   // This comes first, since a colleague's form may be rejecting the same orders right now.
   await mapInChunks(cleared, id => leaveOut(client, submission, id).catch(recordError(`order ${id}`)))
-  const counts = { rejected: 0, left: 0, skipped: 0 }
+  const counts = { rejected: 0, left: 0, skipped: 0, allowed: 0 }
   for (const [index, id] of selected.entries()) {
     const outcome = await pace
       .run(count => rejectOrder(client, submission, id, count))
@@ -116,7 +119,7 @@ export async function rejectSelected(
     await changeMark(client, reviewer, subject, block).catch(recordError('the block'))
   }
   if (errors.length > 0) {
-    const message = `Rejected: ${counts.rejected}. Left alone: ${counts.left + counts.skipped}. Failed: ${errors.length}, such as ${errors[0]}. You can send the form again.`
+    const message = `Rejected: ${counts.rejected}. Left alone: ${counts.left + counts.skipped + counts.allowed}. Failed: ${errors.length}, such as ${errors[0]}. You can send the form again.`
     throw new HTTPException(503, { message })
   }
   return { ...counts, lost: await countRefused(client, cleared) }
@@ -133,12 +136,13 @@ async function readShownOrder(
 }
 
 async function leaveOut(client: Client, submission: Submission, orderId: string): Promise<void> {
-  const { reviewer, subject, commandId } = submission
+  const { reviewer, subject, note, commandId } = submission
   const snapshot = await readShownOrder(client, subject, orderId)
   if (snapshot === undefined || !waitsForReview(snapshot)) return
-  const event: LeaveOut = { type: 'LEAVE_OUT', by: reviewer }
-  // A reviewer may go back to the form and select the order after all, so the rejection needs another id.
-  await callApi(client, reviewer, [order.type, orderId, 'send'], event, commandId && `${commandId}:left-out`)
+  const event: LeaveOut = { type: 'LEAVE_OUT', by: reviewer, note }
+  // A reviewer may go back to the form, and select the order after all or change the note. Either needs another id.
+  const id = commandId && `${commandId}:left-out:${hash('sha256', note, 'base64url')}`
+  await callApi(client, reviewer, [order.type, orderId, 'send'], event, id)
 }
 
 async function rejectOrder(
@@ -146,8 +150,8 @@ async function rejectOrder(
   submission: Submission,
   orderId: string,
   countRejection: () => void,
-): Promise<'rejected' | 'left' | 'skipped'> {
-  const { reviewer, subject, knownLeftOut, note, commandId } = submission
+): Promise<Exclude<keyof BulkResult, 'lost'>> {
+  const { reviewer, subject, form, note, commandId } = submission
   const event = { type: 'REFUSE', by: reviewer, reason: bulkNotePrefix + note } as const
   // The order already has this very answer if the form was sent before.
   const hasAnswer = ({ context: { review } }: Order) =>
@@ -156,8 +160,13 @@ async function rejectOrder(
   const before = await readShownOrder(client, subject, orderId)
   if (before === undefined) return 'left'
   if (!waitsForReview(before)) return hasAnswer(before) ? 'rejected' : 'left'
-  const { leftOutBy } = await readOrderHistory(client, orderId)
-  if (leftOutBy !== undefined && !knownLeftOut.includes(orderId)) return 'skipped'
+  const protections = await readProtections(
+    client,
+    before.context.purchase!,
+    await readOrderHistory(client, orderId),
+  )
+  const unseen = protections.find(one => !readShownAs(form, orderId).includes(one))
+  if (unseen) return unseen === 'allowed' ? 'allowed' : 'skipped'
 
   countRejection()
   const target = [order.type, orderId, 'send'] as const

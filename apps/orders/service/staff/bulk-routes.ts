@@ -13,10 +13,11 @@ import { type BulkResult, readSubmission, rejectSelected } from './bulk-rejectio
 import { formOf } from './forms.ts'
 import type { Visit } from './layout.ts'
 import type { Links } from './links.ts'
-import type { SignalSubject } from './marks.ts'
+import { isOfOnePerson, type SignalSubject } from './marks.ts'
 import { Pace } from './pace.ts'
 import { readCursor, type SignalView } from './paging.ts'
 import type { WithReviewer } from './sessions.ts'
+import { isNewlyShared, newlySharedNotice } from './shown-sharing.ts'
 
 /** The form names each order twice: in its checkbox, and in a hidden field. */
 const formBytesMax = 2 * messageBytesMax
@@ -49,6 +50,12 @@ export function addBulkRoutes(
     const subject = await readSubject(client, view)
     try {
       const submission = readSubmission(c.var.reviewer, subject, form)
+      // Strangers may always share any other signal, and its form has said so.
+      if (isOfOnePerson(subject)) {
+        const { sharing } = await readWaitingPage(client, subject, view.after)
+        if (sharing && isNewlyShared(form, sharing))
+          throw new HTTPException(409, { message: newlySharedNotice(sharing) })
+      }
       const reject = async (onProgress?: (done: number) => void) =>
         addResult(nextPath, await rejectSelected(client, pace, submission, onProgress))
       // A program gets no page of progress, so that the status tells it whether the form has failed.
@@ -75,13 +82,19 @@ async function readSubject(client: Client, { id, signal }: SignalView): Promise<
   return subject
 }
 
-function addResult(path: string, { rejected, left, skipped, lost }: BulkResult): string {
-  return `${path}&rejected=${rejected}&left=${left}&skipped=${skipped}&lost=${lost}`
+function addResult(path: string, { rejected, left, skipped, allowed, lost }: BulkResult): string {
+  return `${path}&rejected=${rejected}&left=${left}&skipped=${skipped}&allowed=${allowed}&lost=${lost}`
 }
 
 /** Reads the counts that `addResult` has put into the URL. */
 function readResult(c: Context): BulkResult | undefined {
-  const { rejected = '', left = '', skipped = '0', lost = '0' } = c.req.query()
-  if (![rejected, left, skipped, lost].every(text => /^\d{1,4}$/.test(text))) return undefined
-  return { rejected: Number(rejected), left: Number(left), skipped: Number(skipped), lost: Number(lost) }
+  const { rejected = '', left = '', skipped = '0', allowed = '0', lost = '0' } = c.req.query()
+  if (![rejected, left, skipped, allowed, lost].every(text => /^\d{1,4}$/.test(text))) return undefined
+  return {
+    rejected: Number(rejected),
+    left: Number(left),
+    skipped: Number(skipped),
+    allowed: Number(allowed),
+    lost: Number(lost),
+  }
 }

@@ -2,10 +2,11 @@
 import { hash } from 'node:crypto'
 import { reviewReasonOf, unreversedChargebacks } from '../../actors/after-sale/context.ts'
 import { summarizeReports } from './carrier.ts'
-import { findRefund, subjectOf } from './case-amounts.ts'
+import { findRefund, mayHavePaidOtherwise, subjectOf } from './case-amounts.ts'
 import type { FullFile } from './history.ts'
 import { amountText } from './layout.ts'
 import type { OpenCase, OrderFile } from './open-cases.ts'
+import { problemInWords } from './payments.ts'
 
 /** A case's form sends this digest back, so that an answer counts only for the facts that the reviewer has seen. */
 export function digestOfCase(open: OpenCase, file: FullFile): string {
@@ -35,7 +36,11 @@ export function factsOf(open: OpenCase, file: OrderFile): string[] {
       const refund = findRefund(subject, file.afterSale)
       const doubt = refund && reviewReasonOf(refund, file.afterSale!)
       // A case without a subject is about the refund of the order's cancellation.
-      return subject === '' ? [] : [`About the refund ${refund?.id ?? subject}${doubt ? `: ${doubt}` : ''}`]
+      return subject === ''
+        ? []
+        : [
+            `About the refund ${refund?.id ?? subject}${doubt ? `: ${problemInWords(doubt, file.purchase?.currency)}` : ''}`,
+          ]
     }
     default:
       return []
@@ -53,9 +58,8 @@ function unresolvedFacts({ order, afterSale, purchase }: OrderFile): string[] {
     return step.by === 'retract' ? 'The customer got no mail' : `Still booked: the shipment of ${step.seller}`
   })
   const isDisputed = afterSale && unreversedChargebacks(afterSale).length > 0
-  // Only a refund that was made outside the service can have a `doubt`.
-  const isPaidElsewhere = afterSale?.refunds.some(({ doubt, status }) => doubt && status === 'paid')
-  const mayPayTwice = (isDisputed || isPaidElsewhere) && unresolved.some(({ by }) => by === 'refund')
+  const mayPayTwice =
+    afterSale && mayHavePaidOtherwise(afterSale) && unresolved.some(({ by }) => by === 'refund')
   const cause = isDisputed ? 'A chargeback stands' : 'A refund was made at the gateway'
   const warning = `${cause}. If you try again, the customer may get the money twice.`
   return [...failed, `The last error: ${failure}`, ...(mayPayTwice ? [warning] : [])]

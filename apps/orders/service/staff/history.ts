@@ -7,11 +7,12 @@ import type { Client, HistoryEntry } from 'perdure'
 import { describeCase } from '../../actors/case-details.ts'
 import type { CaseKind } from '../../actors/common/cases.ts'
 import type { ProfileAnswers, SignalAnswer } from '../../actors/fraud/marks.ts'
-import type { OrderEvent, OrderItem } from '../../actors/order/events.ts'
+import type { LeaveOut, OrderEvent, OrderItem } from '../../actors/order/events.ts'
 import { type Facts, factOf } from '../../actors/order/facts.ts'
 import { order, riskProfile, signalProfile } from '../definitions.ts'
-import { type Html, kindTitles } from './layout.ts'
-import type { OrderFile } from './open-cases.ts'
+import { isKey } from '../intake/fields.ts'
+import { type Html, kindTitles, orderLink } from './layout.ts'
+import { type OrderFile, readOrderFile } from './open-cases.ts'
 
 interface Decision {
   readonly at: number
@@ -36,8 +37,8 @@ export interface OrderHistory {
   /** The carriers' reports that came after the order's end. */
   readonly facts: Facts
   readonly answers: RecordedAnswers
-  /** The first reviewer who has left the order out of a rejection in bulk. */
-  readonly leftOutBy?: string | undefined
+  /** The first time that a reviewer has left the order out of a rejection in bulk. */
+  readonly leftOut?: LeaveOut | undefined
 }
 
 /** Its `facts` also have those of the order itself. */
@@ -47,7 +48,7 @@ const noHistory: OrderHistory = { items: [], decisions: [], facts: {}, answers: 
 
 export async function readOrderHistory(client: Client, orderId: string): Promise<OrderHistory> {
   let items: readonly OrderItem[] | undefined
-  let leftOutBy: string | undefined
+  let leftOut: LeaveOut | undefined
   const decisions: Decision[] = []
   const facts: Record<string, number> = {}
   const answers: RecordedAnswers = { signals: [] }
@@ -60,15 +61,15 @@ export async function readOrderHistory(client: Client, orderId: string): Promise
     if (outcome === 'unhandled' && (event.type === 'HANDED_TO_CARRIER' || event.type === 'DELIVERED'))
       facts[factOf(event)] ??= event.at ?? at
     if (event.type === 'LEAVE_OUT') {
-      leftOutBy ??= event.by
-      decisions.push({ at, what: 'Left out of a rejection in bulk', by: event.by })
+      leftOut ??= event
+      decisions.push({ at, what: 'Left out of a rejection in bulk', by: event.by, note: event.note })
     }
     if (outcome !== 'applied') continue
     if (event.type === 'PURCHASED') items ??= event.items
     const decision = decisionIn(event)
     if (decision) decisions.push({ at, ...decision })
   }
-  return { items: items ?? [], decisions, facts, answers, leftOutBy }
+  return { items: items ?? [], decisions, facts, answers, leftOut }
 }
 
 export async function addHistory(client: Client, file: OrderFile): Promise<FullFile> {
@@ -118,6 +119,14 @@ function addAnswer(answers: RecordedAnswers, { at, command, outcome }: HistoryEn
 
 export function decisionText({ what, by, note }: Decision): Html {
   return html`<strong>${what}</strong>${by && html` by <bdi>${by}</bdi>`}${note && html`<q>${note}</q>`}`
+}
+
+/** Returns the line that confirms the latest decision on the order that a reviewer has just answered. */
+export async function readAnswerNotice(client: Client, orderId = ''): Promise<Html | undefined> {
+  if (!isKey(orderId)) return undefined
+  const { decisions } = await addHistory(client, await readOrderFile(client, orderId))
+  const decision = decisions.findLast(({ by }) => by !== undefined)
+  return decision && html`<p role="status">Order ${orderLink(orderId)}: ${decisionText(decision)}</p>`
 }
 
 function decisionIn(event: OrderEvent): Omit<Decision, 'at'> | undefined {

@@ -96,9 +96,13 @@ export function table(columns: readonly string[], rows: readonly (readonly unkno
 </table>`
 }
 
-export const orderPath = (orderId: string): string => `/reviews/order?${new URLSearchParams({ id: orderId })}`
+/** @param from the path of the list or the search to which the reviewer returns after answering a case */
+export function orderPath(orderId: string, from = '/reviews'): string {
+  return `/reviews/order?${new URLSearchParams({ id: orderId, ...(from !== '/reviews' && { from }) })}`
+}
 
-export const orderLink = (orderId: string): Html => html`<a href="${orderPath(orderId)}">${orderId}</a>`
+export const orderLink = (orderId: string, from?: string): Html =>
+  html`<a href="${orderPath(orderId, from)}">${orderId}</a>`
 
 /** By the least number of decimals. A fraction that an amount has is shown even if its currency has none. */
 const amountFormats = [0, 1, 2, 3].map(

@@ -8,7 +8,7 @@ import { casesOfOrder } from '../../actors/order/cases.ts'
 import { reviewTimerId } from '../../actors/order/review-deadline.ts'
 import { afterSale, order } from '../definitions.ts'
 import { callApi } from '../http/api.ts'
-import { stakeAfterSale, stakeOfOrder } from './case-amounts.ts'
+import { stakeAfterSale, stakeOfOrder, stakeToShow } from './case-amounts.ts'
 import { isGuestPurchase } from './marks.ts'
 
 export type Order = DurableSnapshot<typeof order.machine>
@@ -47,15 +47,15 @@ export async function readOrderFile(client: Client, orderId: string): Promise<Or
       const details = describeCase(one, afterSaleSnapshot?.context)
       const ownStake =
         type === order.type
-          ? stakeOfOrder(one, orderSnapshot!.context)
+          ? stakeOfOrder(one, orderSnapshot!.context, afterSaleSnapshot?.context)
           : stakeAfterSale(one, afterSaleSnapshot!.context)
-      const stake = details.amount === undefined ? ownStake : details
+      const stake = stakeToShow(details, ownStake, { purchase, afterSale: afterSaleSnapshot?.context })
       return {
         ...one,
         ...details,
         ...(one.kind === 'review' && { dueAt: reviewDueAt }),
-        amount: stake?.amount,
-        currency: stake?.currency ?? purchase?.currency,
+        amount: stake.amount,
+        currency: stake.currency,
         orderId,
         heldBy: type,
       }

@@ -13,18 +13,19 @@ import { readBlockChoices } from './block-choices.ts'
 import { digestOfCase } from './case-facts.ts'
 import { type Form, readDays, readNote } from './forms.ts'
 import { addHistory, type FullFile, hasDecision } from './history.ts'
-import { orderPath } from './layout.ts'
 import {
   changeMark,
   fieldOf,
   isOfOnePerson,
   type ListedMark,
+  markByForm,
   readMarks,
   type Subject,
   subjectsOf,
 } from './marks.ts'
 import { type OpenCase, type OrderFile, readOrderFile } from './open-cases.ts'
 import { readUnseenMarks } from './shown-marks.ts'
+import { isNewlyShared, newlySharedNotice } from './shown-sharing.ts'
 
 interface Submission {
   readonly client: Client
@@ -35,15 +36,20 @@ interface Submission {
 
 export const markHasChanged = 'Nothing was saved, since a mark has changed. Read it, and decide again.'
 
-/** Carries out a form, and returns the path of the next page. The name of the pressed button tells which form it is. */
-export function submitForm(submission: Submission): Promise<string> {
+/**
+ * Carries out a form. The name of the pressed button tells which form it is.
+ * @returns the page that the reviewer gets next
+ */
+export async function submitForm(submission: Submission): Promise<'list' | 'order'> {
   const { form } = submission
-  if (form('mark')) return setMarks(submission)
-  if (form('remove')) return removeMarks(submission)
-  return form('cancel') ? cancelOrder(submission) : answerCase(submission)
+  if (form('mark')) await setMarks(submission)
+  else if (form('remove')) await removeMarks(submission)
+  else if (form('cancel')) await cancelOrder(submission)
+  else return await answerCase(submission)
+  return 'order'
 }
 
-async function answerCase(submission: Submission): Promise<string> {
+async function answerCase(submission: Submission): Promise<'list' | 'order'> {
   const { client, reviewer, file, form } = submission
   const noLongerOpen = 'Your answer was not saved: the case is no longer open.'
   const open = file.cases.find(({ id }) => id === form('case'))
@@ -55,14 +61,14 @@ async function answerCase(submission: Submission): Promise<string> {
   const blocked = answer.blocks ? await readSubjectsToBlock(submission) : []
   const problem = open ? await sendAnswer(submission, open, event) : noLongerOpen
   if (problem) await refuseUnlessSaved(submission, event, problem)
-  if (!answer.blocks) return `/reviews?${new URLSearchParams({ answered: file.orderId })}`
+  if (!answer.blocks) return 'list'
   // The blocks are set only after the refusal has counted, so that nobody is blocked whom another reviewer has just
   // approved.
   const block = { kind: 'block', by: reviewer, note } as const
-  await Promise.all(blocked.map(one => changeMark(client, reviewer, one, block))).catch(error =>
+  await Promise.all(blocked.map(one => markByForm(client, one, block))).catch(error =>
     refuse(503, `The order is refused, but a block is missing (${error.message}). Set it below.`),
   )
-  return orderPath(file.orderId)
+  return 'order'
 }
 
 /** Sends the answer if the case is still as the page has shown it. If the answer does not count, returns why. */
@@ -101,7 +107,17 @@ async function readSubjectsToBlock(submission: Submission): Promise<Subject[]> {
   const selected = await readSelection(submission)
   const unseen = await readUnseenMarks(submission.client, submission.form, selected).catch(() => [])
   if (unseen.some(({ kind }) => kind === 'allow')) refuse(409, markHasChanged)
+  await refuseIfNewlyShared(submission, selected)
   return selected.filter(subject => !unseen.some(mark => fieldOf(mark) === fieldOf(subject)))
+}
+
+async function refuseIfNewlyShared(
+  { client, file, form }: Submission,
+  blocked: readonly Subject[],
+): Promise<void> {
+  const choices = await readBlockChoices(client, file, blocked)
+  const shared = choices.find(choice => isNewlyShared(form, choice))
+  if (shared) refuse(409, newlySharedNotice(shared))
 }
 
 /** A program's form has no checkboxes, and so no field `hasSelection`. It gets what the page would have selected. */
@@ -118,7 +134,8 @@ async function readSelection({ client, file, form }: Submission): Promise<Subjec
   return selected
 }
 
-async function setMarks({ client, reviewer, file, form }: Submission): Promise<string> {
+async function setMarks(submission: Submission): Promise<void> {
+  const { client, reviewer, file, form } = submission
   const kind = form('mark') === 'allow' ? 'allow' : 'block'
   const subjects = subjectsOf(file.purchase).filter(one =>
     kind === 'allow' ? 'customer' in one : form(fieldOf(one)),
@@ -130,11 +147,11 @@ async function setMarks({ client, reviewer, file, form }: Submission): Promise<s
   // After a double click, the second request finds the marks that the first has set.
   const isOwn = (mark: ListedMark) => mark.kind === kind && mark.by === reviewer && mark.note === request.note
   if (!(await readUnseenMarks(client, form, subjects)).every(isOwn)) refuse(409, markHasChanged)
-  await Promise.all(subjects.map(one => changeMark(client, reviewer, one, request)))
-  return orderPath(file.orderId)
+  await refuseIfNewlyShared(submission, subjects)
+  await Promise.all(subjects.map(one => markByForm(client, one, request)))
 }
 
-async function removeMarks({ client, reviewer, file, form }: Submission): Promise<string> {
+async function removeMarks({ client, reviewer, file, form }: Submission): Promise<void> {
   const selected = subjectsOf(file.purchase).filter(subject => form(fieldOf(subject)))
   if (selected.length === 0) refuse(400, 'Select the marks to remove.')
   const marks = await readMarks(client, selected)
@@ -143,7 +160,6 @@ async function removeMarks({ client, reviewer, file, form }: Submission): Promis
   if (marks.some(mark => String(mark.at) !== form(fieldOf(mark))))
     refuse(409, 'Nothing was removed, since one of these marks has changed. Read them, and select again.')
   await Promise.all(marks.map(mark => changeMark(client, reviewer, mark, undefined)))
-  return orderPath(file.orderId)
 }
 
 /** The most that a cancellation would refund; undefined if the staff cannot cancel the order. */
@@ -161,7 +177,7 @@ export function refundOnCancel({ order, afterSale }: OrderFile): number | undefi
   return Math.max(0, roundToCents(purchase.amount - refunded))
 }
 
-async function cancelOrder(submission: Submission): Promise<string> {
+async function cancelOrder(submission: Submission): Promise<void> {
   const { reviewer, file, form } = submission
   const tooLate = 'You cannot cancel this order: a carrier has it, or it is canceled or has ended.'
   const refund = refundOnCancel(file)
@@ -172,7 +188,6 @@ async function cancelOrder(submission: Submission): Promise<string> {
   const event = { type: 'CANCEL', reason: 'canceled by the staff', reviewer, note: readNote(form) } as const
   const isHandled = refund !== undefined && (await send(submission, order.type, event))
   if (!isHandled) await refuseUnlessSaved(submission, event, tooLate)
-  return orderPath(file.orderId)
 }
 
 /** Returns whether the actor has handled the event. */

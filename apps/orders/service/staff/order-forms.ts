@@ -6,7 +6,7 @@ import type { BlockChoice } from './block-choices.ts'
 import { markTitle } from './findings.ts'
 import { actionForm, daysField, type Form, noteField } from './forms.ts'
 import type { FullFile } from './history.ts'
-import { amountText, type Html, orderPath, section, timeText } from './layout.ts'
+import { amountText, type Html, section, timeText } from './layout.ts'
 import {
   fieldOf,
   isGuestPurchase,
@@ -18,10 +18,13 @@ import {
 import type { OrderFile } from './open-cases.ts'
 import { refundOnCancel } from './order-actions.ts'
 import { shownMarksField } from './shown-marks.ts'
+import { isNewlyShared, shownSharingField } from './shown-sharing.ts'
 
 /** What the forms of an order's page show. */
 export interface FormState {
   readonly file: FullFile
+  /** The address of the page, to which its forms are sent. */
+  readonly path: string
   readonly blockChoices: readonly BlockChoice[]
   /** The marks of the order's customer and signals. */
   readonly marks: readonly ListedMark[]
@@ -29,10 +32,13 @@ export interface FormState {
   readonly refused: Form | undefined
 }
 
-/** A form that also sends back which marks, and how many decisions, its page has shown. */
-export function orderForm({ file, marks }: FormState, fields: Html): Html {
+/** A form that also sends back which marks and warnings, and how many decisions, its page has shown. */
+export function orderForm({ file, path, marks, blockChoices }: FormState, fields: Html): Html {
   const decisions = html`<input type="hidden" name="shownDecisions" value="${file.decisions.length}">`
-  return actionForm(orderPath(file.orderId), html`${shownMarksField(marks)}${decisions}${fields}`)
+  return actionForm(
+    path,
+    html`${shownMarksField(marks)}${shownSharingField(blockChoices)}${decisions}${fields}`,
+  )
 }
 
 export function actionsSection(state: FormState): Html | undefined {
@@ -61,7 +67,7 @@ export function actionsSection(state: FormState): Html | undefined {
 /**
  * Lists the marks of an order's customer and signals. The value of a checkbox is the time at which its mark was set.
  */
-export function marksForm({ file, marks, refused }: FormState): Html | undefined {
+export function marksForm({ path, marks, refused }: FormState): Html | undefined {
   if (marks.length === 0) return undefined
   const wasSelected = (mark: ListedMark) => refused?.(fieldOf(mark)) === String(mark.at)
   const boxes = marks.map(
@@ -70,7 +76,7 @@ export function marksForm({ file, marks, refused }: FormState): Html | undefined
   <small>By <bdi>${mark.by}</bdi> on <time>${timeText(mark.at)}</time>, until <time>${timeText(mark.until)}</time></small></span></label>`,
   )
   const button = html`<div class="row"><button name="remove" value="marks">Remove the selected marks</button></div>`
-  return actionForm(orderPath(file.orderId), html`${boxes}${button}`)
+  return actionForm(path, html`${boxes}${button}`)
 }
 
 function cancelFields(file: OrderFile, typed: Form | undefined): Html | undefined {
@@ -89,13 +95,15 @@ ${noteField('Why do you cancel?', typed?.('note'))}
 <div class="row"><button name="cancel" value="order">Cancel the order</button></div>`
 }
 
+const longerBlockStays = html`<small>An existing block that lasts longer stays as it is.</small>`
+
 function blockFields(choices: readonly BlockChoice[], typed: Form | undefined): Html | undefined {
   if (choices.length === 0) return undefined
   const boxes = choices.map(choice => {
     const effect = isOfOnePerson(choice.subject) ? 'Reject' : 'Review'
     return blockCheckbox(choice, `${effect} orders with this ${subjectInWords(choice.subject)}`, typed)
   })
-  return html`${boxes}${markFields('block', 'Block', typed)}`
+  return html`${boxes}${longerBlockStays}${markFields('block', 'Block', typed)}`
 }
 
 /** The checkboxes of the answer “Refuse and block”. */
@@ -104,15 +112,15 @@ export function refusalBlockFields(choices: readonly BlockChoice[], typed: Form 
   return html`<fieldset class="stack">
   <legend>“Refuse and block” rejects further orders for ${markDays.block.usual} days if they have:</legend>
   <input type="hidden" name="hasSelection" value="yes">${boxes}
+  ${longerBlockStays}
 </fieldset>`
 }
 
-function blockCheckbox(
-  { subject, hitsOthers, isSelected }: BlockChoice,
-  label: string,
-  typed: Form | undefined,
-): Html {
-  const isChecked = typed ? typed(fieldOf(subject)) !== '' : isSelected
+function blockCheckbox(choice: BlockChoice, label: string, typed: Form | undefined): Html {
+  const { subject, hitsOthers, isSelected } = choice
+  // The reviewer's own choice stays, unless it was made without the present warning.
+  const isUninformed = typed !== undefined && !isSelected && isNewlyShared(typed, choice)
+  const isChecked = typed ? typed(fieldOf(subject)) !== '' && !isUninformed : isSelected
   return html`<label class="row mark"><input type="checkbox" name="${fieldOf(subject)}" ${isChecked && 'checked'}>
   <span>${label}${hitsOthers && othersWarning(subject)}</span></label>`
 }

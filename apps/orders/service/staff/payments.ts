@@ -8,9 +8,11 @@ import {
 } from '../../actors/after-sale/context.ts'
 import { type Payment, roundToCents, sumAmounts } from '../../actors/common/money.ts'
 import { paymentAt } from '../../actors/order/money.ts'
+import { wasAccepted } from './cautions.ts'
 import { amountText, type Html, table } from './layout.ts'
 import type { Links } from './links.ts'
-import type { OrderFile } from './open-cases.ts'
+import type { Order, OrderFile } from './open-cases.ts'
+import { stageOf } from './states.ts'
 
 interface Row {
   readonly what: string
@@ -53,9 +55,7 @@ function paymentRows({ orderId, order, afterSale, purchase }: OrderFile): Row[] 
   return payments.map(({ key, instrument, amount, reference }) => {
     const charge = charges.find(one => one.key === key)
     const release = releases.find(one => one.key === key)
-    const uncharged = release
-      ? releaseWords[release.status]
-      : 'no charge recorded; the gateway may have the money'
+    const uncharged = release ? releaseWords[release.status] : describeMissingCharge(order)
     // The intake stores every payment of an OrderCreated as a card, whatever it is. Only the purchase of such a message
     // has `isPaymentApproved`, so `card` is shown only for a purchase without that flag.
     const isTypeKnown =
@@ -71,6 +71,16 @@ function paymentRows({ orderId, order, afterSale, purchase }: OrderFile): Row[] 
   })
 }
 
+/** The gateway may have the money only if the order has come as far as its charge. */
+function describeMissingCharge(order: Order | undefined): string {
+  const stage = order && stageOf(order.value)
+  if (stage === 'charging') return 'being charged'
+  const isBeforeCharge = order !== undefined && (stage === 'awaitingPayment' || !wasAccepted(order.context))
+  return isBeforeCharge
+    ? 'the service has not collected it'
+    : 'no charge recorded; the gateway may have the money'
+}
+
 function cancellationRows({ order, afterSale }: OrderFile): Row[] {
   const { refunded = 0, withheld = 0 } = order?.context ?? afterSale?.sale ?? {}
   const { shortfalls = [], reason } = order?.context ?? {}
@@ -83,15 +93,22 @@ function cancellationRows({ order, afterSale }: OrderFile): Row[] {
   ].flatMap(part => (part.amount > 0 ? { what: 'Refund by the cancellation', ...part, reason } : []))
 }
 
-function describeRefundStatus(
-  { status, problem, paid, currency }: Refund,
-  orderCurrency: string | undefined,
-): string {
-  const paidText = amountText(paid, currency ?? orderCurrency)
-  // The stored problem of a refund that the gateway has paid in part names the amount without its currency.
-  if (problem === `the gateway has paid only ${paid}`)
-    return `${status}: the gateway has paid only ${paidText}`
-  return `${status}${problem ? `: ${problem}` : ''}${paid ? ` (${paidText} of it was paid)` : ''}`
+/**
+ * Rewords the stored problem or doubt of a refund. The stored texts must replay unchanged, and name an amount without
+ * its currency, as in `only 40 is left of the charges`.
+ */
+export function problemInWords(problem: string, orderCurrency: string | undefined): string {
+  if (problem === 'the gateway reports a failure: not given') return 'the gateway has given no reason'
+  const storedAmount =
+    /(?<=^only )[\d.]+(?= (is|was) left of the charges$)|(?<=^the gateway has paid only )[\d.]+$/
+  return problem.replace(storedAmount, amount => amountText(Number(amount), orderCurrency))
+}
+
+function describeRefundStatus({ status, problem, paid }: Refund, orderCurrency: string | undefined): string {
+  if (problem === undefined) return status
+  const text = `${status}: ${problemInWords(problem, orderCurrency)}`
+  const namesPaidPart = problem === `the gateway has paid only ${paid}`
+  return paid && !namesPaidPart ? `${text} (${amountText(paid, orderCurrency)} of it was paid)` : text
 }
 
 function refundRows({ refunds, failures = [], sale }: AfterSale): Row[] {

@@ -12,6 +12,9 @@ import { type OrderFile, readOrderFile } from './open-cases.ts'
 export const matchesMax = 20
 const signalNamesMax = 100
 
+/** A phone number is compared by its digits alone, so a text such as `order-1234567890` must not count as one. */
+const phoneNumber = /^[\d\s+()./\p{Pd}\p{Cf}]+$/u
+
 export interface Findings {
   /** Newest first. */
   readonly orders: readonly OrderFile[]
@@ -47,10 +50,11 @@ export class StaffSearch {
 
   /** Tries the text as an order's id, as a customer, and as the value of each signal. */
   async findText(text: string): Promise<Findings> {
+    if (text === '') return { orders: [], subjects: [], marks: [], mayBeIncomplete: false }
     const { names } = await describeSignalIndex(this.#client)
-    const values = this.#signalKey
-      ? [...names, ...personalSignals, 'ip'].map(name => [name, text] as const)
-      : []
+    const mayBePhone = phoneNumber.test(text.normalize('NFKC'))
+    const tried = [...names, ...personalSignals, 'ip'].filter(name => name !== 'phone' || mayBePhone)
+    const values = this.#signalKey ? tried.map(name => [name, text] as const) : []
     const signals = Object.entries(signalsOf(values, this.#signalKey) ?? {}).map(([signal, hash]) => ({
       signal,
       hash,

@@ -66,7 +66,10 @@ test('returning customers and large amounts begin unselected for an IP address, 
 
   const { text, checked } = await shop.show(byAddress)
   assert.deepEqual(checked, ['bot-1', 'bot-2', 'bot-3', 'twice-1', 'twice-2'])
-  assert.match(text, /7 orders for 110.00.*Returning customer.*Large amount.*5 orders for 25.00/)
+  assert.match(
+    text,
+    /7 orders for 110.00.*New account with an accepted order.*Large amount.*5 orders for 25.00/,
+  )
   assert.match(text, /A blocked IP address only sends further orders to a review/)
   assert.doesNotMatch(text, /approve|refund/i)
   assert.deepEqual((await shop.show('/bulk?id=large&signal=card')).checked, ['returning', 'large'])

@@ -126,5 +126,7 @@ test('an amount with three decimals is read only in a currency that has them', (
     () => readPurchase({ amount: '12.500', currency: 'EUR' }, { CURRENCY: 'KWD,EUR' }),
     /thousands/,
   )
+  assert.equal(purchaseOf(readPurchase({ amount: '12.500', currency: 'LYD' })).amount, 12.5)
+  assert.throws(() => readPurchase({ amount: '12.500', currency: 'IQD' }), /thousands/)
   assert.throws(() => readPurchase({ amount: '12.505', currency: 'KWD' }), /at most two decimals/)
 })
