@@ -153,6 +153,29 @@ const MissingHistory = object({
 })
 export type MissingHistory = Described<typeof MissingHistory>
 
+/** A shard whose checkpoints lack its history, or whose next checkpoint cannot be stored. */
+const CheckpointProblem = object(
+  {
+    shard: integer,
+    /**
+     * - `noRoom`: the checkpoint does not fit into NATS
+     * - `failed`: a member could not pack it, as when its journal is damaged or its disk is full
+     * - `off`, `earlierFormat`, `pending`: the owner's directory will vanish, and the checkpoints lack the history,
+     *   because of `cluster.checkpointHistory`, because an upgrade is not complete, or until the next checkpoint
+     */
+    cause: oneOf('noRoom', 'failed', 'off', 'earlierFormat', 'pending'),
+    /** Whether the shard's log is not purged meanwhile. */
+    holdsPurge: boolean,
+  },
+  {
+    /** For `noRoom`: the free bytes that the shard needs in each replica of the checkpoints' stream. */
+    neededBytes: integer,
+    /** For `failed`: the member, and its error. */
+    reason: string,
+  },
+)
+export type CheckpointProblem = Described<typeof CheckpointProblem>
+
 export const ProblemsReply = object(
   {
     /** Largest first. */
@@ -172,6 +195,8 @@ export const ProblemsReply = object(
     sources: array(SourceView),
     /** Only in a cluster, and only if no type is asked for. */
     missingHistories: array(MissingHistory),
+    /** Only in a cluster, and only if no type is asked for. */
+    checkpoints: array(CheckpointProblem),
   },
 )
 export type ProblemsReply = Described<typeof ProblemsReply>

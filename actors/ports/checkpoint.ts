@@ -1,11 +1,11 @@
 /**
- * A checkpoint of a shard: its journal at one commit without the history before it, packed into one file. A member that has no copy of the shard starts from
- * it and continues with the log.
+ * A checkpoint of a shard: its journal at one commit, packed into one file. A member that has no copy of the shard
+ * starts from it and continues with the log.
  *
- * It contains the records of all actors with their indexes, also of finished ones, pending commands, dead letters, the read positions of the inboxes,
- * and the positions in the chain of commits and in the log. It does not contain entries that were materialized before. So the history of a journal that was started
- * from a checkpoint begins there (`Journal.historyFrom`). Without history a checkpoint has less than a tenth of the journal's size (orders of six entries), and
- * does not grow with its age.
+ * It always contains the records of all actors with their indexes, pending commands, dead letters, the read positions
+ * of the inboxes, and the positions in the chain of commits and in the log. By default it has the history too. Without
+ * history, it has only the entries that were not materialized yet, and the history of a journal that was started from
+ * it begins there (`Journal.historyFrom`).
  */
 import type { LogPosition } from './journal.ts'
 
@@ -27,6 +27,10 @@ export interface CheckpointMetadata {
    */
   readonly sendsRead?: number
   readonly actors: number
+  /** The number of entries in its history. Absent if it was made without history. */
+  readonly entries?: number
+  /** Set if the journal had not finished deleting something, whose bytes are therefore still in the checkpoint. */
+  readonly hasDeletedData?: true
   /** Version of the database schema. */
   readonly schema: number
   /** Packed size. */

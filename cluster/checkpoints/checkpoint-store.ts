@@ -1,7 +1,7 @@
 /**
- * Stores the checkpoints of shards in a stream of their own. A **checkpoint** is a packed copy of a shard's journal,
- * usually without the actors' earlier entries. A member can start the shard from it once the beginning of the log has
- * been purged. Its chunks are written first, and then a **manifest**, which completes it.
+ * Stores the checkpoints of shards in a stream of their own. A **checkpoint** is a packed copy of a shard's journal.
+ * A member can start the shard from it once the beginning of the log has been purged. Its chunks are written first, and
+ * then a **manifest**, which completes it.
  *
  * Invariants:
  * - A manifest is written only if no other was written since its journal was packed. So if two members make a
@@ -23,6 +23,7 @@ import { HEADER_RESERVE_BYTES } from '../connection/connection-settings.ts'
 import { consumersOf } from '../connection/consumers.ts'
 import { isRevisionConflict } from '../members/buckets.ts'
 import { readObject } from '../members/member-record.ts'
+import { isOutOfSpace } from '../streams/check-streams.ts'
 import { findMessage, type MessageQuery } from '../streams/find-message.ts'
 import type { ClusterLayout } from '../streams/stream-plans.ts'
 import { readerConfig } from '../streams/stream-session.ts'
@@ -32,6 +33,19 @@ export const CHECKPOINTS_KEPT = 2
 const READ_AHEAD_BYTES = 8 * 1024 * 1024
 /** Reading a checkpoint fails if no chunk arrives for this long. */
 const READ_TIMEOUT_MS = 5_000
+
+/** In the interval between checkpoints, this many entries of history count as much as one actor. */
+const ENTRIES_LIKE_AN_ACTOR = 8
+
+/**
+ * Returns after how many entries the next checkpoint is due. The interval grows with the newest checkpoint, by default
+ * to half of its entries, so that all checkpoints together upload only a fixed multiple of the history.
+ */
+export function checkpointInterval(newest: CheckpointMetadata | undefined, limits: Limits): number {
+  const { actors = 0, entries = 0 } = newest ?? {}
+  const size = Math.max(actors, entries / ENTRIES_LIKE_AN_ACTOR)
+  return Math.max(limits.checkpointEntriesMin, limits.checkpointEntriesPerActor * size)
+}
 
 export interface CheckpointStoreDeps {
   readonly connection: ClusterConnection
@@ -99,7 +113,7 @@ export class CheckpointStore {
    * @param before sequence of the newest manifest before the journal was packed; 0: there was none.
    * @param read reads `bytes` bytes of the checkpoint from an offset.
    * @returns false when another member stored a checkpoint meanwhile; then nothing of this one remains.
-   * @throws what the servers report, or what `read` throws. Chunks that remain are dropped when the next checkpoint is stored.
+   * @throws what the servers report, or what `read` throws. If chunks remain, the next checkpoint drops them.
    */
   async store(
     shard: number,
@@ -113,15 +127,17 @@ export class CheckpointStore {
     const { connection, layout, clock } = this.#deps
     if (((await this.kept(shard))[0]?.sequence ?? 0) !== before) return false
     const id = checkpointId(before, nuid.next())
-    const chunks = await this.#sendChunks(shard, id, metadata.bytes, read)
-    const manifest: CheckpointManifest = { ...metadata, id, member, at: clock.now(), chunks, before }
     try {
+      const chunks = await this.#sendChunks(shard, id, metadata.bytes, read)
+      const manifest: CheckpointManifest = { ...metadata, id, member, at: clock.now(), chunks, before }
       await connection.js.publish(layout.names.checkpointManifest(shard), JSON.stringify(manifest), {
         expect: { lastSubjectSequence: before },
       })
     } catch (error) {
-      if (!isRevisionConflict(error)) throw error
+      // After any other error, the manifest may have been stored all the same.
+      if (!isRevisionConflict(error) && !isOutOfSpace(error)) throw error
       await this.#purge({ filter: layout.names.checkpointChunks(shard, id) })
+      if (isOutOfSpace(error)) throw error
       return false
     }
     await this.#dropOlder(shard)

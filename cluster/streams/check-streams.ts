@@ -123,23 +123,35 @@ export async function accountUse(connection: ClusterConnection, replicas: number
 }
 
 /**
+ * Returns the size of a stream, and how many more bytes its own limit and the account's allow. Members cannot see how
+ * much space the servers have, so without those limits `freeBytes` is infinite.
+ */
+export async function streamSpace(
+  connection: ClusterConnection,
+  { durability }: Pick<ClusterLayout, 'durability'>,
+  stream: string,
+): Promise<{ readonly bytes: number; readonly freeBytes: number }> {
+  const [info, account] = await Promise.all([
+    streamInfo(connection, stream),
+    accountUse(connection, durability.replicas),
+  ])
+  if (info === 'gone') return { bytes: 0, freeBytes: Number.POSITIVE_INFINITY }
+  const { config, state } = info
+  const inStream = config.max_bytes > 0 ? config.max_bytes - state.bytes : Number.POSITIVE_INFINITY
+  const inAccount = ((account.bytesMax ?? Number.POSITIVE_INFINITY) - account.bytes) / config.num_replicas
+  return { bytes: state.bytes, freeBytes: Math.min(inStream, inAccount) }
+}
+
+/**
  * Whether the log has used a third of the space that it can get. The mark is so low because the log can be purged only
  * after two checkpoints, and commits go on meanwhile.
  */
 export async function isLogShortOfSpace(
   connection: ClusterConnection,
-  { names, durability }: ClusterLayout,
+  layout: ClusterLayout,
 ): Promise<boolean> {
-  const [log, account] = await Promise.all([
-    streamInfo(connection, names.journalStream),
-    accountUse(connection, durability.replicas),
-  ])
-  if (log === 'gone') return false
-  const { config, state } = log
-  const inStream = config.max_bytes > 0 ? config.max_bytes - state.bytes : Number.POSITIVE_INFINITY
-  const inAccount = ((account.bytesMax ?? Number.POSITIVE_INFINITY) - account.bytes) / config.num_replicas
-  // Both numbers are free bytes. The log has used a third of its space when the free bytes are twice its size.
-  return 2 * state.bytes > Math.min(inStream, inAccount)
+  const { bytes, freeBytes } = await streamSpace(connection, layout, layout.names.journalStream)
+  return 2 * bytes > freeBytes
 }
 
 /** The codes by which JetStream says that the account or a server has run out of resources. */

@@ -440,6 +440,12 @@ export class ClusterHost extends Host {
     return line
   }
 
+  /** Both members are replaced by ones with empty directories. */
+  async loseDisks(): Promise<void> {
+    await Promise.all([this.#leave(), this.#leave()])
+    for (let count = 0; count < 2; count++) await this.#join(this.code, this.newPath())
+  }
+
   async purgeEvents(): Promise<void> {
     const connection = await connectNats({ servers: this.#server.url })
     await (await jetstreamManager(connection)).streams

@@ -563,6 +563,19 @@ const machine = {
       return `the members wait for one that restarts, while ${meanwhile}`
     },
   },
+  lostDisks: {
+    // It takes seconds, so only plans that name it have it.
+    weight: 0,
+    hosts: [],
+    async run(scene, draw) {
+      const { host } = scene
+      const erasure = await erases(scene, draw)
+      // With `wait`, an erasure purges the log, so that only the checkpoints have the histories.
+      await host.retried(() => scene.handle(draw.actor).erase({ wait: true }))
+      await (host as ClusterHost).loseDisks()
+      return `${erasure}; all members lose their disks`
+    },
+  },
   eventsExpire: {
     weight: 4,
     hosts: ['cluster'],

@@ -35,6 +35,8 @@ export class RepairFixture {
   readonly #actors: readonly AnyDefinition[]
   readonly #running = new Map<string, ClusterMember>()
   #lease: Partial<Limits> = {}
+  /** What every member starts with. Tests of histories that only members have turn `checkpointHistory` off here. */
+  settings: Partial<ClusterSettings> = {}
   /** Errors of all members. */
   readonly errors: Logged[] = []
   readonly warnings: Logged[] = []
@@ -79,7 +81,7 @@ export class RepairFixture {
     const member = await joinWithParts({
       actors: this.#actors,
       path,
-      cluster: { servers: this.server.url, shards: SHARDS, member: id, ...settings },
+      cluster: { servers: this.server.url, shards: SHARDS, member: id, ...this.settings, ...settings },
       limits: this.limits.get(id)!,
       logger: {
         warn: (facts, message) => this.warnings.push({ facts: { ...facts }, message }),

@@ -1,6 +1,6 @@
 /**
- * A cluster of the members `a`, `b` and `c`, which have run before under their names. Its log was purged, so only the
- * journals of each shard's owner and standby have the first entries of the old actors.
+ * A cluster of the members `a`, `b` and `c`, which have run before under their names. Its log was purged, and
+ * `checkpointHistory` is off, so only the journals of each shard's owner and standby have the first entries of the old actors.
  */
 import assert from 'node:assert/strict'
 import { cpSync, rmSync } from 'node:fs'
@@ -107,6 +107,7 @@ export class RestartingCluster {
       Promise.all([cluster.child?.end(), ...[...cluster.#members.keys()].map(id => cluster.stop(id))]),
     )
     const cluster = new RestartingCluster(await RepairFixture.open(t, [strict, job]), limits)
+    cluster.fixture.settings = { checkpointHistory: false }
     return cluster
   }
 

@@ -2,7 +2,7 @@
  * Fills a cluster as if it had run for a long time: many orders, a tenth of them active, in checkpoints and in the tail of
  * the log.
  *
- * The journals are filled without running the orders (fill.ts), each order with only its last entry, since checkpoints omit
+ * The journals are filled without running the orders (fill.ts), each order with only its last entry, and the checkpoints omit
  * history. Only the last commit of a shard goes through the cluster's log, which therefore looks as it does after a
  * purge. The orders differ only in their ids, so they compress better than real ones. Checkpoints are made and stored one at
  * a time, by the code that a member uses.
@@ -127,7 +127,7 @@ class BatchBuilder {
 
   async #checkpoint(shard: number, path: string): Promise<CheckpointMetadata> {
     const file = `${path}.checkpoint`
-    const metadata = await this.#files.pack(path, file)
+    const metadata = await this.#files.pack(path, file, { withHistory: false })
     const fd = openSync(file, 'r')
     const deps = {
       connection: this.#connection,

@@ -166,7 +166,10 @@ test('history that no copy has any more is reported, and the states are restored
   const fixture = await BackupFixture.open(t, actors)
   const { url } = await serverFor(t)
   const limits = { checkpointEntriesMin: 2, checkpointEntriesPerActor: 1, checkpointCheckMs: 20 }
-  const member = await fixture.start('a', { cluster: { servers: url, shards: 1 }, limits })
+  const member = await fixture.start('a', {
+    cluster: { servers: url, shards: 1, checkpointHistory: false },
+    limits,
+  })
   const floors = new LogFloors(await connectionFor(t, url), { names: namesOf() })
   let balance = OPENING
   const bookOne = async () => {

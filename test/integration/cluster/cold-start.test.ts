@@ -22,7 +22,6 @@ import { verifyJournal } from '#runtime/core/engine/verify/verify.ts'
 import { SystemClock } from '#runtime/core/util/system-clock.ts'
 import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
 import { connect } from '#runtime/index.ts'
-import { perdure } from '#test/scenarios/cli/in-process.ts'
 import { ChildProgram } from '#test/support/child-program.ts'
 import { connectionFor } from '#test/support/cluster-log.ts'
 import { parcel, strict } from '#test/support/http-fixture.ts'
@@ -171,12 +170,10 @@ Fixture.test('a member with an empty disk starts from a checkpoint if the log wa
   const second = await fixture.start('m2')
   assert.equal(await add(second, 's-1', 1), total + 1)
   const journal = second.shard(SHARD)?.journal
-  assert.ok(journal !== undefined && journal.historyFrom > 10, String(journal?.historyFrom))
-  assert.ok(journal.entries('strict/s-1', 0, 100).every(one => one.position >= journal.historyFrom))
+  assert.ok(journal !== undefined)
+  assert.deepEqual([journal.historyFrom, journal.entries('strict/s-1', 0, 1)[0]?.seq], [1, 1])
   assert.deepEqual([await fixture.repair.aside('m2'), fixture.repair.errors], [[], []])
-  // The new member makes checkpoints of its later commits too, and purges the log once the history is given up.
-  const accept = () => perdure(undefined, 'accept-history-loss', '--nats', fixture.repair.server.url)
-  await until(async () => (await accept()).stdout.startsWith('accepted') || undefined)
+  // The new member makes checkpoints of its later commits too, and purges the log.
   const kept = (await fixture.checkpoints.kept(SHARD))[0]?.id
   await fixture.addUntilFloor(second, journal.position)
   assert.notEqual((await fixture.checkpoints.kept(SHARD))[0]?.id, kept)
@@ -206,7 +203,8 @@ Fixture.test(
   },
 )
 
-Fixture.test('a member started from a checkpoint reports where its history begins', async fixture => {
+Fixture.test('a member started from a checkpoint without history reports where it begins', async fixture => {
+  fixture.repair.settings = { checkpointHistory: false }
   const first = await fixture.start('m1')
   await add(first, 's-old', 3)
   await fixture.settled(first)
@@ -320,8 +318,9 @@ Fixture.test(
 )
 
 Fixture.test(
-  'the standby makes the checkpoints, and the log is purged only once it has made some',
+  'the standby makes the checkpoints, and without history in them, the log is purged only once it has made some',
   async fixture => {
+    fixture.repair.settings = { checkpointHistory: false }
     const { owner: owning, standby } = assign([{ id: 'm1' }, { id: 'm2' }], 1)[SHARD]!
     assert.ok(owning !== undefined && standby !== undefined)
     // The owner makes checkpoints itself only after a delay. At first the standby is configured to make none.

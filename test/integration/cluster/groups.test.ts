@@ -362,7 +362,7 @@ test('a backup without the history gives a group its unhandled events from the s
   const { fixture, url, streams, copied } = await open(t)
   const start = () =>
     fixture.start('member', {
-      cluster: { servers: url, shards: 1 },
+      cluster: { servers: url, shards: 1, checkpointHistory: false },
       limits: { checkpointEntriesMin: 2, checkpointEntriesPerActor: 1, checkpointCheckMs: 20 },
     })
   const first = await start()

@@ -1,4 +1,4 @@
-/** Histories outlive the members that wrote them, and a history that is incomplete says so. */
+/** Without `checkpointHistory`, histories outlive the members that wrote them, and a history that is incomplete says so. */
 
 import assert from 'node:assert/strict'
 import { rm, writeFile } from 'node:fs/promises'
@@ -46,6 +46,7 @@ async function purged(t: TestContext, begin?: (member: ClusterMember) => Promise
   // Before the server stops.
   t.after(() => fixture.stopAll())
   const fixture = await RepairFixture.open(t, [strict, ticker, newsroom])
+  fixture.settings = { checkpointHistory: false }
   const floors = new LogFloors(await connectionFor(t, fixture.server.url), { names: namesOf() })
   const member = await fixture.start(THIRD, {}, { ...LIMITS, checkpointCheckMs: 50, checkpointEntriesMin: 5 })
   await begin?.(member)

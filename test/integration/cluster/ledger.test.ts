@@ -46,6 +46,23 @@ test('and while the members wait for one that restarts', async () => {
   assert.match(lines.join(), /wait for one that restarts, while .*another member fails/)
 })
 
+test('and when all members lose their disks', async () => {
+  const plan = drawPlan(1, 'cluster')
+  const account = plan.actors.find(({ type }) => type === 'account')!
+  const order = plan.actors.find(({ type }) => type === 'order')!
+  const moves = (
+    [
+      ['send', account],
+      ['start', order],
+      ['lostDisks', order],
+      ['send', account],
+    ] as const
+  ).map(([row, { key }]) => ({ row, key, step: key, choice: 0 }))
+  const { lines, findings } = await play({ ...plan, actors: [account, order], groups: ['account'], moves })
+  assert.deepEqual(findings, [], lines.join('\n'))
+  assert.match(lines.join(), /erases .*; all members lose their disks/)
+})
+
 test('and for local consumers', async () => {
   const plan = drawPlan(1, 'cluster')
   const account = plan.actors.find(({ type }) => type === 'account')!

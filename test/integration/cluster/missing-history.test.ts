@@ -1,4 +1,4 @@
-/** While only a stopped member may have the history of a shard, the shard's log is not purged. */
+/** Without `checkpointHistory`: while only a stopped member may have the history of a shard, the shard's log is not purged. */
 import assert from 'node:assert/strict'
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -33,6 +33,7 @@ async function afterStopOfA(t: TestContext, { account }: { readonly account?: st
   t.after(() => fixture.stopAll())
   const config = `accounts { A { jetstream: { ${account} }, users: [{ user: a, password: a }] } }\nno_auth_user: a`
   const fixture = await RepairFixture.open(t, [strict], account === undefined ? {} : { config })
+  fixture.settings = { checkpointHistory: false }
   const connection = await connectionFor(t, fixture.server.url)
   const floors = new LogFloors(connection, { names: namesOf() })
   const floor = async () => (await floors.get(0))?.position ?? 0

@@ -1,4 +1,4 @@
-/** All members stop in order and start again with empty directories. */
+/** Without `checkpointHistory`, all members stop in order and start again with empty directories. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LogFloors } from '#cluster/checkpoints/log-floor.ts'
@@ -36,6 +36,7 @@ async function read(member: ClusterMember, name: string, last: number) {
 
 test('groups get their unread events from the stream, and are told only of those that have expired', async t => {
   const fixture = await RepairFixture.open(t, [newsroom])
+  fixture.settings = { checkpointHistory: false }
   const connection = await connectionFor(t, fixture.server.url)
   const before = await fixture.start(
     'before',

@@ -50,7 +50,8 @@ async function savePurgedCluster(t: TestContext): Promise<void> {
   const checkpoints = { checkpointCheckMs: 50, checkpointEntriesMin: 5, checkpointEntriesPerActor: 1 }
   const first = await fixture.start(
     'a1',
-    { shards: SHARDS.length },
+    // The setting stays with the cluster, so that only members have the histories.
+    { shards: SHARDS.length, checkpointHistory: false },
     { ...LIMITS, ...checkpoints },
     { host: 'a' },
   )

@@ -3,9 +3,11 @@ import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, it } from 'node:test'
+import { inflateRawSync } from 'node:zlib'
 import * as fc from 'fast-check'
 import type { CheckpointMetadata } from '#actors/ports/checkpoint.ts'
 import type { Journal } from '#actors/ports/journal.ts'
+import { Connection } from '#journal/files/database.ts'
 import { CheckpointFiles } from '#journal/index.ts'
 import { schemaVersion } from '#journal/sqlite/tables/schema.ts'
 import { runs } from '#test/support/effort.ts'
@@ -14,6 +16,7 @@ import { flipByte, flipEvery, openForTest, temporaryDirectory } from '#test/supp
 import { refusal } from '#test/support/journal-refusal.ts'
 import { MemoryJournal } from '#test/support/memory-journal.ts'
 import { pendingWorkAddresses } from '#test/support/pending-work-pages.ts'
+import { untilEqual } from '#test/support/until.ts'
 
 const ADDRESSES = ['order/1', 'order/2', 'order/2/pay', 'stock/c', 'z/9']
 
@@ -55,8 +58,8 @@ class ActorInstance {
   }
 
   /** Replaces the journal with one restored from its own checkpoint. */
-  async throughCheckpoint(name: string): Promise<CheckpointMetadata> {
-    const facts = await files.pack(this.#directory, at(`${name}.checkpoint`))
+  async throughCheckpoint(name: string, withHistory = true): Promise<CheckpointMetadata> {
+    const facts = await files.pack(this.#directory, at(`${name}.checkpoint`), { withHistory })
     // The file lies in a member's data directory, which other users may be able to enter.
     if (process.platform !== 'win32') assert.equal(statSync(at(`${name}.checkpoint`)).mode & 0o077, 0)
     this.journal.close()
@@ -116,7 +119,7 @@ const steps = fc.array(
       arbitrary: fc.tuple(fc.constant('commit' as const), fc.array(applied, { maxLength: 4 }), fc.boolean()),
     },
     { weight: 2, arbitrary: fc.tuple(fc.constant('settle' as const)) },
-    { weight: 2, arbitrary: fc.tuple(fc.constant('checkpoint' as const)) },
+    { weight: 2, arbitrary: fc.tuple(fc.constant('checkpoint' as const), fc.boolean()) },
   ),
   { maxLength: 20 },
 )
@@ -135,7 +138,9 @@ describe('a checkpoint', () => {
             if (step[0] === 'commit') await instance.commit(step[1], step[2])
             else if (step[0] === 'settle') instance.journal.materialize()
             else {
-              const facts = await instance.throughCheckpoint(`checkpoint-${run++}`)
+              const { historyFrom } = instance.journal
+              const facts = await instance.throughCheckpoint(`checkpoint-${run++}`, step[1])
+              if (step[1]) assert.equal(facts.historyFrom, historyFrom)
               assert.equal(facts.historyFrom, instance.journal.historyFrom)
               assert.deepEqual(facts.log, instance.model.logPosition)
             }
@@ -151,11 +156,11 @@ describe('a checkpoint', () => {
     )
   })
 
-  it('omits the materialized history, and reports where the history begins', async () => {
+  it('may omit the materialized history, and reports where the history begins', async () => {
     const instance = new ActorInstance()
     for (let n = 0; n < 10; n++) await instance.commit([{ address: 'order/1' }])
     instance.journal.materialize()
-    await instance.throughCheckpoint('first')
+    await instance.throughCheckpoint('first', false)
     assert.deepEqual([instance.journal.historyFrom, instance.journal.entries('order/1', 0, 100)], [11, []])
     await instance.commit([{ address: 'order/1' }])
     // Later entries can be folded onto the record from the checkpoint, before and after they are materialized.
@@ -169,6 +174,38 @@ describe('a checkpoint', () => {
       instance.journal.materialize()
     }
     instance.journal.close()
+  })
+
+  it('has no byte of a removed actor once the journal has deleted it, and says so until then', async () => {
+    const { journal, maker } = new ActorInstance()
+    const pack = async () => {
+      journal.flush()
+      const { hasDeletedData, entries } = await files.pack(at('data'), at('a.checkpoint'))
+      const hasSecret = inflateRawSync(readFileSync(at('a.checkpoint'))).includes('order/secret')
+      return { hasDeletedData, hasSecret, entries }
+    }
+    for (const [n, address] of ['order/secret', 'order/1'].entries())
+      await journal.append(maker.make([{ address }]), logAt(n + 1))
+    journal.materialize()
+    const removals = { roots: ['order/secret'], bases: [], isErasure: false }
+    await journal.append({ ...maker.make([]), removals }, logAt(3))
+    assert.equal(journal.lastDeletion, 3)
+    assert.deepEqual(await pack(), { hasDeletedData: true, hasSecret: true, entries: 2 })
+    journal.materialize()
+    await untilEqual(pack, { hasDeletedData: undefined, hasSecret: false, entries: 1 })
+    journal.close()
+  })
+
+  it('is refused if the history is damaged', async () => {
+    const instance = new ActorInstance()
+    for (let n = 0; n < 3; n++) await instance.commit([{ address: 'order/1' }])
+    instance.journal.materialize()
+    instance.journal.close()
+    {
+      using db = new Connection(join(at('data'), 'journal.db'))
+      db.exec('UPDATE segment_entries SET bytes = zeroblob(length(bytes)) WHERE number = 1')
+    }
+    await assert.rejects(files.pack(at('data'), at('a.checkpoint')), refusal('JournalCorrupt', /./))
   })
 
   it('is consistent as of one commit while a writer thread keeps appending', async () => {

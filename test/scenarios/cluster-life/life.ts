@@ -82,7 +82,7 @@ class Life {
     await until(() => this.#rounds >= goal || undefined)
   }
 
-  /** Purges the log, so that only the members' journals have the beginnings of the histories. */
+  /** Purges the log, so that it no longer has the beginnings of the histories. */
   async age(): Promise<void> {
     await this.#awaitRounds(2)
     await this.#heal([await this.#createCustomer()])
@@ -90,10 +90,18 @@ class Life {
 
   async take(step: Step): Promise<void> {
     if (step.kind === 'outage') return this.#outage(step.absences, step.troubles)
+    if (step.kind === 'loss of all disks') return this.#loseAllDisks(step.signal)
     for (const member of this.#cluster.members) {
       await this.#cluster.end(member, 'SIGTERM')
       await this.#heal([])
     }
+  }
+
+  async #loseAllDisks(signal: Absence['signal']): Promise<void> {
+    const cluster = this.#cluster
+    await Promise.all(cluster.members.map(member => cluster.end(member, signal)))
+    for (const member of cluster.members) cluster.emptyDisk(member)
+    await this.#heal([])
   }
 
   async #outage(absences: readonly Absence[], troubles: readonly Trouble[]): Promise<void> {
@@ -133,7 +141,7 @@ class Life {
   }
 
   /**
-   * Starts the stopped members, waits until each history is on two of them, and repeats the erasures that have failed.
+   * Starts the stopped members, waits until `doctor` finds nothing bad, and repeats the erasures that have failed.
    */
   async #heal(unerased: readonly string[]): Promise<void> {
     await this.#cluster.startAll()

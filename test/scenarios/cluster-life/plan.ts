@@ -1,4 +1,4 @@
-/** Draws the life of a cluster from a seed. No step destroys more than one disk, so no history may ever be lost. */
+/** Draws the life of a cluster from a seed. NATS keeps its data in every step, so no history may ever be lost. */
 import { Random } from '#test/simulation/random.ts'
 
 export interface Absence {
@@ -12,6 +12,7 @@ export type Trouble = 'erasure' | 'purge' | 'restart of NATS'
 
 export type Step =
   | { readonly kind: 'rolling deploy' }
+  | { readonly kind: 'loss of all disks'; readonly signal: Absence['signal'] }
   | { readonly kind: 'outage'; readonly absences: readonly Absence[]; readonly troubles: readonly Trouble[] }
 
 export interface Plan {
@@ -26,7 +27,11 @@ export function planOf(seed: number, length: number): Plan {
   const members = ['a', 'b', 'c', 'd'].slice(0, random.pick([2, 3, 3, 4]))
   const waitsForRestarts = random.chance(0.5)
   const step = (): Step => (random.chance(0.2) ? { kind: 'rolling deploy' } : outageOf(random, members))
-  return { members, waitsForRestarts, steps: Array.from({ length }, step) }
+  const steps = Array.from({ length }, step)
+  // Every life loses all disks once.
+  const replaced = random.pick([...steps.keys()])
+  steps[replaced] = { kind: 'loss of all disks', signal: random.pick(['SIGTERM', 'SIGKILL'] as const) }
+  return { members, waitsForRestarts, steps }
 }
 
 function outageOf(random: Random, members: readonly string[]): Step {
@@ -46,6 +51,7 @@ function outageOf(random: Random, members: readonly string[]): Step {
 
 export function describeStep(step: Step): string {
   if (step.kind === 'rolling deploy') return step.kind
+  if (step.kind === 'loss of all disks') return `${step.signal} to all members, which lose their disks`
   const absences = step.absences.map(
     ({ member, signal, losesDisk }) => `${signal} to ${member}${losesDisk ? ', which loses its disk' : ''}`,
   )

@@ -1,7 +1,8 @@
 /**
  * Upgrades a cluster under load, from a built checkout of a release to this one, back, and forth again: `npm run test:upgrade -- DIR`. Its client, its worker and
  * some consumers stay on the release. This process is the outside world, which deduplicates by idempotency key.
- * Once the cluster writes this build's format, the release must refuse it, and `defer` is deployed.
+ * Once the cluster writes this build's format, the release must refuse it, and `defer` is deployed. At the end, all
+ * members lose their disks at once, and every history must be whole.
  */
 import assert from 'node:assert/strict'
 import { execFile, fork } from 'node:child_process'
@@ -186,6 +187,32 @@ async function rollBackDirectory(): Promise<void> {
   console.log('the release continues a held directory that this build has written')
 }
 
+/** The doctor's exit code also depends on findings that do not matter here. */
+function doctor(): Promise<string> {
+  return perdure(THIS_DIST, 'doctor', ...IN_CLUSTER).catch(error => error.stdout)
+}
+
+/** The release has purged the log, so only this build's checkpoints can have the histories of the first orders. */
+async function loseAllDisks(members: Member[]): Promise<void> {
+  await untilCostly(async () => /^good +histories in NATS/m.test(await doctor()) || undefined)
+  assert.match(await doctor(), /4 of 4 shard logs are purged/)
+  for (const { kill } of members) kill()
+  const paths = members.map((_, index) => join(directory, `empty-${index}`))
+  await Promise.all(paths.map(path => start(NEW, 'member', path, true)))
+  await underLoad('all disks lost')
+  const checked = [...orders]
+  await withCluster({ nats: nats.url }, async ({ api }) => {
+    for (const order of checked) {
+      const seqs = (await api.history({ address: `order/${order}` })).map(({ seq }) => seq)
+      assert.ok(
+        seqs.length > 0 && seqs.every((seq, index) => seq === index + 1),
+        `${order} has the entries ${seqs}`,
+      )
+    }
+  })
+  console.log(`the histories of ${checked.length} orders are whole`)
+}
+
 async function upgrade(): Promise<void> {
   const members: Member[] = []
   for (const path of ['a', 'b', 'c'].map(name => join(directory, name)))
@@ -197,6 +224,7 @@ async function upgrade(): Promise<void> {
   await underLoad('on the release')
   await perdure(THIS_DIST, 'format', 'hold', ...IN_CLUSTER)
   await replace(members, NEW, 'upgraded under a hold')
+  assert.match(await doctor(), /histories in NATS +from format 14, they will take about [\d,]+ bytes/)
   await rollBack(members)
   await perdure(THIS_DIST, 'format', 'release', ...IN_CLUSTER)
   await replace(members, NEW, 'upgraded')
@@ -208,6 +236,7 @@ async function upgrade(): Promise<void> {
   await start(NEW, 'consumer', 'replaced')
   await underLoad('the consumer replaced')
   await deployDefer(members)
+  await loseAllDisks(members)
   await client.stop()
   const expected = new Map(
     orders.flatMap(order => [

@@ -19,6 +19,7 @@ import {
 } from '#actors/model/problem.ts'
 import { STUCK_MS, shellWord } from '#actors/model/settlement.ts'
 import { ownFramesFirst } from '#runtime/core/util/stack-frames.ts'
+import { checkpointProblemTexts } from '#runtime/core/views/checkpoint-problems.ts'
 import { keptActorsText } from '#runtime/core/views/kept-actors.ts'
 import { missingHistoryText } from '#runtime/core/views/missing-history.ts'
 import { sourceAdvice, sourceText } from '#runtime/core/views/source-text.ts'
@@ -119,8 +120,8 @@ async function listProblems(flags: Flags): Promise<void> {
 
 function printProblems(reply: ProblemsReply, flags: Flags): void {
   const { problems, more, isPartial, queues = [], consumerGroups = [], sources = [] } = reply
-  const { keptActors = [], missingHistories = [] } = reply
-  const lists = [problems, queues, consumerGroups, sources, keptActors, missingHistories]
+  const { keptActors = [], missingHistories = [], checkpoints = [] } = reply
+  const lists = [problems, queues, consumerGroups, sources, keptActors, missingHistories, checkpoints]
   if (flags.json) for (const problem of problems) printJson(problem)
   else if (lists.every(list => list.length === 0)) printLine('no problems')
   else if (problems.length > 0)
@@ -142,6 +143,7 @@ function printProblems(reply: ProblemsReply, flags: Flags): void {
       `${problem.id} needs a retry after its activity is fixed: see 'perdure problems show ${problem.id}'`,
     )
   if (missingHistories.length > 0) print(missingHistoryText(missingHistories))
+  for (const text of checkpointProblemTexts(checkpoints)) print(text)
   for (const queue of queues) print(`the queue ${unservedText(queue)}`)
   for (const source of sources) print(`the source ${sourceText(source)}: ${sourceAdvice(source)}`)
   for (const kept of keptActors) print(keptActorsText(kept))

@@ -2,6 +2,7 @@
 import './problems.css'
 import { useRef } from 'preact/hooks'
 import type { ProblemView } from '#actors/contract/problems.ts'
+import { checkpointProblemTexts } from '#runtime/core/views/checkpoint-problems.ts'
 import { keptActorsText } from '#runtime/core/views/kept-actors.ts'
 import { missingHistoryText } from '#runtime/core/views/missing-history.ts'
 import { sourceAdvice, sourceText } from '#runtime/core/views/source-text.ts'
@@ -33,7 +34,17 @@ export function ProblemsView() {
       actions={<TypeSelect value={type} onChange={type => setParameters({ type, open: undefined })} />}
     >
       <Loaded query={query}>
-        {({ problems, more, isPartial, queues, consumerGroups, sources, keptActors, missingHistories }) => (
+        {({
+          problems,
+          more,
+          isPartial,
+          queues,
+          consumerGroups,
+          sources,
+          keptActors,
+          missingHistories,
+          checkpoints,
+        }) => (
           <>
             <Totals problems={problems} />
             <Batches />
@@ -42,6 +53,11 @@ export function ProblemsView() {
                 In this cluster, <Text>{missingHistoryText(missingHistories)}</Text>.
               </Notice>
             )}
+            {checkpointProblemTexts(checkpoints ?? []).map(text => (
+              <Notice key={text} tone="danger">
+                In this cluster, <Text>{text}</Text>.
+              </Notice>
+            ))}
             {queues && <UnservedQueues queues={queues} />}
             {sources?.map(source => (
               <Notice key={source.name} tone="danger">
@@ -60,7 +76,8 @@ export function ProblemsView() {
               </Notice>
             ))}
             {/* An empty list would say "No problems", so it is left out while one of the warnings above is shown. */}
-            {((queues ?? consumerGroups ?? sources ?? keptActors ?? missingHistories) === undefined ||
+            {((queues ?? consumerGroups ?? sources ?? keptActors ?? missingHistories ?? checkpoints) ===
+              undefined ||
               problems.length > 0) && <Groups problems={problems} />}
             {(more > 0 || isPartial) && (
               <Notice tone="neutral">

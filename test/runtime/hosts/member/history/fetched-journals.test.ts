@@ -18,6 +18,7 @@ async function receiverFor(t: TestContext) {
     path: sender.receiver,
     holder: testHolder,
     streamsOf: () => ({ log: 'the log', follow: () => follower }),
+    coldStartIn: () => assert.fail('no checkpoint is loaded'),
   }
   return { deps, journals: new FetchedJournals(deps), work: join(deps.path, 'fetching') }
 }
@@ -28,7 +29,7 @@ test("a fetched journal is refused if it ends before the shard's own, or begins 
     { historyFrom: 3, position: 4 },
     { historyFrom: 1, position: 3 },
   ]) {
-    await assert.rejects(journals.prepare(0, 'sender', own, t.signal), /found one from 1 to 3/)
+    await assert.rejects(journals.prepare(0, { member: 'sender' }, own, t.signal), /found one from 1 to 3/)
     journals.discard(0)
   }
 })
@@ -36,7 +37,7 @@ test("a fetched journal is refused if it ends before the shard's own, or begins 
 test('the journal that a fetched one has replaced is deleted, since erasures do not reach it', async t => {
   const { deps, journals, work } = await receiverFor(t)
   await writeShard(deps.path, ['order/a'])
-  await journals.prepare(0, 'sender', { historyFrom: 2, position: 2 }, t.signal)
+  await journals.prepare(0, { member: 'sender' }, { historyFrom: 2, position: 2 }, t.signal)
   journals.install(0)
   journals.discard(0)
   assert.equal(readExtent(0, deps).position, 3)
