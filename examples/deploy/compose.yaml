@@ -9,8 +9,9 @@ x-member: &member
   environment:
     NATS_URL: nats://nats-1:4222,nats://nats-2:4222,nats://nats-3:4222
     REPLICAS: "3"
-    # Each member returns with its volume, so the others wait for it instead of copying its histories.
-    RESTART_WAIT_SECONDS: "120"
+    # In the container's own layer, since NATS has all data.
+    PERDURE_PATH: /home/node/orders
+    PERDURE_CREATE_CLUSTER: ${PERDURE_CREATE_CLUSTER:-false}
     ZONE: this-machine # otherwise each container counts as a host of its own
   depends_on: [nats-1, nats-2, nats-3]
   restart: always
@@ -30,8 +31,8 @@ services:
     <<: *nats
     environment: { SERVER_NAME: nats-3 }
     volumes: ["./nats.conf:/etc/nats/nats.conf:ro", "nats-3:/data"]
-  orders-1: { <<: *member, volumes: ["orders-1:/data"] }
-  orders-2: { <<: *member, volumes: ["orders-2:/data"] }
-  orders-3: { <<: *member, volumes: ["orders-3:/data"] }
+  orders-1: *member
+  orders-2: *member
+  orders-3: *member
 
-volumes: { nats-1: {}, nats-2: {}, nats-3: {}, orders-1: {}, orders-2: {}, orders-3: {} }
+volumes: { nats-1: {}, nats-2: {}, nats-3: {} }

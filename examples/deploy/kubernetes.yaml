@@ -1,14 +1,14 @@
-# Three members, for NATS servers that are reached as the service `nats`.
+# Three members without volumes, for NATS servers that are reached as the service `nats`. README.md says how to create
+# the cluster at the first start.
 apiVersion: apps/v1
-kind: StatefulSet
+kind: Deployment
 metadata:
   name: orders
 spec:
-  serviceName: orders
-  # Scale down by one at a time, after `perdure drain` of the last member. Two that stop together may have the only copies of a history.
   replicas: 3
-  # Members start together. An update still replaces one at a time, and waits until it is ready.
-  podManagementPolicy: Parallel
+  # A new member loads its shards before an old one stops.
+  strategy:
+    rollingUpdate: { maxSurge: 1, maxUnavailable: 0 }
   selector:
     matchLabels: { app: orders }
   template:
@@ -17,8 +17,7 @@ spec:
     spec:
       # The grace period of the service, and 15 s for the rest of its stop.
       terminationGracePeriodSeconds: 35
-      securityContext:
-        { runAsUser: 1000, runAsNonRoot: true, fsGroup: 1000, fsGroupChangePolicy: OnRootMismatch }
+      securityContext: { runAsUser: 1000, runAsNonRoot: true }
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -31,17 +30,17 @@ spec:
           env:
             - { name: NATS_URL, value: "nats://nats:4222" }
             - { name: REPLICAS, value: "3" }
-            # Each pod returns with its volume, so the others wait for it instead of copying its histories.
-            - { name: RESTART_WAIT_SECONDS, value: "120" }
+            # In the container's own layer, so the member knows that its directory will vanish.
+            - { name: PERDURE_PATH, value: /home/node/orders }
             # Each pod has its own host name, so only this keeps a shard's two copies on different nodes.
             - { name: ZONE, valueFrom: { fieldRef: { fieldPath: spec.nodeName } } }
           ports:
             - { name: probes, containerPort: 9464 }
           # No CPU limit: a throttled member misses its heartbeats and loses its shards.
           resources:
-            requests: { cpu: "1", memory: 1Gi }
+            requests: { cpu: "1", memory: 1Gi, ephemeral-storage: 20Gi }
             limits: { memory: 2Gi }
-          # A member with an empty disk first loads its shards.
+          # A new member first loads its shards.
           startupProbe:
             httpGet: { path: /healthz, port: probes }
             periodSeconds: 2
@@ -52,15 +51,6 @@ spec:
           readinessProbe:
             httpGet: { path: /readyz, port: probes }
             periodSeconds: 2
-          volumeMounts:
-            - { name: data, mountPath: /data }
-  volumeClaimTemplates:
-    - metadata:
-        name: data
-      spec:
-        accessModes: [ReadWriteOnce]
-        resources:
-          requests: { storage: 20Gi }
 ---
 apiVersion: v1
 kind: Service

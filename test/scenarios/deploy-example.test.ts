@@ -39,6 +39,7 @@ async function started(t: TestContext, command: string[], env: Record<string, st
     PERDURE_ACCEPT_EPHEMERAL: 'true',
     HOST: '127.0.0.1',
     PORT: '0',
+    PERDURE_CREATE_CLUSTER: 'true',
     REPLICAS: '1',
     SHARDS: '2',
     NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE,
@@ -101,7 +102,7 @@ test('the compose file runs a member that passes the health check of the image',
   await service.assertStops()
 })
 
-test('the probes of the StatefulSet succeed, and alerts and dashboard use only metrics that it serves', async t => {
+test('the probes of the Deployment succeed, and alerts and dashboard use only metrics that it serves', async t => {
   const pod = parseAllDocuments(read('kubernetes.yaml'))[0]!.toJS().spec.template.spec
   const [{ env, startupProbe, livenessProbe, readinessProbe }] = pod.containers
   const pairs = env.map(({ name, value }: Record<string, string>) => [name, value])
