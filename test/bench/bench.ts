@@ -38,7 +38,7 @@ export interface BenchOptions {
   readonly floor?: boolean
   readonly shards?: number
   readonly profiles?: string
-  /** The file of payments for the fraud bench. */
+  /** The file of payments for the fraud bench, or the backup of stored orders for the lost-disks bench. */
   readonly data?: string
   /** Where data directories are made; removed afterwards. */
   readonly directory: string

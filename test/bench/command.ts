@@ -31,6 +31,7 @@ import { idsBench } from './ids.ts'
 import { journalBench } from './journal.ts'
 import { CASES } from './loads/cases.ts'
 import { againstBench, loadsBench } from './loads/loads.ts'
+import { lostDisksBench } from './lost-disks.ts'
 import { maintenanceBench } from './maintenance.ts'
 import { membersBench } from './members/members.ts'
 import { mentionsBench } from './mentions.ts'
@@ -59,6 +60,7 @@ const benches: readonly Bench[] = [
   serviceBench,
   signalsBench,
   shopAgeBench,
+  lostDisksBench,
   membersBench,
   fraudBench,
   idleBench,
@@ -110,7 +112,7 @@ const program = new Command('bench')
   )
   .option(
     '--actors <n>',
-    'actors that are there (idle, search: 1000000; mentions: 200000, pass: 100000, busy: 1000, shop-age: 20000), children of one parent (children), orders of which a tenth is live (cold: 1000000, order, cluster: 0), orders that are measured (sizing: 10000, cells: 256 for each cell)',
+    'actors that are there (idle, search: 1000000; mentions: 200000, pass: 100000, busy: 1000, shop-age: 20000, lost-disks: 100000), children of one parent (children), orders of which a tenth is live (cold: 1000000, order, cluster: 0), orders that are measured (sizing: 10000, cells: 256 for each cell)',
     positive,
   )
   .option('--entries <n>', 'entries of one actor (history, ids), events (source)', positive, 1_000_000)
@@ -145,13 +147,16 @@ const program = new Command('bench')
   .option('--members <n...>', 'the sizes of the cluster (members: 1 2 4 8 16, deploy: 2 3 4)', addPositive)
   .option(
     '--checkout <directory>',
-    'measure this built checkout instead (members, deploy, service)',
+    'measure this built checkout instead (members, deploy, service), or too (lost-disks)',
     builtCheckout,
   )
   .option('--floor', 'the same messages, and nothing done for them (cluster)')
   .option('--shards <n>', 'shards of the member (cluster: 16, cold: 64)', positive)
   .option('--profiles <directory>', 'leave profiles of member and client there (cluster)')
-  .option('--data <file>', "the handbook's payments, from test/bench/fraud/prepare.py (fraud)")
+  .option(
+    '--data <path>',
+    "the handbook's payments, from test/bench/fraud/prepare.py (fraud), or where to keep the stored orders (lost-disks)",
+  )
   .action(runNamed)
 program
   .command('against')
