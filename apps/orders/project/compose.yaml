@@ -27,7 +27,7 @@ x-member: &member
     ZONE: this-machine
     # The wait for a silent owner. With less, an owner is replaced while it only changes its NATS server.
     MEMBER_AWAY_SECONDS: ${MEMBER_AWAY_SECONDS:-4}
-    # Each member returns with its volume, so the other waits for it instead of handing histories over.
+    # Each member returns with its volume, so the other waits for it instead of making new copies of its shards.
     RESTART_WAIT_SECONDS: ${RESTART_WAIT_SECONDS:-120}
     # The continuous backup is only for a single process.
     REPLICA_URL: ""

@@ -132,6 +132,7 @@ test('after an erasure and the loss of every disk, histories, retries and unexpo
   await a.actor(diary, 'erased').erase({ wait: true })
   assert.equal(await isStored('a secret'), false)
   await loseDisk('a')
+  assert.deepEqual(JSON.parse(await perdure('backup', fixture.path('backup'), '--json')).warnings, [])
 
   const b = await start('b')
   assert.deepEqual(await seqsOfOld(b), [1, 2, 3, 4])

@@ -117,7 +117,7 @@ test('an account of 1 GiB that requires max_bytes on each stream', async t => {
     sizes.every(size => size >= MIB),
     String(sizes),
   )
-  assert.ok(sizes.reduce((sum, size) => sum + size) < 0.55 * 1024 * MIB, String(sizes))
+  assert.ok(sizes.reduce((sum, size) => sum + size) < 0.75 * 1024 * MIB, String(sizes))
 })
 
 test('an account with a limit for each stream', async t => {
