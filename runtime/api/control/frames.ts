@@ -29,6 +29,11 @@ export function writeFrame(socket: Duplex, number: number, body: Uint8Array): vo
   frame.writeUInt32BE(body.length, 0)
   frame.writeUInt32BE(number, 4)
   frame.set(body, HEAD_BYTES)
+  // Frames that are ready together, such as the responses to requests that have arrived together, take one system call.
+  if (socket.writableCorked === 0) {
+    socket.cork()
+    void Promise.resolve().then(() => socket.uncork())
+  }
   socket.write(frame)
 }
 

@@ -41,7 +41,13 @@ export async function smallPageTasks(t: TestContext, { browser, isCluster }: Fix
         await rows.nth(1).waitFor()
       })
     await Promise.all(actors.map(actor => actor.start(undefined)))
-    await assertAllShown('find?type=person')
+    await t.test('find', async t => {
+      const { page } = await Tab.open(t, context, `${origin}/#/find?type=person&order=key`)
+      await page.getByRole('link', { name: /p-11$/ }).waitFor()
+      assert.equal(await page.locator('tbody tr').count(), 4)
+      await page.getByRole('button', { name: 'Next page' }).click()
+      await page.getByRole('link', { name: /p-12$/ }).waitFor()
+    })
     await Promise.all(actors.map(actor => actor.erase()))
     await assertAllShown('audit')
 

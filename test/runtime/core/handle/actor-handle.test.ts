@@ -141,7 +141,7 @@ test('mutating the tags of a snapshot affects neither the actor nor lists', asyn
   snapshot.tags.add('broken')
   await l.send({ type: 'LOOK' })
   assert.deepEqual([...((await l.getSnapshot())?.tags ?? [])], ['lit'])
-  for await (const { id } of rt.list(lamp, { tag: 'broken' })) assert.fail(id)
+  await assert.rejects(rt.count(lamp, { tag: 'broken' }), /has no state or tag '#broken'/)
 })
 
 test('a delayed event whose step throws rejects waitFor and output, but does not end subscriptions', async () => {
