@@ -20,6 +20,7 @@ import { isRule } from '../actors/fraud/rules.ts'
 import type { Reason } from '../actors/fraud/scoring.ts'
 import type { OrderServices, ReviewRequest } from '../actors/order/activities.ts'
 import { order } from './definitions.ts'
+import { dispatcher } from './providers/connections.ts'
 import type { Settings } from './settings.ts'
 
 export { afterSale, feed, historyImport, order, riskProfile, signalProfile } from './definitions.ts'
@@ -95,6 +96,7 @@ export function withAgent(
     baseURL: LLM_URL,
     apiKey: LLM_TOKEN,
     supportsStructuredOutputs: true,
+    fetch: (url, init) => fetch(url, { ...init, dispatcher } as RequestInit),
   })
   return {
     ...providers,

@@ -1,6 +1,7 @@
 /** Posts entries to the shop, signed as https://www.standardwebhooks.com describes. */
 import { createHmac, hash } from 'node:crypto'
 import { request } from 'undici'
+import { dispatcher } from '../providers/connections.ts'
 import { retryAfter } from '../providers/http-provider.ts'
 import type { Settings } from '../settings.ts'
 import type { EntryHandler, FeedSetting } from './feeds.ts'
@@ -31,8 +32,8 @@ export function shopWebhook({
       'webhook-timestamp': timestamp,
       'webhook-signature': `v1,${createHmac('sha256', key).update(`${id}.${timestamp}.${body}`).digest('base64')}`,
     }
-    const timeouts = { headersTimeout: timeoutMs, bodyTimeout: timeoutMs }
-    const response = await request(url, { method: 'POST', headers, body, signal, ...timeouts }).catch(
+    const transport = { dispatcher, headersTimeout: timeoutMs, bodyTimeout: timeoutMs }
+    const response = await request(url, { method: 'POST', headers, body, signal, ...transport }).catch(
       error => {
         throw new Error(`the shop's webhook got no answer from ${origin}: ${error.message || error.code}`)
       },

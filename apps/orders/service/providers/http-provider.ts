@@ -5,6 +5,7 @@ import { unescape as percentDecoded } from 'node:querystring'
 import { brotliDecompressSync, unzipSync } from 'node:zlib'
 import { NonRetryableError } from 'perdure'
 import { type Dispatcher, request } from 'undici'
+import { dispatcher } from './connections.ts'
 
 /** A wrong `Retry-After` must not keep an order waiting for days. */
 const retryAfterMsMax = 3_600_000
@@ -36,6 +37,7 @@ export function httpProvider(base: string, token: string | undefined) {
         headers,
         body: JSON.stringify(input),
         signal,
+        dispatcher,
       }).catch(error => {
         throw new Error(`${name} got no answer from ${origin}: ${error.message || error.code}`, {
           cause: error,
