@@ -155,7 +155,11 @@ function auditRecord(journal: ScannedJournal, id: string): StoredValue[] {
 function* commitsBetween(journal: ScannedJournal, after: number, last: number): Generator<string> {
   for (let number = after; ;) {
     const from = number + 1
-    number = journal.read(({ segments }) => segments.numberFrom(from)) ?? from
+    // A commit that is not in the table may be among the newest, which a member's copy writes later. But those up to
+    // the base are not kept, since the journal has begun with a checkpoint.
+    number = journal.read(
+      ({ segments }) => segments.numberFrom(from) ?? Math.max(from, (segments.base()?.number ?? 0) + 1),
+    )
     if (number > last) return
     yield String(number)
   }

@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict'
+import { mkdirSync } from 'node:fs'
+import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
+import { CheckpointFiles } from '#journal/index.ts'
 import { CommitMaker } from '#test/support/journal-commits.ts'
 import { openForTest, temporaryDirectory } from '#test/support/journal-files.ts'
 
@@ -24,6 +27,26 @@ test('a scan yields a command that was sent to another shard, under its sender',
       : [],
   )
   assert.deepEqual(found, [['order/1', event]])
+})
+
+test('a scan reads all of a journal that has no commit after its checkpoint', async t => {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  const [original, file, copy] = [join(path, 'original'), join(path, 'checkpoint'), join(path, 'copy')]
+  const maker = new CommitMaker()
+  using journal = openForTest(original)
+  for (const sequence of [1, 2, 3])
+    await journal.append(maker.make([{ address: 'order/1' }]), { incarnation: 1, sequence, hash: 'h' })
+  const files = new CheckpointFiles()
+  mkdirSync(copy)
+  await files.unpack(file, await files.pack(original, file), copy)
+  using restored = openForTest(copy)
+  const scanned = [...restored.storedData(undefined)]
+  assert.deepEqual(
+    scanned.filter(item => 'unread' in item),
+    [],
+  )
+  assert.ok(scanned.some(item => 'address' in item && item.address === 'order/1'))
 })
 
 test('a scan ends with the commits since its start, but does not follow new commits forever', async t => {
