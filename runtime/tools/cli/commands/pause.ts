@@ -1,12 +1,14 @@
 /** `perdure pause` and `perdure resume`: stop and continue all that a runtime or a cluster does by itself. */
 import { Command } from 'commander'
 import type { Api } from '#actors/contract/contract.ts'
+import { UnavailableError } from '#actors/errors/errors.ts'
 import { formatPause } from '#runtime/api/verbs/system/findings.ts'
 import { duration, parsePositiveInteger } from '../input/arguments.ts'
+import { serversOf } from '../input/cluster-flags.ts'
 import { withHelp } from '../input/with-help.ts'
 import { exitCodes } from '../output/exit-codes.ts'
 import { printError, printJson, printLine } from '../output/output.ts'
-import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.ts'
+import { type SourceFlags, withApi, withCluster, withSourceOptions } from '../sources/source.ts'
 
 interface Flags extends SourceFlags {
   readonly reason?: string
@@ -67,9 +69,19 @@ async function resume(
       await notePause(api)
     })
   if (skip || from) command.error(`error: option '${skip ? '--skip' : '--from'}' needs --source`)
-  const { wasPaused } = await withApi(flags, api => api.resume())
+  const { wasPaused } = await withApi(flags, api => api.resume()).catch(error =>
+    explainFailedResume(error, flags),
+  )
   if (flags.json) printJson({ wasPaused })
   else printLine(wasPaused ? 'resumed' : 'it was not paused')
+}
+
+/** Throws the error, or a plainer one if the cluster has no member, as directly after a restore. */
+async function explainFailedResume(error: unknown, flags: SourceFlags): Promise<never> {
+  if (serversOf(flags) === undefined || !(error instanceof UnavailableError)) throw error
+  const tables = await withCluster(flags, cluster => cluster.tables()).catch(() => undefined)
+  if (tables?.members.length !== 0) throw error
+  throw new UnavailableError("a member of the cluster must run first: start one, and repeat 'perdure resume'")
 }
 
 /** Says on stderr that the runtime is paused, if it is. The command has done its work, so it must not fail if that cannot be read. */
