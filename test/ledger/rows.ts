@@ -36,6 +36,7 @@ import { moveRow } from './moves.ts'
 import { moveIn } from './moving-in.ts'
 import { onceToolRow } from './once-tools.ts'
 import * as operator from './operator.ts'
+import { orderlyStopRow } from './orderly-stops.ts'
 import type { Fault } from './outside.ts'
 import { pagedListRow } from './paged-lists.ts'
 import { keepsPast } from './past-states.ts'
@@ -781,6 +782,7 @@ const table = {
   editedFields: editedFieldsRow(deploys.editedMachine.run, machine.crash.run),
   busyActor: busyActorRow(machine.crash.run),
   keptRecord: keptRecordRow(machine.crash.run),
+  orderlyStop: orderlyStopRow(sends),
   failedEvent: failedEventRow(machine.crash.run),
   localConsumers: localConsumersRow(sends, [machine.crash.run, machine.isolate.run, pause.run]),
   groupReset: groupResetRow(sends, machine.crash.run),
