@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Wakeup } from '#actors/util/listeners.ts'
-import { Arrivals } from '#cluster/inbox/stream-inbox.ts'
+import { Arrivals } from '#cluster/inbox/arrivals.ts'
 import { LogFloors, StreamErasure } from '#cluster/index.ts'
 import { CheckpointKeeper } from '#runtime/hosts/member/shards/checkpoint-keeper.ts'
 import { owningAll } from '#test/support/members.ts'

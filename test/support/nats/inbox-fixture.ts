@@ -5,6 +5,7 @@
 import type { TestContext } from 'node:test'
 import type { JetStreamClient, JetStreamManager } from '@nats-io/jetstream'
 import { headers } from '@nats-io/transport-node'
+import { HeapBudget } from '#actors/limits/heap-budget.ts'
 import { type Limits, limitsWith } from '#actors/limits/limits.ts'
 import type { Command } from '#actors/model/command.ts'
 import type { InboxPosition } from '#actors/model/commit.ts'
@@ -79,6 +80,7 @@ export async function inboxFixture(
         layout,
         clock: new SystemClock(),
         limits: limitsWith({ clusterInboxHeartbeatMs: 500, ...limits }),
+        heap: new HeapBudget(limitsWith(limits)),
         admit: () => undefined,
         reply: () => {},
         ...options,

@@ -21,7 +21,7 @@ import {
 } from '#actors/errors/errors.ts'
 import { type Address, rootOf, typeOf } from '#actors/model/address.ts'
 import type { Command } from '#actors/model/command.ts'
-import type { Commit, MissingCode } from '#actors/model/commit.ts'
+import type { Commit, InboxPosition, MissingCode } from '#actors/model/commit.ts'
 import type { ActorRecord } from '#actors/model/record.ts'
 import { type CommandOutcome, type Delivery, type Inbox, isAcknowledged } from '#actors/ports/inbox.ts'
 import { BoundedMap } from '#actors/util/bounded-map.ts'
@@ -260,6 +260,10 @@ export class WaitingForCode implements Extension, Inbox {
 
   get size(): number {
     return this.#released.size > 0 ? this.#ready.size : this.#options.inbox.size
+  }
+
+  noteCommitted(positions: readonly InboxPosition[]): void {
+    this.#options.inbox.noteCommitted?.(positions)
   }
 
   onArrival(listener: () => void): void {

@@ -90,7 +90,7 @@ function offlineWrites(path: string, clock: Clock, reader: Journal): Partial<Api
     compact: () => rewrite(journal => journal.compact()),
     pause: (request = {}) =>
       withLockedJournal(path, clock, async journal => {
-        writePause(path, requestedPause(request, clock.now()))
+        writePause(path, requestedPause(request, clock.now(), limits))
         await audit('pause', callerOf(request), journal)
         return { running: 0 }
       }),

@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { createMachine, raise, sendTo, setup } from 'xstate'
+import { HeapBudget } from '#actors/limits/heap-budget.ts'
 import type { Delivery } from '#actors/ports/inbox.ts'
-import { Arrivals } from '#cluster/inbox/stream-inbox.ts'
+import { Arrivals } from '#cluster/inbox/arrivals.ts'
 import { MemoryInbox } from '#runtime/core/engine/index.ts'
 import { MemberInbox } from '#runtime/hosts/member/shards/inbox.ts'
 import { type AnyDefinition, activity, defineMachine, defineWorkflow, ref } from '#runtime/index.ts'
@@ -121,7 +122,7 @@ test("a client's late command waits for the messages of other shards that were i
   await rt.actor(parent, 'p').start()
   await crashFor(rt, 2 * HOUR_MS)
   const stream = (inbox: 'sends' | 'commands', target: string, times: number[]) => {
-    const arrivals = new Arrivals(() => {})
+    const arrivals = new Arrivals(() => {}, new HeapBudget({ commandsHeapBytesMax: 1 }))
     const command = { kind: 'message', commandId: 'c', target, event: { type: 'PAID' } } as const
     const delivery: Delivery = {
       command,
@@ -134,7 +135,7 @@ test("a client's late command waits for the messages of other shards that were i
   }
   const sendsBefore = (target: string, storedAt: number) => {
     const sends = stream('sends', target, [...Array(100).fill(began), ...Array(100).fill(rt.clock.now())])
-    const operations = new MemoryInbox({ inboxCommandsMax: 1, inboxBytesMax: 1 })
+    const operations = new MemoryInbox({ inboxCommandsMax: 1, inboxBytesMax: 1, commandsHeapBytesMax: 1 })
     const inbox = new MemberInbox(
       operations,
       [sends, stream('commands', target, [storedAt])],

@@ -1,0 +1,73 @@
+/** Commands that take much memory once they are decoded, and requests that are too large, alone and in a burst. */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { connect } from '@nats-io/transport-node'
+import { createRuntime, defineStore, type RuntimeOptions } from '#runtime/index.ts'
+import { temporaryDirectory } from '#test/support/journal-files.ts'
+import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { TIMEOUT_MS } from '#test/support/timeouts.ts'
+import { untilEqual } from '#test/support/until.ts'
+
+const meter = defineStore({
+  type: 'meter',
+  version: '1',
+  create: () => undefined,
+  store: {
+    context: { rows: 0 },
+    on: { READ: ({ rows }, event: { rows: unknown[] }) => ({ rows: rows + event.rows.length }) },
+  },
+})
+/** It takes 20 KB when it is encoded, and 1.3 MB in memory. */
+const reading = { type: 'READ', rows: Array.from({ length: 20_000 }, () => ({})) } as const
+/** One such reading fills this budget. */
+const limits = { commandsHeapBytesMax: 1_000_000 } as RuntimeOptions['limits']
+const logger = { warn() {}, error() {} }
+
+async function start(t: TestContext, options: Partial<RuntimeOptions>) {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  return await createRuntime({ actors: [meter], path, logger, ...options })
+}
+
+async function codesOf(requests: Promise<unknown>[]): Promise<string[]> {
+  const outcomes = await Promise.allSettled(requests)
+  return outcomes.map(outcome => (outcome.status === 'fulfilled' ? 'ok' : outcome.reason.code))
+}
+
+for (const isMember of [false, true])
+  test(`${isMember ? 'a member' : 'a runtime'} bounds the memory of its callers' commands, and of a pause's reason`, async t => {
+    const cluster = isMember ? { servers: (await serverFor(t)).url, shards: 2 } : undefined
+    await using runtime = await start(t, { limits, cluster })
+    const send = (key: string, rows: unknown[] = reading.rows) =>
+      runtime.actor(meter, key).send({ type: 'READ', rows })
+    const tooLarge = ['x'.repeat(1_100_000)]
+    const codes = await codesOf([send('a'), send('b'), send('c', [{}]), send('d', tooLarge)])
+    assert.deepEqual(codes, ['ok', 'Overloaded', 'ok', 'InvalidEvent'])
+    await send('b')
+
+    await assert.rejects(runtime.pause({ reason: 'x'.repeat(600_000) }), { code: 'InvalidEvent' })
+    assert.equal((await runtime.stats()).paused, undefined)
+  })
+
+test('a member applies every large command of its stream, and refuses every oversized request of a burst', async t => {
+  const { url: servers } = await serverFor(t)
+  await using member = await start(t, { limits, cluster: { servers, shards: 4 } })
+  const nc = await connect({ servers })
+  t.after(() => nc.close())
+  const keys = Array.from({ length: 8 }, (_, number) => `m-${number}`)
+  const options = { timeout: TIMEOUT_MS }
+  await Promise.all(
+    [...keys, ...keys].map(key => nc.request(`perdure.cmd.meter.${key}`, JSON.stringify(reading), options)),
+  )
+  for (const key of keys)
+    await untilEqual(async () => (await member.actor(meter, key).getSnapshot())?.context.rows, 40_000)
+
+  const body = Buffer.from(JSON.stringify({ type: 'READ', rows: ['x'.repeat(900_000)] }))
+  const replies = await Promise.all(
+    Array.from({ length: 100 }, () => nc.request('perdure.ask.meter.m', body, options)),
+  )
+  assert.deepEqual(
+    new Set(replies.map(reply => reply.headers?.get('Nats-Service-Error'))),
+    new Set(['InvalidEvent']),
+  )
+})
