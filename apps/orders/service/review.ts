@@ -20,7 +20,7 @@ import { isRule } from '../actors/fraud/rules.ts'
 import type { Reason } from '../actors/fraud/scoring.ts'
 import type { OrderServices, ReviewRequest } from '../actors/order/activities.ts'
 import { order } from './definitions.ts'
-import { dispatcher } from './providers/connections.ts'
+import { Connections } from './providers/connections.ts'
 import type { Settings } from './settings.ts'
 
 export { afterSale, feed, historyImport, order, riskProfile, signalProfile } from './definitions.ts'
@@ -91,12 +91,13 @@ export function withAgent(
   { LLM_URL = '', LLM_MODEL = '', LLM_TOKEN }: Settings,
   runtime: () => Promise<Runtime>,
 ): Services {
+  const connections = new Connections()
   const provider = createOpenAICompatible({
     name: 'review',
     baseURL: LLM_URL,
     apiKey: LLM_TOKEN,
     supportsStructuredOutputs: true,
-    fetch: (url, init) => fetch(url, { ...init, dispatcher } as RequestInit),
+    fetch: (url, init) => connections.use(dispatcher => fetch(url, { ...init, dispatcher } as RequestInit)),
   })
   return {
     ...providers,

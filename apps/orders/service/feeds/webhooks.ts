@@ -1,7 +1,7 @@
 /** Posts entries to the shop, signed as https://www.standardwebhooks.com describes. */
 import { createHmac, hash } from 'node:crypto'
 import { request } from 'undici'
-import { dispatcher } from '../providers/connections.ts'
+import { Connections } from '../providers/connections.ts'
 import { retryAfter } from '../providers/http-provider.ts'
 import type { Settings } from '../settings.ts'
 import type { EntryHandler, FeedSetting } from './feeds.ts'
@@ -20,6 +20,7 @@ export function shopWebhook({
   if (url === undefined || secret === undefined) return undefined
   const key = Buffer.from(secret.replace(/^whsec_/, ''), 'base64')
   const { origin } = new URL(url)
+  const connections = new Connections()
   return async ({ event, seq, at, signal }) => {
     const body = JSON.stringify(event)
     // Unlike the group's idempotency key, this stays the same if the group is added again.
@@ -32,12 +33,12 @@ export function shopWebhook({
       'webhook-timestamp': timestamp,
       'webhook-signature': `v1,${createHmac('sha256', key).update(`${id}.${timestamp}.${body}`).digest('base64')}`,
     }
-    const transport = { dispatcher, headersTimeout: timeoutMs, bodyTimeout: timeoutMs }
-    const response = await request(url, { method: 'POST', headers, body, signal, ...transport }).catch(
-      error => {
+    const timeouts = { headersTimeout: timeoutMs, bodyTimeout: timeoutMs }
+    const response = await connections
+      .use(dispatcher => request(url, { method: 'POST', headers, body, signal, dispatcher, ...timeouts }))
+      .catch(error => {
         throw new Error(`the shop's webhook got no answer from ${origin}: ${error.message || error.code}`)
-      },
-    )
+      })
     await response.body.dump()
     if (response.statusCode < 300) return
     const error = new Error(`the shop's webhook was answered ${response.statusCode}`)

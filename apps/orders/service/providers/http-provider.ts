@@ -5,7 +5,7 @@ import { unescape as percentDecoded } from 'node:querystring'
 import { brotliDecompressSync, unzipSync } from 'node:zlib'
 import { NonRetryableError } from 'perdure'
 import { type Dispatcher, request } from 'undici'
-import { dispatcher } from './connections.ts'
+import { Connections } from './connections.ts'
 
 /** A wrong `Retry-After` must not keep an order waiting for days. */
 const retryAfterMsMax = 3_600_000
@@ -19,6 +19,7 @@ export function httpProvider(base: string, token: string | undefined) {
   const login =
     (username || password) && Buffer.from(percentDecoded(`${username}:${password}`)).toString('base64')
   const authorization = login ? `Basic ${login}` : token && `Bearer ${token}`
+  const connections = new Connections()
 
   return (name: string) => {
     const url = new URL(`${origin}${pathname.replace(/\/?$/, `/${name}`)}${search}`)
@@ -32,17 +33,14 @@ export function httpProvider(base: string, token: string | undefined) {
         ...('key' in input && { 'idempotency-key': encodeURI(`${name}:${input.key}`) }),
         ...(authorization && { authorization }),
       }
-      const response = await request(url, {
-        method: 'POST',
-        headers,
-        body: JSON.stringify(input),
-        signal,
-        dispatcher,
-      }).catch(error => {
-        throw new Error(`${name} got no answer from ${origin}: ${error.message || error.code}`, {
-          cause: error,
+      const body = JSON.stringify(input)
+      const response = await connections
+        .use(dispatcher => request(url, { method: 'POST', headers, body, signal, dispatcher }))
+        .catch(error => {
+          throw new Error(`${name} got no answer from ${origin}: ${error.message || error.code}`, {
+            cause: error,
+          })
         })
-      })
       const status = response.statusCode
       if (status < 300) return parseAnswer(name, status, await readText(response))
       const message = `${name} was answered ${status}: ${(await readText(response).catch(String)).slice(0, 200)}`

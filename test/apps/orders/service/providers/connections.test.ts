@@ -14,7 +14,7 @@ import { TIMEOUT_MS } from '#test/support/timeouts.ts'
 const CERTIFICATE =
   'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=gateway -addext subjectAltName=IP:127.0.0.1 -keyout key -out cert'
 
-test('a dead connection to a provider that offers HTTP/2 costs one attempt', async t => {
+test('a dead connection to a provider with HTTP/2 costs one attempt', async t => {
   const { path, remove } = temporaryDirectory()
   t.after(remove)
   execFileSync('openssl', CERTIFICATE.split(' '), { cwd: path, stdio: 'ignore' })
@@ -23,9 +23,7 @@ test('a dead connection to a provider that offers HTTP/2 costs one attempt', asy
   setDefaultCACertificates([cert!])
   t.after(() => setDefaultCACertificates(trusted))
 
-  const gateway = createSecureServer({ key, cert, allowHTTP1: true }, (_, response) =>
-    response.end('{"receiptId":"r"}'),
-  )
+  const gateway = createSecureServer({ key, cert }, (_, response) => response.end('{"receiptId":"r"}'))
   const sockets: Socket[] = []
   const firewall = createServer(near => {
     const far = connect((gateway.address() as AddressInfo).port, '127.0.0.1')
