@@ -101,7 +101,11 @@ async function redrive(
       // A machine has ignored this event as a double click. An operator must retry such letters one by one.
       if (service.journal.deadLetter(letter)?.error.name === DOUBLE_CLICK)
         throw new PerdureError('NotHandled', RETRY_ONE_BY_ONE, { actorId: address })
-      await service.resolveDeadLetter({ type: 'redrive', letter }, caller)
+      const { handled, held } = await service.resolveDeadLetter({ type: 'redrive', letter }, caller)
+      if (!handled && !held)
+        throw new PerdureError('NotHandled', `${address}: dead letter '${letter}' has had no effect`, {
+          actorId: address,
+        })
     } catch (error) {
       if (!(error instanceof PerdureError) || error.retryable) throw error
       // A letter that is gone was resolved meanwhile, which is no failure.

@@ -2,12 +2,8 @@
 
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import { z } from 'zod'
-import { createRuntime, defineWorkflow } from '#runtime/index.ts'
-import { type Fixture, serve } from '#test/support/console/fixture.ts'
-import { closePage, Tab } from '#test/support/console/tab.ts'
-import { temporaryDirectory } from '#test/support/journal-files.ts'
-import { testLimits } from '#test/support/timeouts.ts'
+import type { Fixture } from '#test/support/console/fixture.ts'
+import { closePage, type Tab } from '#test/support/console/tab.ts'
 
 export async function builtInTasks(t: TestContext, fixture: Fixture): Promise<void> {
   if (fixture.isCluster) return
@@ -77,7 +73,6 @@ export async function builtInTasks(t: TestContext, fixture: Fixture): Promise<vo
 
   await task('see why a batch has failed', () => failedBatch(tab, fixture))
   await closePage(tab.page)
-  await t.test('pause, resume and stop a batch', t => stopBatch(t, fixture))
 }
 
 async function failedBatch(tab: Tab, { runtime, order }: Fixture): Promise<void> {
@@ -91,45 +86,4 @@ async function failedBatch(tab: Tab, { runtime, order }: Fixture): Promise<void>
   await tab.click('ship-club')
   await tab.shows('its state has no transition for SHIP')
   await tab.check('one-batch')
-}
-
-async function stopBatch(t: TestContext, { browser }: Fixture): Promise<void> {
-  // The batch runs for as long as the check of its event does.
-  let finish = () => {}
-  const checked = new Promise<boolean>(resolve => {
-    finish = () => resolve(true)
-  })
-  const door = defineWorkflow({
-    type: 'door',
-    version: '1',
-    events: { OPEN: z.object({}).refine(() => checked) },
-    *run({ receive }) {
-      yield* receive('OPEN')
-    },
-  })
-  const { path, remove } = temporaryDirectory()
-  const runtime = await createRuntime({ authorize: () => true, actors: [door], path, limits: testLimits })
-  t.after(() => {
-    finish()
-    return runtime.stop().then(remove)
-  })
-  await runtime.actor(door, 'd-1').start(undefined)
-  const origin = await serve(t, runtime.console)
-  await using context = await browser.newContext()
-  const input = { query: { type: 'door' }, operation: { send: { type: 'OPEN' } } }
-  await context.request.post(`${origin}/-/api/actors/perdure:batch/all/start`, {
-    data: { input },
-    timeout: 0,
-  })
-  const tab = await Tab.open(t, context, `${origin}/#/actors/perdure:batch/all`)
-  await tab.click('Pause')
-  await tab.fill('Reason', 'is this right?')
-  await tab.page.keyboard.press('Enter')
-  await tab.shows('Paused: is this right?')
-  await tab.click('Resume')
-  await tab.click('Resume')
-  await tab.page.getByText('Paused: is').waitFor({ state: 'detached' })
-  await tab.click('Stop')
-  await tab.click('Stop')
-  await tab.shows(/Terminated .*stopped in the console/)
 }

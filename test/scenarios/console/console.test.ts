@@ -16,12 +16,15 @@ import { decisionTasks } from './decisions.ts'
 import { deferredTasks } from './deferred.ts'
 import { findTasks } from './find.ts'
 import { inferredTasks } from './inferred.ts'
+import { longActionTasks } from './long-actions.ts'
 import { pastCallTasks } from './past-calls.ts'
 import { problemTasks } from './problems.ts'
 import { repairTasks } from './repairs.ts'
+import { reportTasks } from './reports.ts'
 import { selectionTasks } from './selection.ts'
 import { servingTasks } from './serving.ts'
 import { settleTasks } from './settle.ts'
+import { setupTasks } from './setups.ts'
 import { smallPageTasks } from './small-pages.ts'
 import { surroundingTasks } from './surroundings.ts'
 import { systemTasks } from './system.ts'
@@ -39,6 +42,8 @@ const PARTS: Record<string, (t: TestContext, fixture: Fixture) => Promise<void>>
   repairs: repairTasks,
   settle: settleTasks,
   decisions: decisionTasks,
+  reports: reportTasks,
+  longActions: longActionTasks,
   deferred: deferredTasks,
   debts: debtTasks,
   inferred: inferredTasks,
@@ -56,6 +61,7 @@ const PARTS: Record<string, (t: TestContext, fixture: Fixture) => Promise<void>>
   values: valueTasks,
   smallPages: smallPageTasks,
   connection: connectionTasks,
+  setups: setupTasks,
 }
 
 /**

@@ -341,7 +341,7 @@ async function reopenedSelection(t: TestContext, { runtime, till, open }: Shop):
   await tab.shows('Send event: 3 actors')
   await tills[0]!.send({ type: 'SALE' })
   await tab.click('Send to 3')
-  await tab.shows('2 of 3 confirmed')
+  await tab.shows('2 of 3 actors confirmed')
   await tab.page.keyboard.press('Escape')
   await tab.shows('1 selected')
   await tab.click('Send event')

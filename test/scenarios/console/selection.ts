@@ -23,7 +23,7 @@ export async function selectionTasks(t: TestContext, fixture: Fixture): Promise<
     await tab.loseResponse(/picked-1\/retry\?/)
     await tab.loseResponse(/picked-2\/retry\?/)
     await tab.click('Retry 2')
-    await tab.shows('0 of 2 confirmed')
+    await tab.shows('0 of 2 actors confirmed')
     // Both have failed again, so a new command would retry them again.
     await until(
       async () => (await read('/actors/order/picked-1')).actor.pending[0].attempt === 3 || undefined,
@@ -63,7 +63,7 @@ export async function selectionTasks(t: TestContext, fixture: Fixture): Promise<
     await tab.click('Send event')
     await tab.page.getByLabel('Event', { exact: true }).selectOption('REJECT')
     await tab.click('Send to 2')
-    await tab.shows(/1 of 2 confirmed.*\sorder\/nia-2: the actor did not take REJECT/)
+    await tab.shows(/1 of 2 actors confirmed.*\sorder\/nia-2: the actor did not take REJECT/)
     assert.equal((await orders[2]!.getSnapshot())!.value, 'canceled')
   })
 }

@@ -132,7 +132,7 @@ export class Tab {
         await this.page.setViewportSize(SIZES[size])
         await this.page.emulateMedia({ colorScheme })
         const file = new URL(
-          `../../../screenshots/console-${name}-${size}-${colorScheme}.png`,
+          `../../../dist/screenshots/console-${name}-${size}-${colorScheme}.png`,
           import.meta.url,
         )
         await this.page.screenshot({ path: fileURLToPath(file), fullPage: true })

@@ -6,6 +6,7 @@ import type { Input } from '#actors/contract/contract.ts'
 import type { ActorView } from '#actors/contract/views.ts'
 import { ApiError, type Callable, call, isTemporary, type Output, send } from './client.ts'
 import { FILLERS, type Filler } from './pages.ts'
+import { isFrozen } from './unanswered.ts'
 
 const EVERY_MS = 2_000
 /** The changes of a busy actor are shown this often at most. */
@@ -95,13 +96,22 @@ export function useLoaded<Data>(
     Object.assign(failed, { hash: options.queryHash, error: error ?? undefined })
   // A placeholder is shown only until the request for the new key fails.
   const isLoaded = hasOwnData || (data !== undefined && failed.error === undefined)
-  return {
+  return useUnlessFrozen(options.queryHash, {
     data: isLoaded ? data?.value : undefined,
     isLoaded,
     isPrevious: isPlaceholderData,
     error: failed.error,
     refetch: () => void observer.refetch(),
-  }
+  })
+}
+
+/** While the outcome of a request is unknown, returns the last result for the same input (unanswered.ts). */
+function useUnlessFrozen<Data>(hash: string, query: Query<Data>): Query<Data> {
+  const shown = useRef({ hash, query })
+  const last = shown.current
+  const isKept = isFrozen.value && last.hash === hash && last.query.isLoaded && !last.query.isPrevious
+  if (!isKept) shown.current = { hash, query }
+  return shown.current.query
 }
 
 /** An actor with the number that tells it from earlier and later actors with its key. */

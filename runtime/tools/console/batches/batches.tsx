@@ -2,19 +2,21 @@
 import './batches.css'
 import { signal } from '@preact/signals'
 import { useEffect } from 'preact/hooks'
-import type { ActorView } from '#actors/contract/views.ts'
 import { addressOf } from '#actors/model/address.ts'
-import type { BatchInput, StoredCounts } from '#runtime/features/batches/batch-workflow.ts'
-import { newId } from '../api/client.ts'
+import type { BatchInput } from '#runtime/features/batches/batch-workflow.ts'
+import { call, newId } from '../api/client.ts'
 import { command } from '../api/commands.ts'
 import { refresh, useQuery } from '../api/queries.ts'
 import { href } from '../links.ts'
 import { Button, Progress, type Tone } from '../ui/controls.tsx'
-import { confirm } from '../ui/dialog.tsx'
-import { formatCount, Text } from '../ui/text.tsx'
+import { confirm, toast } from '../ui/dialog.tsx'
+import { formatCount, plural, Text } from '../ui/text.tsx'
+import { hasEnded, useBatch } from './outcomes.ts'
 
 export const BATCH_TYPE = 'perdure:batch'
 const PROGRESS_MS = 500
+/** How long a stop waits for the page of actors that is running. */
+const PAGE_WAIT_MS = 15_000
 /** Batches that were started elsewhere are shown too, up to this many. */
 const OTHERS_MAX = 3
 /** Half of the default `payloadBytesMax`, since the actors of one part may have longer keys than the others. */
@@ -33,11 +35,12 @@ const started = signal<readonly Started[]>([])
 /**
  * Returns a function that starts a batch on these actors once, however often it is called after a lost response. A list
  * that is too long for one input is divided among several batches.
+ * @param key the key of the first batch
  */
-export function batchStarter(list: NonNullable<BatchInput['seen']>) {
+export function batchStarter(list: NonNullable<BatchInput['seen']>, key = newId()) {
   const size = Math.ceil(list.length / Math.ceil(JSON.stringify(list).length / LIST_CHARS_MAX))
   const parts = Array.from({ length: Math.ceil(list.length / size) }, (_, index) => ({
-    address: addressOf(BATCH_TYPE, newId()),
+    address: addressOf(BATCH_TYPE, index === 0 ? key : `${key}-${index + 1}`),
     seen: list.slice(index * size, (index + 1) * size),
   }))
   return async (name: string, input: BatchInput, reason: string | undefined): Promise<void> => {
@@ -54,7 +57,7 @@ export function batchStarter(list: NonNullable<BatchInput['seen']>) {
 export function Batches() {
   const running = useQuery(
     'list',
-    { type: BATCH_TYPE, status: 'active', limit: OTHERS_MAX },
+    { type: BATCH_TYPE, status: 'active', limit: started.value.length + OTHERS_MAX + 1 },
     { everyMs: 5_000 },
   )
   const others = (running.data ?? [])
@@ -62,36 +65,36 @@ export function Batches() {
     .map(({ id, key }) => ({ address: id, title: `Batch ${key}` }))
   return (
     <>
-      {[...started.value, ...others].map(batch => (
+      {[...started.value, ...others.slice(0, OTHERS_MAX)].map(batch => (
         <BatchProgress key={batch.address} batch={batch} />
       ))}
+      {others.length > OTHERS_MAX && <a href={href.batches()}>More batches are running.</a>}
     </>
   )
 }
 
 function BatchProgress({ batch: { address, title, expected } }: { batch: Started }) {
-  const { data: view, error } = useQuery('get', { address }, { everyMs: PROGRESS_MS, isFinal: hasEnded })
-  const isOver = hasEnded(view)
-  const {
-    matched = 0,
-    applied = 0,
-    skipped = 0,
-    failed = 0,
-    failure,
-  } = Object(view?.context) as Partial<StoredCounts>
+  const { data: batch, error } = useBatch(address, PROGRESS_MS)
+  const view = batch?.actor
+  const isOver = hasEnded(batch)
+  const { matched = 0, applied = 0, skipped = 0, failed = 0, unknown = 0, failure } = batch?.counts ?? {}
   const handled = applied + skipped + failed
   // A batch finds its actors page by page, so `matched` grows while it runs, and `expected` is the better total at
   // first.
   const total = isOver && view?.status === 'done' ? handled : Math.max(expected ?? 0, matched)
   const lastFailure = error?.message ?? Object(view?.error).message ?? failure
-  const tone: Tone = !isOver ? 'info' : view?.status === 'done' && failed === 0 ? 'success' : 'warning'
+  const tone: Tone = !isOver
+    ? 'info'
+    : view?.status === 'done' && failed + skipped === 0
+      ? 'success'
+      : 'warning'
   const dismiss = () => {
     started.value = started.value.filter(batch => batch.address !== address)
   }
   useEffect(() => void (isOver && refresh()), [isOver])
   // This is another user's batch, on a type that the present user may not see.
   if (expected === undefined && Object(error).status === 403) return null
-  const counts = Object.entries({ applied, skipped, failed }).filter(
+  const counts = Object.entries({ applied, skipped, failed, unknown }).filter(
     ([name, count]) => count > 0 || name === 'applied',
   )
   return (
@@ -101,9 +104,12 @@ function BatchProgress({ batch: { address, title, expected } }: { batch: Started
           <Text>{title}</Text>
         </a>
         <span class="muted" role="status">
-          {isOver ? `${ENDS[view!.status]}: ` : `${formatCount(handled)} of ${formatCount(total)}: `}
-          {counts.map(([name, count]) => `${formatCount(count)} ${name}`).join(', ')}
+          {isOver ? ENDS[view!.status] : view?.quarantine ? 'Paused' : 'Running'}:{' '}
+          {counts.map(([name, count]) => `${formatCount(count)} ${name}`).join(', ')}, of{' '}
+          {plural(total, 'actor')}
+          {expected === undefined && ' found so far'}
         </span>
+        {isOver && skipped + failed > 0 && <a href={href.actor(address)}>See which were left</a>}
         {isOver ? (
           <Button isSmall variant="quiet" icon="close" aria-label="Dismiss" onClick={dismiss} />
         ) : (
@@ -120,16 +126,33 @@ function BatchProgress({ batch: { address, title, expected } }: { batch: Started
   )
 }
 
+/**
+ * Stops a batch. A termination would drop the result of the running page, although its actors get the operation. So
+ * the batch is paused first, which stores that result in the history, and begins no further page.
+ */
+async function stopBatch(address: string, reason: string): Promise<void> {
+  let actor = await call('get', { address })
+  if (actor?.status === 'active' && actor.quarantine === undefined)
+    await command('quarantine', { address, reason })
+  const deadline = performance.now() + PAGE_WAIT_MS
+  while (actor?.status === 'active' && performance.now() < deadline) {
+    actor = await call('get', { address })
+    if (!actor?.pending?.some(({ state }) => state === 'running')) break
+    await new Promise(resolve => setTimeout(resolve, PROGRESS_MS))
+  }
+  if (actor?.status === 'active') await command('terminate', { address, reason })
+  toast(actor?.status === 'done' ? 'The batch had finished already.' : 'The batch is stopped.')
+}
+
 export function StopBatch({ address, isSmall }: { address: string; isSmall?: boolean }) {
   const stop = () => {
     confirm({
       title: 'Stop the batch?',
-      body: <p>It goes on to no further actors, and undoes nothing.</p>,
+      body: <p>It finishes the actors that it is working on, goes on to no others, and undoes nothing.</p>,
       action: 'Stop',
       isDangerous: true,
       reason: 'optional',
-      run: reason => command('terminate', { address, reason: reason || 'stopped in the console' }),
-      done: 'The batch is stopped.',
+      run: reason => stopBatch(address, reason || 'stopped in the console'),
     })
   }
   return (
@@ -140,7 +163,3 @@ export function StopBatch({ address, isSmall }: { address: string; isSmall?: boo
 }
 
 const ENDS = { active: '', done: 'Finished', error: 'Failed', stopped: 'Stopped' }
-
-export function hasEnded(view: ActorView | undefined): boolean {
-  return view !== undefined && view.status !== 'active'
-}

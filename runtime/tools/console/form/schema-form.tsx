@@ -4,8 +4,9 @@ import type { ComponentChildren } from 'preact'
 import { useId, useMemo, useState } from 'preact/hooks'
 import type { JsonSchema } from '#actors/contract/definition.ts'
 import { visible } from '#runtime/core/util/visible-text.ts'
-import { useAction, useLoaded } from '../api/queries.ts'
+import { useLoaded } from '../api/queries.ts'
 import { Button } from '../ui/controls.tsx'
+import { useFormAction } from '../ui/dialog.tsx'
 import { isUtc } from '../ui/preferences.ts'
 import { ActionError } from '../ui/states.tsx'
 import { Text, wallTime } from '../ui/text.tsx'
@@ -56,7 +57,7 @@ function Form({ schema, initial, submitLabel, onSubmit, onCancel, children }: Sc
   })
   // Problems are shown only once `isChecked` is set, by the first attempt to submit or by a refused switch of editors.
   const [isChecked, setIsChecked] = useState(false)
-  const action = useAction(async (given: unknown) => {
+  const action = useFormAction(async (given: unknown) => {
     // The form may be filled from a response in which the server has hidden some values as `[redacted]`.
     if (hasRedacted(initial) && hasRedacted(given))
       throw new Error('replace each [redacted] with its value, or that text would be sent in its place')

@@ -86,13 +86,14 @@ export function Layout({ children }: { children: ComponentChildren }) {
         </div>
       </header>
       <main ref={main} tabIndex={-1}>
-        {!isConnected.value && (
-          <Notice tone="danger">
-            The server cannot be reached. The page continues as soon as it is back.
-          </Notice>
-        )}
-        {isConnected.value && isLate.value && (
-          <Notice tone="danger">The server is not responding. What you see may be out of date.</Notice>
+        {(!isConnected.value || isLate.value) && (
+          <div class="connection-notice">
+            <Notice tone="danger">
+              {isConnected.value
+                ? 'The server is not responding. What you see may be out of date.'
+                : 'The server cannot be reached. The page continues as soon as it is back.'}
+            </Notice>
+          </div>
         )}
         {isConnected.value && isReadOnly && (
           <Notice tone="neutral">

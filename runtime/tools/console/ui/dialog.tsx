@@ -3,11 +3,12 @@ import './dialog.css'
 import { type Signal, signal } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
 import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks'
-import { useAction } from '../api/queries.ts'
-import { Button, type ButtonProps, type Tone } from './controls.tsx'
+import { type Action, useAction } from '../api/queries.ts'
+import { hasLostResponse, unfreeze } from '../api/unanswered.ts'
+import { Button, type ButtonProps, Progress, type Tone } from './controls.tsx'
 import { Icon } from './icon.tsx'
 import { ActionError, messageOf } from './states.tsx'
-import { Text } from './text.tsx'
+import { formatCount, Text } from './text.tsx'
 
 const TOAST_MS = 6_000
 
@@ -17,6 +18,51 @@ interface DialogProps {
   readonly children: ComponentChildren
 }
 
+/** An action that the page carries out in many requests. */
+interface LongAction {
+  readonly done: number
+  readonly total: number
+  /** What is counted, in the plural. */
+  readonly units: string
+  stop(): void
+}
+
+/** The long action of the open dialog. The dialog shows its progress, and stops the action when it closes. */
+export const longAction = signal<LongAction | undefined>(undefined)
+
+function LongActionProgress() {
+  if (longAction.value === undefined) return null
+  const { done, total, units, stop } = longAction.value
+  return (
+    <div class="dialog-progress">
+      <span role="status">{`${formatCount(done)} of ${formatCount(total)} ${units}`}</span>
+      <Button isSmall onClick={stop}>
+        Stop
+      </Button>
+      <Progress value={done} max={total} label="Progress" />
+    </div>
+  )
+}
+
+/** Runs the action of a dialog's form. If the dialog is closed before the action fails, the error becomes a toast. */
+export function useFormAction<Arguments extends unknown[]>(
+  perform: (...given: Arguments) => Promise<unknown>,
+): Action<Arguments> {
+  const isClosed = useRef(false)
+  useLayoutEffect(
+    () => () => {
+      isClosed.current = true
+    },
+    [],
+  )
+  return useAction((...given: Arguments) =>
+    perform(...given).catch(error => {
+      if (isClosed.current) toast(messageOf(error), 'danger')
+      throw error
+    }),
+  )
+}
+
 /** A modal dialog, open while it is rendered. */
 export function Dialog({ title, onClose, children }: DialogProps) {
   const element = useRef<HTMLDialogElement>(null)
@@ -24,8 +70,12 @@ export function Dialog({ title, onClose, children }: DialogProps) {
   useLayoutEffect(() => {
     const dialog = element.current!
     dialog.showModal()
-    // Closing it before it is removed returns the focus to where it was.
-    return () => dialog.close()
+    return () => {
+      longAction.peek()?.stop()
+      unfreeze()
+      // Closing it before it is removed returns the focus to where it was.
+      dialog.close()
+    }
   }, [])
   return (
     <dialog
@@ -40,6 +90,7 @@ export function Dialog({ title, onClose, children }: DialogProps) {
           <Text>{title}</Text>
         </h2>
         {children}
+        <LongActionProgress />
       </div>
     </dialog>
   )
@@ -56,7 +107,7 @@ interface ActionFormProps extends Omit<DialogProps, 'title'> {
 
 /** The fields of a dialog, with a button that runs its action and one that goes back. */
 export function ActionForm({ action, isDangerous, run, onDone, onClose, children }: ActionFormProps) {
-  const running = useAction(run)
+  const running = useFormAction(async () => run())
   const submit = async (event: Event) => {
     event.preventDefault()
     if (await running.run()) onDone?.()
@@ -196,6 +247,15 @@ export function Overlays() {
     <>
       {asked.value && <Confirm key={asked.value} confirmation={asked.value} />}
       <div class="toasts" role="status">
+        {hasLostResponse.value && (
+          <div class="toast toast-frozen" data-tone="warning">
+            <Icon name="alert" />
+            <span>A response was lost, so the page stays as it was. Press the same button again.</span>
+            <Button isSmall onClick={unfreeze}>
+              Refresh
+            </Button>
+          </div>
+        )}
         {toasts.value.map(toast => (
           <div key={toast} class="toast" data-tone={toast.tone}>
             <Icon name={toast.tone === 'success' ? 'check' : 'alert'} />

@@ -1,6 +1,6 @@
 /** What the views of a schedule and of a batch share. Both are actors of built-in types. */
 import type { ComponentChildren } from 'preact'
-import type { ActorView } from '#actors/contract/views.ts'
+import type { ActorView, PendingView } from '#actors/contract/views.ts'
 import { useChanges, useQuery } from '../api/queries.ts'
 import { href } from '../links.ts'
 import { Empty, Loaded } from '../ui/states.tsx'
@@ -42,10 +42,16 @@ export function HistoryLinks({ address }: { address: string }) {
 }
 
 /** Shows why a schedule or a batch has ended early or cannot go on, with the buttons that help. */
-export function Interruption({ actor }: { actor: ActorView }) {
-  const { status, quarantine } = actor
-  const pending = actor.pending?.filter(({ error, state }) => error !== undefined || state === 'parked') ?? []
+export function Interruption({ actor, isPaused = false }: { actor: ActorView; isPaused?: boolean }) {
+  const { status } = actor
+  // The page of a batch shows its quarantine itself, as a pause.
+  const quarantine = isPaused ? undefined : actor.quarantine
+  // A pause holds the result of a running step, which is no fault.
+  const isFault = ({ error, state }: PendingView) => error !== undefined || (state === 'parked' && !isPaused)
+  const pending = actor.pending?.filter(isFault) ?? []
   if (status === 'done' || (status === 'active' && quarantine === undefined && pending.length === 0))
     return null
-  return <Status actor={{ ...actor, pending, timers: [] }} rows={[]} events={[]} onSend={() => {}} />
+  return (
+    <Status actor={{ ...actor, quarantine, pending, timers: [] }} rows={[]} events={[]} onSend={() => {}} />
+  )
 }

@@ -13,10 +13,10 @@ import type { BatchOperation } from '#actors/model/command.ts'
 import { seenOf } from '#actors/model/seen.ts'
 import type { BatchInput } from '#runtime/features/batches/batch-workflow.ts'
 import { call } from '../api/client.ts'
-import { command, isApplied } from '../api/commands.ts'
+import { command, hasNoAnswer, isApplied } from '../api/commands.ts'
 import { useOwnTypes } from '../api/runtime.ts'
 import { BATCH_TYPE, batchStarter } from '../batches/batches.tsx'
-import { toast } from '../ui/dialog.tsx'
+import { longAction, toast } from '../ui/dialog.tsx'
 import { messageOf, Notice } from '../ui/states.tsx'
 import { addressText, formatCount, plural, Text } from '../ui/text.tsx'
 
@@ -64,19 +64,21 @@ export async function readMembers({ problem: { id, type }, search }: ProblemScop
 export function Targets<One extends Target>({
   targets,
   noteOn,
+  shownMax = SHOWN_MAX,
 }: {
   targets: readonly One[]
+  shownMax?: number | undefined
   noteOn?(target: One): ComponentChildren
 }) {
   return (
     <>
       <ul class="targets small" tabIndex={0} aria-label="Actors">
-        {targets.slice(0, SHOWN_MAX).map((target, index) => (
+        {targets.slice(0, shownMax).map((target, index) => (
           <li key={index}>
             <Text>{addressText(target.address)}</Text> {noteOn?.(target)}
           </li>
         ))}
-        {targets.length > SHOWN_MAX && <li>and {formatCount(targets.length - SHOWN_MAX)} more</li>}
+        {targets.length > shownMax && <li>and {formatCount(targets.length - shownMax)} more</li>}
       </ul>
       {targets.length >= TARGETS_MAX && (
         <Notice tone="warning">These are the first by key. Narrow the search to reach the others.</Notice>
@@ -88,28 +90,64 @@ export function Targets<One extends Target>({
   )
 }
 
+/** The error of a target that has got no request, because the operator has stopped the action. */
+const STOPPED = new Error('stopped')
+
 /**
- * Returns a function that sends a request for each target, and then shows `done`. It throws if any is left, and its
- * next call tries only those.
+ * Returns a function that sends a request for each target, and then shows `done`. Meanwhile the open dialog shows the
+ * progress, and can stop the requests. The function throws if any target is left, and its next call tries only those.
+ * @param unit what a target is, as in `call`
  */
-export function oneByOne<One extends Target>(targets: readonly One[], done: string) {
+export function oneByOne<One extends Target>(targets: readonly One[], done: string, unit = 'actor') {
   let left = targets
   return async (decide: (target: One) => Promise<unknown>): Promise<void> => {
-    let heldCount = 0
-    const countingHeld = async (target: One) => {
-      if ((await decide(target)) === false) heldCount++
+    let [heldCount, doneCount, isStopped] = [0, targets.length - left.length, false]
+    const stop = () => {
+      isStopped = true
     }
-    const refused = [...(await decideEach(left, countingHeld))]
-    if (heldCount > 0) toast(`It is held for ${plural(heldCount, 'actor')}, and is applied later.`, 'info')
-    left = refused.map(([target]) => target)
-    if (left.length === 0) return toast(done)
-    const reasons = refused.slice(0, REFUSALS_SHOWN_MAX).map(([{ address }, error]) => {
-      const message = messageOf(error)
-      return message.includes(address) ? message : `${addressText(address)}: ${error.message}`
+    const showProgress = () => {
+      longAction.value = { done: doneCount, total: targets.length, units: `${unit}s`, stop }
+    }
+    showProgress()
+    const errors = await decideEach(left, async target => {
+      if (isStopped) throw STOPPED
+      if ((await decide(target)) === false) heldCount++
+      doneCount++
+      if (longAction.peek()?.stop === stop) showProgress()
     })
-    const counts = `${formatCount(targets.length - left.length)} of ${formatCount(targets.length)} confirmed`
-    throw new Error([`${counts}, ${formatCount(left.length)} left:`, ...reasons].join('\n'))
+    // After this dialog was closed, another one may have begun an action of its own.
+    if (longAction.peek()?.stop === stop) longAction.value = undefined
+    if (heldCount > 0) toast(`It is held for ${plural(heldCount, unit)}, and is applied later.`, 'info')
+    left = [...errors.keys()]
+    if (left.length === 0) return toast(done)
+    const counts = `${formatCount(doneCount)} of ${plural(targets.length, unit)} confirmed`
+    throw new Error([`${isStopped ? 'Stopped: ' : ''}${counts}.`, ...reasonsFor(errors, unit)].join('\n'))
   }
+}
+
+/** Says why targets are left: they were not reached, their requests have had no answer, or they were refused. */
+function reasonsFor(errors: ReadonlyMap<Target, Error>, unit: string): string[] {
+  const {
+    unsent = [],
+    unanswered = [],
+    refused = [],
+  } = Object.groupBy(errors, ([, error]) => {
+    if (error === STOPPED) return 'unsent'
+    return hasNoAnswer(error) ? 'unanswered' : 'refused'
+  })
+  const reasons = refused.slice(0, REFUSALS_SHOWN_MAX).map(([{ address }, error]) => {
+    const message = messageOf(error)
+    return message.includes(address) ? message : `${addressText(address)}: ${error.message}`
+  })
+  if (refused.length > reasons.length)
+    reasons.push(`and ${plural(refused.length - reasons.length, 'more refusal')}`)
+  if (unanswered.length > 0)
+    reasons.push(
+      `No answer for ${plural(unanswered.length, unit)}. ${messageOf(unanswered[0]![1])}`,
+      'Press the button again: nothing takes effect twice.',
+    )
+  if (unsent.length > 0) reasons.push(`${plural(unsent.length, unit)} left untouched.`)
+  return reasons
 }
 
 /** Does to one target what a batch would do. Resolves with false if its actor holds that for later. */
@@ -119,7 +157,8 @@ export async function applyOperation(
   reason: string | undefined,
 ): Promise<unknown> {
   const target = { address, seen }
-  if (letter !== undefined) return call('retryDeadLetter', { id: letter, reason })
+  if (letter !== undefined)
+    return isApplied(await command('retryDeadLetter', { address, id: letter, reason }), 'the dead letter')
   if ('send' in operation)
     return isApplied(await command('send', { ...target, event: operation.send }), operation.send.type)
   if ('cancel' in operation)
@@ -139,9 +178,9 @@ export function useMayBatch(): boolean {
 export const KEEP_OPEN = 'This page sends a request for each, so keep it open until it is done.'
 
 /** Returns the function that carries out a dialog's operation: in a batch if it may, or else from this page. */
-export function bulkRunner(targets: readonly ActorTarget[], mayBatch: boolean, done: string) {
+export function bulkRunner(targets: readonly ActorTarget[], mayBatch: boolean, done: string, unit?: string) {
   const start = batchStarter(seenList(targets))
-  const runHere = oneByOne(targets, done)
+  const runHere = oneByOne(targets, done, unit)
   return (title: string, input: BatchInput, reason: string | undefined): Promise<void> =>
     mayBatch
       ? start(title, input, reason || undefined)

@@ -32,6 +32,8 @@ import type { Draft } from './send.tsx'
 
 /** The card shows at most this many steps, and at most this many timers. */
 const LINES_SHOWN = 3
+/** The card shows at most this many calls in doubt. */
+const CALLS_IN_DOUBT_SHOWN = 10
 /** The card links to at most this many children. */
 const LINKS_SHOWN = 12
 
@@ -231,12 +233,19 @@ function Step({ actor, step }: { actor: ActorView; step: PendingView }) {
     </>
   )
   const hasBody = error !== undefined || heartbeat !== undefined
-  const tone = stepTone(step)
+  // A quarantine holds every result until the release, which is no fault of the step.
+  const isHeld = state === 'parked' && actor.quarantine !== undefined && actor.quarantine.error === undefined
+  const tone = isHeld ? 'info' : stepTone(step)
   return (
     <Line
       tone={tone}
       icon={tone === 'info' ? 'bolt' : 'alert'}
-      title={<StepTitle step={step} />}
+      title={
+        <StepTitle
+          step={step}
+          text={isHeld ? 'has a result that waits for the release' : STEP_TEXTS[state]}
+        />
+      }
       actions={actions}
     >
       {hasBody && (
@@ -251,7 +260,7 @@ function Step({ actor, step }: { actor: ActorView; step: PendingView }) {
   )
 }
 
-function StepTitle({ step }: { step: PendingView }) {
+function StepTitle({ step, text }: { step: PendingView; text: string }) {
   const { src, task, state, attempt, attempts, since, dueAt } = step
   // While a step waits between attempts, `attempt` is the number of the next attempt, and `dueAt` is when that starts.
   const isWaiting = state === 'waiting'
@@ -260,7 +269,7 @@ function StepTitle({ step }: { step: PendingView }) {
     <>
       <Name>{task === undefined ? src : `${src}[${task}]`}</Name>{' '}
       {step.actor === undefined ? (
-        STEP_TEXTS[state]
+        text
       ) : (
         <>
           waits for <ActorLink address={step.actor} />
@@ -269,7 +278,8 @@ function StepTitle({ step }: { step: PendingView }) {
       {isWaiting && ` ${attempt === 2 ? 'once' : `${formatCount(attempt - 1)} times`}`}
       <div class="small muted">
         Began <Ago at={since} />
-        {attempt > 1 && ` · ${number}`}
+        {/* A paused step has no next attempt, so its line counts those that were made. */}
+        {attempt > 1 && ` · ${state === 'paused' ? `${plural(attempt - 1, 'attempt')} made` : number}`}
         {step.idempotencyKey !== undefined && <Text>{` · key ${step.idempotencyKey} (${KEY_CAVEAT})`}</Text>}
         {dueAt !== undefined && (
           <>
@@ -284,14 +294,21 @@ function StepTitle({ step }: { step: PendingView }) {
 
 /** The lines of the calls that were stopped while they may have taken effect. The actor may have ended since. */
 export function CallsInDoubt({ address }: { address: string }) {
-  return useCallsInDoubt(address).map(member => (
+  const calls = useCallsInDoubt(address, CALLS_IN_DOUBT_SHOWN + 1)
+  const lines = calls.slice(0, CALLS_IN_DOUBT_SHOWN).map(member => (
     <Line
-      key={member.inDoubt?.call}
+      key={`${member.address} ${member.inDoubt?.call}`}
       tone="danger"
       icon="alert"
       title={
         <>
           <Name>{member.activity}</Name> is in doubt
+          {member.address !== address && (
+            <>
+              {' '}
+              in <ActorLink address={member.address} />
+            </>
+          )}
           <div class="small muted">
             Stopped <Ago at={member.at} /> · Outcome: {outcomeText(member)}
           </div>
@@ -302,6 +319,13 @@ export function CallsInDoubt({ address }: { address: string }) {
       <CallFacts member={member} />
     </Line>
   ))
+  const all = <a href={href.problems({ kind: 'inDoubt', type: typeOf(address) })}>More calls are in doubt.</a>
+  return (
+    <>
+      {lines}
+      {calls.length > lines.length && <Line tone="danger" icon="list" title={all} />}
+    </>
+  )
 }
 
 function stepTone({ state, error }: PendingView): Tone {

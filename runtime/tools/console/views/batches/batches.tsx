@@ -1,26 +1,28 @@
 /** The views of all batches and of one: what it does to which actors, and how far it is. */
 import type { ActorView, ListedView } from '#actors/contract/views.ts'
 import { idOf } from '#actors/model/address.ts'
-import type { BatchInput, StoredCounts } from '#runtime/features/batches/batch-workflow.ts'
+import type { BatchInput } from '#runtime/features/batches/batch-workflow.ts'
 import { command } from '../../api/commands.ts'
 import { useStartOf } from '../../api/first-command.ts'
 import { useQuery } from '../../api/queries.ts'
-import { BATCH_TYPE, hasEnded, StopBatch } from '../../batches/batches.tsx'
+import { BATCH_TYPE, StopBatch } from '../../batches/batches.tsx'
+import { useBatch } from '../../batches/outcomes.ts'
 import { href, parameters } from '../../links.ts'
 import { Badge, Button, StatusBadge } from '../../ui/controls.tsx'
 import { confirm } from '../../ui/dialog.tsx'
 import { Figures } from '../../ui/figures.tsx'
 import { Empty, Loaded, Notice } from '../../ui/states.tsx'
-import { ActorLink, Ago, formatCount, Text } from '../../ui/text.tsx'
+import { ActorLink, Ago, formatCount, plural, Text } from '../../ui/text.tsx'
 import { Json } from '../../ui/values.tsx'
 import { Card, type Column, Facts, Pager, Table, View } from '../../ui/view.tsx'
 import { callerText } from '../actor/rows.ts'
 import { BuiltIn, HistoryLinks, Interruption } from '../built-in.tsx'
+import { LeftActors } from './left-actors.tsx'
 
 /** Pages are short, because each row takes two requests. */
 const PAGE_ROWS = 20
 const COUNTS = [
-  ['matched', 'Found'],
+  ['matched', 'Actors found'],
   ['applied', 'Applied'],
   ['skipped', 'Skipped'],
   ['failed', 'Failed'],
@@ -89,18 +91,14 @@ export function BatchesView() {
 }
 
 function Count({ address, name }: { address: string; name: (typeof COUNTS)[number][0] }) {
-  const { data } = useQuery('get', { address }, { isFinal: hasEnded })
+  const { data } = useBatch(address)
   if (data === undefined) return null
-  const count = countsOf(data)[name] ?? 0
+  const count = data.counts[name]
   return name === 'failed' && count > 0 ? (
     <Badge tone="danger">{formatCount(count)}</Badge>
   ) : (
     formatCount(count)
   )
-}
-
-function countsOf({ context }: ActorView): Partial<StoredCounts> {
-  return Object(context)
 }
 
 function BatchBadge({ status, isPaused }: { status: ActorView['status']; isPaused: boolean }) {
@@ -134,7 +132,8 @@ export function BatchView({ address }: { address: string }) {
 /** The page of one batch. A batch is an actor, so it is paused by a quarantine, and resumed by a release. */
 function Batch({ actor }: { actor: ActorView }) {
   const { id: address, status, quarantine, at } = actor
-  const counts = countsOf(actor)
+  const { data: batch } = useBatch(address)
+  const counts = batch?.counts
   const start = useStartOf({ id: address }).data
   const { query, order: operation } = Object(start?.input) as Partial<BatchInput>
   const { send, cancel, terminate } = Object(operation)
@@ -166,20 +165,26 @@ function Batch({ actor }: { actor: ActorView }) {
           Paused: <Text>{quarantine.reason}</Text>
         </Notice>
       )}
-      {/* The notice above already shows the quarantine, as a pause. */}
-      <Interruption actor={{ ...actor, quarantine: undefined }} />
+      <Interruption actor={actor} isPaused={quarantine !== undefined} />
       <Figures
         figures={COUNTS.map(([name, label]) => ({
           label,
-          value: formatCount(counts[name] ?? 0),
-          tone: name === 'failed' && counts.failed ? 'danger' : undefined,
+          value: counts === undefined ? '…' : formatCount(counts[name]),
+          tone: name === 'failed' && counts?.failed ? 'danger' : undefined,
         }))}
       />
-      {counts.failure !== undefined && (
+      {counts !== undefined && counts.unknown > 0 && (
+        <Notice tone="warning">
+          The batch has ended while it was working on {plural(counts.unknown, 'further actor')}, which may
+          have got the operation.
+        </Notice>
+      )}
+      {counts?.failure !== undefined && (
         <Notice tone="warning">
           Last failure: <Text>{counts.failure}</Text>
         </Notice>
       )}
+      {batch && <LeftActors batch={batch} input={start?.input as BatchInput | undefined} />}
       {start && (
         <Card title={<Purpose address={address} />}>
           <Facts

@@ -4,18 +4,19 @@ import { useState } from 'preact/hooks'
 import { positionOf } from '#actors/contract/filled-page.ts'
 import type { ProblemMember, ProblemView } from '#actors/contract/problems.ts'
 import { SOURCE_PREFIX } from '#actors/model/source.ts'
-import { call } from '../../api/client.ts'
+import { command, toastHeld } from '../../api/commands.ts'
 import { useQuery } from '../../api/queries.ts'
 import { href } from '../../links.ts'
 import { Button } from '../../ui/controls.tsx'
 import { ActionButton, confirm, toast } from '../../ui/dialog.tsx'
 import { Loaded } from '../../ui/states.tsx'
 import { ActorLink, Ago, addressText, Countdown, Text } from '../../ui/text.tsx'
-import { ErrorDetails, Json } from '../../ui/values.tsx'
+import { ErrorDetails } from '../../ui/values.tsx'
 import { type Column, Table } from '../../ui/view.tsx'
 import { applyOperation } from '../bulk.tsx'
 import { SettleAll, settleCall } from '../settle.tsx'
 import { CallFacts, CloseCall, outcomeText } from './in-doubt.tsx'
+import { Letter, LetterLine } from './letter.tsx'
 import { isOfNotices, RetryEffect } from './retry-all.tsx'
 
 const PAGE_ROWS = 5
@@ -58,15 +59,6 @@ export function ProblemDetails({ problem }: { problem: ProblemView }) {
   )
 }
 
-/** Shows what a dead letter holds: its event, or else its input, or else the whole command. */
-function Letter({ id }: { id: string }) {
-  const { data } = useQuery('deadLetter', { id }, { everyMs: false, keepsPrevious: true })
-  const { event, input } = Object(data?.command)
-  return data === undefined ? null : (
-    <Json value={event ? { event } : input ? { input } : { command: data.command }} />
-  )
-}
-
 function Members({ problem }: { problem: ProblemView }) {
   const { id, type, kind, activity = '', count, example } = problem
   // For each page before the present one, the position of its last member. "Previous" removes the last position.
@@ -85,9 +77,10 @@ function Members({ problem }: { problem: ProblemView }) {
   const columns: (Column<ProblemMember> | false)[] = [
     {
       title: 'Actor',
-      cell: ({ address, error }) => (
+      cell: ({ address, error, letter }) => (
         <>
           <ActorLink address={address} />
+          {kind === 'deadLetter' && <LetterLine id={letter!} />}
           {error !== undefined && error.message !== example.error?.message && (
             <span class="problem-message small muted">
               <Text>{error.message}</Text>
@@ -98,6 +91,7 @@ function Members({ problem }: { problem: ProblemView }) {
     },
     kind !== 'retrying' && {
       title: TIME_TITLES[kind] ?? 'Failed',
+      isMinor: kind === 'deadLetter',
       cell: ({ at }) => <Ago at={at} />,
     },
     kind === 'retrying' && {
@@ -110,6 +104,7 @@ function Members({ problem }: { problem: ProblemView }) {
       title: 'Next attempt',
       cell: ({ dueAt }) => (dueAt === undefined ? 'running' : <Countdown to={dueAt} />),
     },
+    kind === 'paused' && { title: 'Calls', isNumber: true, cell: ({ calls = [] }) => calls.length },
     kind === 'paused' && {
       title: 'Actions',
       isNumber: true,
@@ -187,18 +182,24 @@ function Members({ problem }: { problem: ProblemView }) {
 }
 
 async function retry(member: ProblemMember): Promise<void> {
-  await applyOperation(member, { retry: true }, undefined)
-  toast(`Retried ${addressText(member.address)}.`)
+  const isHeld = (await applyOperation(member, { retry: true }, undefined)) === false
+  if (isHeld) toastHeld('The dead letter')
+  else toast(`Retried ${addressText(member.address)}.`)
 }
 
 function drop({ address, letter }: ProblemMember): void {
   confirm({
     title: `Drop this dead letter of ${addressText(address)}?`,
-    body: <p>Its command will never be applied. This cannot be undone.</p>,
+    body: (
+      <>
+        <Letter id={letter!} />
+        <p>Its command will never be applied. This cannot be undone.</p>
+      </>
+    ),
     action: 'Drop',
     isDangerous: true,
     reason: 'optional',
-    run: reason => call('dropDeadLetter', { id: letter!, reason: reason || undefined }),
+    run: reason => command('dropDeadLetter', { address, id: letter!, reason: reason || undefined }),
     done: 'The dead letter is dropped.',
   })
 }

@@ -2,7 +2,8 @@
 import { callsOf } from '#actors/contract/decide-each.ts'
 import type { ProblemMember } from '#actors/contract/problems.ts'
 import { typeOf } from '#actors/model/address.ts'
-import { call } from '../../api/client.ts'
+import { command } from '../../api/commands.ts'
+import { membersWithin } from '../../api/members.ts'
 import { useLoaded } from '../../api/queries.ts'
 import { useProblems } from '../../api/runtime.ts'
 import { Button } from '../../ui/controls.tsx'
@@ -11,24 +12,23 @@ import { addressText, plural, Text } from '../../ui/text.tsx'
 import { Json } from '../../ui/values.tsx'
 import { KEEP_OPEN, oneByOne, type ProblemScope, readMembers, Targets } from '../bulk.tsx'
 
-/** The page of an actor shows at most this many calls of one activity. */
-const OWN_CALLS_MAX = 3
-
-/** Loads the calls in doubt of one actor, each with its activity. */
-export function useCallsInDoubt(address: string): readonly (ProblemMember & { readonly activity: string })[] {
+/** Loads the calls in doubt of an actor and its children, each with its activity. `limit` applies to each problem. */
+export function useCallsInDoubt(
+  address: string,
+  limit: number,
+): readonly (ProblemMember & { readonly activity: string })[] {
   const type = typeOf(address)
   const problems = (useProblems().data?.problems ?? []).filter(
     problem => problem.kind === 'inDoubt' && problem.type === type,
   )
   const load = async (signal: AbortSignal) => {
-    // With the comma, a page begins before the actor's first call.
-    const page = { type, after: `${address},`, limit: OWN_CALLS_MAX, withCalls: true }
-    const pages = problems.map(async ({ id, activity = '' }) =>
-      (await call('problemMembers', { ...page, id }, signal)).map(member => ({ ...member, activity })),
-    )
-    return (await Promise.all(pages)).flat().filter(member => member.address === address)
+    const pages = problems.map(async problem => {
+      const members = await membersWithin(address, problem, limit, signal)
+      return members.map(member => ({ ...member, activity: problem.activity ?? '' }))
+    })
+    return (await Promise.all(pages)).flat()
   }
-  return useLoaded(['inDoubt', address, problems.map(({ id }) => id)], load).data ?? []
+  return useLoaded(['inDoubt', address, limit, problems.map(({ id }) => id)], load).data ?? []
 }
 
 /** Shows what an operator needs to find the call at its service. */
@@ -61,7 +61,7 @@ export function CloseCall({ member }: { member: ProblemMember }) {
       ),
       action: 'Close call',
       reason: 'required',
-      run: reason => call('closeCall', { ...callsOf([member])[0]!, reason }),
+      run: reason => command('closeCall', { ...callsOf([member])[0]!, reason }),
       done: 'The call is closed.',
     })
   return (
@@ -75,7 +75,7 @@ export function CloseAll(scope: ProblemScope) {
   const { type, activity } = scope.problem
   const ask = async () => {
     const members = await readMembers(scope)
-    const closeEach = oneByOne(callsOf(members), `${plural(members.length, 'call')} closed.`)
+    const closeEach = oneByOne(callsOf(members), `${plural(members.length, 'call')} closed.`, 'call')
     const succeeded = members.filter(({ inDoubt }) => inDoubt?.hasSucceeded).length
     confirm({
       title: `Close ${plural(members.length, 'call')} in doubt?`,
@@ -92,7 +92,7 @@ export function CloseAll(scope: ProblemScope) {
       action: 'Close all',
       isDangerous: true,
       reason: 'required',
-      run: reason => closeEach(target => call('closeCall', { ...target, reason })),
+      run: reason => closeEach(target => command('closeCall', { ...target, reason })),
     })
   }
   return (

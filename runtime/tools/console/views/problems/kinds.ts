@@ -3,11 +3,11 @@ import type { ProblemView } from '#actors/contract/problems.ts'
 
 export const KINDS = {
   retrying: {
-    title: 'Retrying activities',
+    title: 'Retrying actors',
     badge: 'Retrying',
     tone: 'warning',
     unit: 'actor',
-    meaning: 'Failed, and will be tried again',
+    meaning: 'An activity has failed, and will be tried again',
     effect: 'The next attempt of each starts now, without waiting for its backoff.',
   },
   paused: {

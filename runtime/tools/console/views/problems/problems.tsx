@@ -1,13 +1,15 @@
 /** What needs an operator, such as failing calls, failed actors and dead letters, in groups with one cause each. */
 import './problems.css'
 import { useRef } from 'preact/hooks'
+import { callsOf, membersOf } from '#actors/contract/decide-each.ts'
 import type { ProblemView } from '#actors/contract/problems.ts'
 import { checkpointProblemTexts } from '#runtime/core/views/checkpoint-problems.ts'
 import { keptActorsText } from '#runtime/core/views/kept-actors.ts'
 import { missingHistoryText } from '#runtime/core/views/missing-history.ts'
 import { sourceAdvice, sourceText } from '#runtime/core/views/source-text.ts'
 import { stuckGroupText } from '#runtime/core/views/stuck-group.ts'
-import { useQuery } from '../../api/queries.ts'
+import { call } from '../../api/client.ts'
+import { useLoaded, useQuery } from '../../api/queries.ts'
 import { Batches } from '../../batches/batches.tsx'
 import { href, parameters, setParameters } from '../../links.ts'
 import { Badge } from '../../ui/controls.tsx'
@@ -20,9 +22,12 @@ import { FailStuckEvents } from '../settle.tsx'
 import { UnservedQueues } from '../why.tsx'
 import { ProblemDetails } from './details.tsx'
 import { badgeOf, KINDS, type Kind } from './kinds.ts'
-import { ActOnAll } from './retry-all.tsx'
+import { ActOnAll, isOfNotices } from './retry-all.tsx'
 
 const COUNTED = { actor: 'Actors', call: 'Calls', 'dead letter': 'Letters' }
+/** The paused calls of at most this many actors are counted, because each of those actors is read. */
+const COUNTED_ACTORS_MAX = 1_000
+const RECOUNT_MS = 10_000
 
 export function ProblemsView() {
   const type = parameters.value.get('type') ?? undefined
@@ -94,8 +99,28 @@ export function ProblemsView() {
   )
 }
 
+/** Returns the text for the number of paused calls. A problem counts actors, of which each may have many such calls. */
+function usePausedCalls(problems: readonly ProblemView[]): string {
+  const paused = problems.filter(({ kind }) => kind === 'paused')
+  const load = async (signal: AbortSignal) => {
+    let [calls, read, unread] = [0, 0, 0]
+    for (const { id, type, count } of paused) {
+      const max = COUNTED_ACTORS_MAX - read
+      const members = await membersOf(id, page => call('problemMembers', { ...page, type }, signal), max)
+      calls += callsOf(members).length
+      read += members.length
+      if (members.length >= max) unread += Math.max(0, count - members.length)
+    }
+    return unread === 0 ? formatCount(calls) : `${formatCount(calls + unread)} or more`
+  }
+  const key = ['pausedCalls', paused.map(({ id, count, lastAt }) => [id, count, lastAt])]
+  const { data = '…' } = useLoaded(key, load, { everyMs: RECOUNT_MS, keepsPrevious: true })
+  return paused.length === 0 ? '0' : data
+}
+
 function Totals({ problems }: { problems: readonly ProblemView[] }) {
   const chosen = parameters.value.get('kind')
+  const pausedCalls = usePausedCalls(problems)
   return (
     <div class="problem-totals">
       {Object.entries(KINDS).map(([kind, { title, tone, meaning }]) => {
@@ -110,7 +135,7 @@ function Totals({ problems }: { problems: readonly ProblemView[] }) {
             onClick={() => setParameters({ kind: kind === chosen ? undefined : kind, open: undefined })}
           >
             <span>{title}</span>
-            <strong>{formatCount(total)}</strong>
+            <strong>{kind === 'paused' ? pausedCalls : formatCount(total)}</strong>
             <span class="muted small">{meaning}</span>
           </button>
         )
@@ -187,7 +212,7 @@ function Group({ problem, isOpen }: { problem: ProblemView; isOpen: boolean }) {
         </button>
         <dl class="problem-facts">
           <div>
-            <dt>{COUNTED[unit]}</dt>
+            <dt>{isOfNotices(problem) ? 'Times' : COUNTED[unit]}</dt>
             <dd>
               <strong>{formatCount(count)}</strong>
             </dd>

@@ -1,9 +1,9 @@
 /** The button that acts on all members of a problem, and what "Retry all" would do. */
 import { signal } from '@preact/signals'
-import type { ProblemView } from '#actors/contract/problems.ts'
+import type { ProblemMember, ProblemView } from '#actors/contract/problems.ts'
 import { DOUBLE_CLICK, RETRY_ONE_BY_ONE } from '#actors/errors/double-click.ts'
 import { isNotice, NOT_RETRIED } from '#actors/errors/notices.ts'
-import { call } from '../../api/client.ts'
+import { command } from '../../api/commands.ts'
 import { ActionButton, confirm } from '../../ui/dialog.tsx'
 import { plural, Text } from '../../ui/text.tsx'
 import {
@@ -18,6 +18,7 @@ import {
 import { SettleAll } from '../settle.tsx'
 import { CloseAll } from './in-doubt.tsx'
 import { hasFailedTasks, isOfSchedules, KINDS, lacksWork } from './kinds.ts'
+import { LETTERS_SHOWN_MAX, LetterLine } from './letter.tsx'
 import { type Harmless, type PreviewProps, RetryPreview, retryOperation } from './retry-preview.tsx'
 
 const TASK_EFFECT =
@@ -69,24 +70,36 @@ export function isOfNotices(problem: ProblemView): boolean {
   return problem.kind === 'deadLetter' && isNotice(problem)
 }
 
+function Letters({ members }: { members: readonly ProblemMember[] }) {
+  return (
+    <Targets
+      targets={members}
+      shownMax={LETTERS_SHOWN_MAX}
+      noteOn={({ letter }) => <LetterLine id={letter!} />}
+    />
+  )
+}
+
 function DropAll(scope: ProblemScope) {
   const ask = async () => {
     const members = await readMembers(scope)
     const notices = plural(members.length, 'notice')
-    const dropEach = oneByOne(members, `Dropped ${notices}.`)
+    const dropEach = oneByOne(members, `Dropped ${notices}.`, 'notice')
     confirm({
       title: `Drop ${notices}?`,
       body: (
         <>
           <p>The problem leaves the list, and no actor is changed. {KEEP_OPEN}</p>
-          <Targets targets={members} />
+          <Letters members={members} />
         </>
       ),
       action: 'Drop all',
       isDangerous: true,
       reason: 'optional',
       run: reason =>
-        dropEach(({ letter }) => call('dropDeadLetter', { id: letter!, reason: reason || undefined })),
+        dropEach(({ address, letter }) =>
+          command('dropDeadLetter', { address, id: letter!, reason: reason || undefined }),
+        ),
     })
   }
   return (
@@ -101,7 +114,7 @@ async function retryAll(scope: ProblemScope, mayBatch: boolean): Promise<void> {
   const { id, kind, type, activity, name, detail } = problem
   const targets = (await readMembers(scope)).map(member => ({ ...member, isFailed: kind === 'failed' }))
   const counted = plural(targets.length, KINDS[kind].unit)
-  const run = bulkRunner(targets, mayBatch, `Retried ${counted}.`)
+  const run = bulkRunner(targets, mayBatch, `Retried ${counted}.`, KINDS[kind].unit)
   const harmless: Harmless = signal()
   const subject = activity === undefined ? type : `${type} › ${activity}`
   confirm({
@@ -119,7 +132,7 @@ async function retryAll(scope: ProblemScope, mayBatch: boolean): Promise<void> {
           </code>
           . {!mayBatch && KEEP_OPEN}
         </p>
-        <Targets targets={targets} />
+        {kind === 'deadLetter' ? <Letters members={targets} /> : <Targets targets={targets} />}
         <RetryEffect problem={problem} actors={targets} harmless={harmless} />
       </>
     ),

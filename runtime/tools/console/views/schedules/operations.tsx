@@ -9,6 +9,7 @@ import { command, sendEvent } from '../../api/commands.ts'
 import { SchemaForm } from '../../form/schema-form.tsx'
 import { Button } from '../../ui/controls.tsx'
 import { type Confirmation, Dialog } from '../../ui/dialog.tsx'
+import { hasRedacted } from '../../ui/values.tsx'
 import { confirmOn, useDecision } from '../decision.tsx'
 
 const CONFIRMATIONS = {
@@ -47,13 +48,23 @@ const PERIOD = {
   required: ['from', 'to'],
 }
 
-const PLAN = requiring({
+const TIMING = {
   cron: { title: 'Pattern', type: 'string', description: 'Minute, hour, day of month, month, day of week' },
   timeZone: { title: 'Time zone', type: 'string' },
   overlap: { title: 'While the last actor is active', enum: ['skip', 'queue', 'allow'] },
   missed: { title: 'Ticks missed in downtime', enum: ['last', 'all', 'skip'] },
-  input: { title: 'Input', type: 'object' },
-})
+}
+
+const PLAN = requiring({ ...TIMING, input: { title: 'Input', type: 'object' } })
+
+/** The form for a plan whose input is partly hidden. A plan that is sent without an input keeps the stored one. */
+const PLAN_WITH_HIDDEN_INPUT = {
+  ...requiring(TIMING),
+  properties: {
+    ...TIMING,
+    input: { title: 'New input', type: 'object', description: 'Leave this empty to keep the present input' },
+  },
+}
 
 interface Props {
   readonly actor: ActorView
@@ -67,7 +78,7 @@ interface Props {
  */
 export function ScheduleOperations({ actor, plan, isPaused }: Props) {
   const { key } = idOf(actor.id)
-  const { type, pattern, ...options } = plan
+  const { type, pattern, input: shownInput, ...options } = plan
   const [dialog, setDialog] = useState<'edit' | 'backfill'>()
   const close = () => setDialog(undefined)
   const ask = (event: keyof typeof CONFIRMATIONS) => () => {
@@ -140,8 +151,9 @@ export function ScheduleOperations({ actor, plan, isPaused }: Props) {
         <FormDialog
           actor={actor}
           title={`Edit ${key}`}
-          schema={PLAN}
-          initial={{ ...pattern, ...options }}
+          {...(hasRedacted(shownInput)
+            ? { schema: PLAN_WITH_HIDDEN_INPUT, initial: { ...pattern, ...options } }
+            : { schema: PLAN, initial: { ...pattern, ...options, input: shownInput } })}
           action="Save"
           run={edit}
           onClose={close}
