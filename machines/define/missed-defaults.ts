@@ -22,7 +22,9 @@ interface WaitingActor {
 
 /** Returns a warning for each field that the actor lacks, and that a new actor gets from a default. */
 export function missedDefaults(actor: WaitingActor, logic: ActorLogic, parser: Parser): string[] {
-  const start = actor.start?.isForeign ? undefined : actor.start
+  // A fork's input may have been meant for another version. It serves only a function that throws on a stand-in.
+  const isUsable = !actor.start?.isForeign || initialContext(logic, 1) === undefined
+  const start = isUsable ? actor.start : undefined
   const completed = start && inputWithDefaults(start, parser)
   const paths = [
     ...(start && completed ? missedSinceStart({ ...actor, start }, completed.input, logic) : []),

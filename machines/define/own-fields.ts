@@ -142,15 +142,22 @@ function* objectPathsIn(value: unknown, path: FieldPath = []): Generator<FieldPa
   for (const [name, part] of Object.entries(value)) yield* objectPathsIn(part, [...path, name])
 }
 
+/** The fields of the version from which an actor is upgraded. They differ if the actor has missed an edit. */
+export interface OldFields {
+  readonly ofActor: Outline | undefined
+  readonly ofLastBuild: Outline | undefined
+  /** Whether the actor has not fitted the last build. That build may hide the fields that it adds. */
+  readonly isStoppedByEdit: boolean
+}
+
 /**
  * Throws if the result of `migrate` lacks a field with which a new actor begins. No value is filled in, since the field
  * may be an old one under a new name.
- * @param oldFields those of the old version. They differ if the actor has missed an edit of that version.
  * @param start has the input of the old version, if that is known
  */
 export function assertOmitsNoField(
   context: unknown,
-  oldFields: { readonly ofActor: Outline | undefined; readonly ofLastBuild: Outline | undefined },
+  oldFields: OldFields,
   to: Behavior,
   start: KeptStart | undefined,
 ): void {
@@ -164,7 +171,8 @@ export function assertOmitsNoField(
   // An inner object may lose keys in an actor's life, so an inner field counts only if the actor never had it.
   const inner = fieldsBeyond(shown, oldFields.ofActor ?? oldFields.ofLastBuild)
   // For an actor that has missed the edit which added `fee`, `{ fee: old.context.fee }` is undefined by mistake.
-  const hasMissedEdit = fieldsBeyond(oldFields.ofLastBuild, oldFields.ofActor).length > 0
+  const hasMissedEdit =
+    oldFields.isStoppedByEdit || fieldsBeyond(oldFields.ofLastBuild, oldFields.ofActor).length > 0
   // A field is optional if a new actor with this input would begin with undefined there.
   const input = start && (to.parser ? inputWithDefaults(start, to.parser) : start).input
   const initial = (start && contextOf(to.logic, copyKnown(input), start.at)) ?? initialContext(to.logic, 1)

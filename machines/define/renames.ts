@@ -27,6 +27,8 @@ export interface NamePair {
 export interface Renames {
   readonly states: Rename
   readonly fields: readonly NamePair[]
+  /** Those of `fields` that the present build declares. */
+  readonly presentFields: readonly NamePair[]
   /** The fields of the builds between that build and the present one. */
   readonly fieldsBetween: readonly Outline[]
 }
@@ -125,6 +127,31 @@ export function renamedFields<Value>(
     return copy
   }
   return visit(value, []) as Value
+}
+
+/**
+ * Adds the new name of each field that a build declares as renamed. Its fields lack that name if its context function
+ * throws on a stand-in or branches.
+ */
+export function withNewNames(fields: Outline, pairs: readonly NamePair[]): Outline {
+  const withPath = (part: Outline | undefined, [name, ...below]: Path): Outline => {
+    if (name === undefined) return part ?? ''
+    const siblings = typeof part === 'object' ? part : {}
+    return { ...siblings, [name]: withPath(partOf(siblings, name), below) }
+  }
+  return pairs.map(({ parent, from }) => newestPath([...parent, from], pairs)).reduce(withPath, fields)
+}
+
+/** Follows each part of a path to the end of its chain of pairs. */
+function newestPath(path: Path, pairs: readonly NamePair[]): Path {
+  const name = path.at(-1)
+  if (name === undefined) return []
+  const above = newestPath(path.slice(0, -1), pairs)
+  const siblings = pairs.filter(
+    ({ parent }) => parent.length === above.length && `${newestPath(parent, pairs)}` === `${above}`,
+  )
+  const isNewest = (other: string) => !siblings.some(({ from }) => from === other)
+  return [...above, pairedNames(name, siblings).values().find(isNewest) ?? name]
 }
 
 /**

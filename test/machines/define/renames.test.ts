@@ -1,7 +1,7 @@
 /** The option `renamed`: waiting actors follow a state or a field to its new name, and back at a rollback. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { type AnyStateMachine, assign, createMachine } from 'xstate'
+import { type AnyStateMachine, assign, createActor, createMachine } from 'xstate'
 import { z } from 'zod'
 import {
   type AnyDefinition,
@@ -248,6 +248,22 @@ test('a field is renamed if the context function parses its input', async t => {
   await site.send('c', 'ADD')
   await site.deploy(withField('balance'))
   assert.deepEqual((await site.state('c')).context, { balance: 5 })
+})
+
+test('an actor without own fields follows a chain of renames that a stand-in cannot show', async t => {
+  const withContext = (context: object, fields?: Record<string, string>) => {
+    const machine: AnyStateMachine = createMachine({ id: 'claim', context, on: { ADD: {} } } as never)
+    return defineMachine({ machine, version: '1', ...(fields && { renamed: { fields } }) })
+  }
+  const site = new Deploys(t)
+  await site.deploy(withContext(() => ({ address: { city: 0 } })))
+  // An imported actor has no input, and so no own fields.
+  const snapshot = createActor(createMachine({ context: { address: { city: 5 } } })).getPersistedSnapshot()
+  await site.actor('c').start(undefined, { id: site.id, snapshot })
+  const branching = ({ input }: { input: { kind: string } }) =>
+    input.kind === 'claim' ? { place: { town: 0 } } : {}
+  await site.deploy(withContext(branching, { address: 'home', home: 'place', 'home.city': 'town' }))
+  assert.deepEqual((await site.state('c')).context, { place: { town: 5 } })
 })
 
 const PARENTS = {

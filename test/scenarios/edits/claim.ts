@@ -55,6 +55,10 @@ export class Claim {
   isPruned = false
   isMigrated = false
   isWithoutVersion = false
+  /** Whether the claim has lost its input under a function that hides its fields, so that any edit may go unnoticed. */
+  missesEdits = false
+  /** Whether a `migrate` has read the old name of a field, although the claim was listed for data under the new one. */
+  hasStaleBalance = false
 
   constructor(key: string, input: Record<string, unknown>, code: Code, now: number) {
     this.key = key
@@ -95,6 +99,7 @@ export class Claim {
       if (isAdded && hidesFields(code) && this.isPruned && !this.#keepsInput)
         this.unnoticedFees.push(fee.name)
     }
+    this.#noteLostInput(code)
     if (code.timeoutMs === undefined) this.dueAt = undefined
     else if (this.dueAt === undefined) {
       // Only a machine's timer is promised to begin in full when a rolled back edit is deployed again.
@@ -103,6 +108,10 @@ export class Claim {
     }
     this.code = code
     this.builds.push(code)
+  }
+
+  #noteLostInput(code: Code): void {
+    this.missesEdits ||= hidesFields(code) && this.isPruned && !this.#keepsInput
   }
 
   /** A default reaches no running workflow, and a context only if the function names its field. */
@@ -119,6 +128,7 @@ export class Claim {
   }
 
   upgrade(code: Code): void {
+    this.#noteLostInput(code)
     const added = code.fees.at(-1)!
     this.fees[added.name] = added.cents
     this.hasUnknownTimes = true
@@ -138,7 +148,7 @@ export class Claim {
   causeOfStop(): Cause | undefined {
     if (this.isWithoutVersion) return needed('its version is missing')
     const misfit = this.code.kind === 'workflow' ? this.#changedSteps() : this.#undeclaredRename()
-    return misfit ?? this.storedEventCause() ?? this.#missingInput()
+    return misfit ?? this.storedEventCause() ?? this.#missingInput() ?? this.#seemingRename()
   }
 
   storedEventCause(): Cause | undefined {
@@ -164,6 +174,16 @@ export class Claim {
     if (isRenamed('review') && !isDeclared('states')) return needed('a state was renamed without the option')
     if (isRenamed('balance') && !isDeclared('fields')) return needed('a field was renamed without the option')
     return undefined
+  }
+
+  #seemingRename(): Cause | undefined {
+    const lacks = (code: Code, { name }: Fee) => !code.fees.some(fee => fee.name === name)
+    const hasReplacedFee = this.builds.some(
+      build => build.fees.some(fee => lacks(this.code, fee)) && this.code.fees.some(fee => lacks(build, fee)),
+    )
+    return hasReplacedFee && this.code.kind !== 'workflow'
+      ? needless('a removed and an added field look like a rename')
+      : undefined
   }
 
   #missingInput(): Cause | undefined {

@@ -11,6 +11,10 @@ const KNOWN_SEEDS = {
   30: 'migrate cannot pass on a context that has missed an inner field',
   80: 'migrate gets the new name of a renamed field, although the old version is gone',
   105: 'a timer that a rollback has canceled does not stop an idle actor at the next edit',
+  50933: 'a declared rename reaches an actor whose input is gone, although the function branches',
+  51036: 'verify names a default that a fork lacks, although the function throws on the placeholder',
+  51297: 'an upgrade is refused while a stored event does not fit, although the old version is gone',
+  51527: 'migrate cannot pass on a field that an unfit actor lacks, although the function hides its fields',
 }
 
 async function assertEndsRightly(seed: number): Promise<void> {

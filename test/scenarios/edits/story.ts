@@ -49,6 +49,11 @@ export async function playStory(seed: number): Promise<Told> {
   return { findings, endings, lines }
 }
 
+/** The section "Fields that go unnoticed" lets a missing number fail the transition that computes with it. */
+function isUnnoticedEdit(claim: Claim, error: string): boolean {
+  return claim.missesEdits && /would be NaN/.test(error)
+}
+
 class Story {
   readonly findings: string[] = []
   readonly endings: string[] = []
@@ -169,7 +174,12 @@ class Story {
     const number = ++this.#additions
     const event = form === 'text' ? { type: 'ADD', cents: `${number}` } : { type: 'ADD', [form]: number }
     this.lines.push(`${claim.key} gets ${JSON.stringify(event)}${delayMs ? ` in ${delayMs} ms` : ''}`)
-    await this.#handle(claim).send(event, delayMs === undefined ? {} : { delayMs })
+    try {
+      await this.#handle(claim).send(event, delayMs === undefined ? {} : { delayMs })
+    } catch (error) {
+      if (isUnnoticedEdit(claim, `${error}`)) return
+      throw error
+    }
     claim.balance += eventSchema === 'transforms' ? number * 100 : number
     if (delayMs !== undefined || claim.isChecking || kind === 'workflow') claim.storedForms.push(form)
   }
@@ -263,6 +273,7 @@ class Story {
       )
     if (refusal !== undefined) return this.#checkRefusal(claim, refusal)
     await this.#adoptUnnoticedFees(claim)
+    claim.hasStaleBalance ||= /data in '(balance|points)'/.test(this.#listed.get(claim.address) ?? '')
     claim.upgrade(this.#code)
     this.#reported.delete(claim.address)
     await this.runtime.advance(0)
@@ -286,7 +297,7 @@ class Story {
       claim.hasUnknownTimes = true
       if (!before.has(claim.address)) this.lines.push(`${claim.key} is listed: ${error}`)
       // For an actor whose version is missing, `verify` prints the trial of its upgrade instead.
-      if (claim.isWithoutVersion) continue
+      if (claim.isWithoutVersion || isUnnoticedEdit(claim, error)) continue
       if (claim.causeOfStop() === undefined)
         this.findings.push(`${claim.key} is stopped without a cause: ${error}`)
       else if (!this.#reported.has(claim.address))
@@ -350,6 +361,7 @@ class Story {
       this.#checkNote(claim)
       return 'refused to pay NaN'
     }
+    if (isUnnoticedEdit(claim, error)) return 'refused to pay NaN, after an unnoticed edit: its input is gone'
     const cause = claim.causeOfStop()
     const isReported = this.#reported.has(claim.address) || claim.isWithoutVersion
     if (cause === undefined || !isReported || !this.#listed.has(claim.address))
@@ -386,6 +398,8 @@ class Story {
     const paid =
       kind === 'store' ? (await this.#handle(claim).getSnapshot())?.context.paid : calls.at(-1)?.payment
     const expected = claim.payment()
+    if (claim.hasStaleBalance && !isDeepStrictEqual(paid, expected))
+      return 'paid too little: migrate has ignored the field for which the claim was listed'
     if (!isDeepStrictEqual(paid, expected))
       this.findings.push(`${claim.key} has paid ${inspect(paid)} instead of ${inspect(expected)}`)
     else if (Number.isNaN(expected.total) && !paysInClosure) this.findings.push(`${claim.key} has paid NaN`)

@@ -6,6 +6,7 @@
 
 import { copyKnown, normalize, toErrorValue } from '#actors/codec/codec.ts'
 import { PerdureError, stateTooLarge } from '#actors/errors/errors.ts'
+import { typeOf } from '#actors/model/address.ts'
 import type { UpgradeOperation } from '#actors/model/command.ts'
 import { type OldActor, upgradesByReplay } from '#actors/model/definition.ts'
 import type { KeptStart } from '#actors/model/own-fields.ts'
@@ -14,10 +15,12 @@ import { startSnapshotIn } from '#actors/model/start-snapshot.ts'
 import { defined } from '#actors/util/defined.ts'
 import { required } from '#actors/util/invariant.ts'
 import { itemsOf } from '#actors/util/shared-list.ts'
-import { assertOmitsNoField, runDeterministically } from '#machines/index.ts'
+import { assertOmitsNoField, type OldFields, runDeterministically } from '#machines/index.ts'
 import { type ActorInstance, type Binding, isDelayedEvent, revive } from '../actor-instance.ts'
 import { applyEffects, stepLogic } from '../apply-effects.ts'
+import type { Bindings } from '../bindings.ts'
 import { Draft, log, timeOf } from '../draft.ts'
+import { firstMismatch, parsedEventsOf } from '../held/stored-events.ts'
 import type { Revised, Revision } from '../history/restored-work.ts'
 import { beginWork } from './begin-work.ts'
 import { assertRepeatsNothing } from './migrated-calls.ts'
@@ -77,6 +80,9 @@ export function upgraded(
     throw new Error(
       `its child '${kept.id}' continues on version ${record.version}: list that version under 'previous'`,
     )
+  // An event that was stored before an edit of the old version may have passed the schema that both versions share.
+  const mismatch = deps.isReplay ? undefined : firstMismatch(parsedEventsOf(draft.record), binding.parser)
+  if (mismatch !== undefined) throw mismatch
   if (operation.begin) beginWork(draft)
   const reparsed = reparser.changed
   const recorded: UpgradeOperation = {
@@ -126,10 +132,7 @@ function byMigrate(
   const migrated = 'migrated' in operation ? operation.migrated : runDeterministically(context, run)
   const start = foreignStart(before, operation, draft)
   if (deps.isReplay !== true && migration.workflow === undefined) {
-    const builds = deps.bindings.buildsOf(binding.behavior.type, old.record.version)
-    const own = builds.findLast(({ generation }) => generation === before.record.generation)
-    const oldFields = { ofActor: own?.fields?.[''], ofLastBuild: builds.at(-1)?.fields?.[''] }
-    assertOmitsNoField(Object(migrated).context, oldFields, binding.behavior, start)
+    assertOmitsNoField(Object(migrated).context, oldFieldsOf(before, deps.bindings), binding.behavior, start)
   }
   // The new schemas parse the events that are still to come: those in a workflow's mailbox, and the delayed ones.
   const record = {
@@ -167,6 +170,17 @@ function byMigrate(
     isSentByClient: isDelayedEvent,
   })
   return { draft, migrated, notes }
+}
+
+function oldFieldsOf({ record, binding }: ActorInstance, bindings: Bindings): OldFields {
+  const type = typeOf(record.address)
+  const builds = bindings.buildsOf(type, record.version)
+  const own = builds.findLast(({ generation }) => generation === record.generation)
+  // Without the old version's code, only a suspension under an earlier build shows that the actor has not fitted.
+  const isStoppedByEdit = bindings.hasVersion(type, record.version)
+    ? binding.problem !== undefined
+    : own !== builds.at(-1) && record.quarantine?.suspension !== undefined
+  return { ofActor: own?.fields?.[''], ofLastBuild: builds.at(-1)?.fields?.[''], isStoppedByEdit }
 }
 
 /** Returns the input that the actor was given on an older version, if that is still known. */

@@ -23,7 +23,7 @@ type LastCode = Pick<ActorRecord, 'address' | 'version'> & { readonly generation
 type Builds = NonNullable<VersionState['builds']>
 type RenamedStates = NonNullable<ListFilter['renamedStates']>
 
-const NONE: Renames = { states: UNCHANGED, fields: [], fieldsBetween: [] }
+const NONE: Renames = { states: UNCHANGED, fields: [], presentFields: [], fieldsBetween: [] }
 
 /** @param srcs the path of source names to a child's logic; empty for a root */
 export function renamesSince(actor: LastCode, srcs: readonly string[], bindings: Bindings): Renames {
@@ -37,6 +37,7 @@ export function renamesSince(actor: LastCode, srcs: readonly string[], bindings:
   return {
     states: stateRename(actor, srcs, since, statePairs, bindings),
     fields: options.flatMap(({ fields }) => pairsIn(fields)),
+    presentFields: pairsIn(builds.at(-1)?.renamed?.[path]?.fields),
     fieldsBetween: since.slice(1, -1).flatMap(({ fields }) => fields?.[path] ?? []),
   }
 }
