@@ -127,16 +127,21 @@ export class CheckpointStore {
     const { connection, layout, clock } = this.#deps
     if (((await this.kept(shard))[0]?.sequence ?? 0) !== before) return false
     const id = checkpointId(before, nuid.next())
+    const dropChunks = () => this.#purge({ filter: layout.names.checkpointChunks(shard, id) })
+    const chunks = await this.#sendChunks(shard, id, metadata.bytes, read).catch(async (error: unknown) => {
+      // The chunks of failed uploads could take the room that the next checkpoint needs.
+      await dropChunks().catch(() => {})
+      throw error
+    })
+    const manifest: CheckpointManifest = { ...metadata, id, member, at: clock.now(), chunks, before }
     try {
-      const chunks = await this.#sendChunks(shard, id, metadata.bytes, read)
-      const manifest: CheckpointManifest = { ...metadata, id, member, at: clock.now(), chunks, before }
       await connection.js.publish(layout.names.checkpointManifest(shard), JSON.stringify(manifest), {
         expect: { lastSubjectSequence: before },
       })
     } catch (error) {
       // After any other error, the manifest may have been stored all the same.
       if (!isRevisionConflict(error) && !isOutOfSpace(error)) throw error
-      await this.#purge({ filter: layout.names.checkpointChunks(shard, id) })
+      await dropChunks()
       if (isOutOfSpace(error)) throw error
       return false
     }
