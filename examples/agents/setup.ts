@@ -35,8 +35,7 @@ export async function setup(
   })
   const path = values.data ?? mkdtempSync(join(tmpdir(), 'perdure-example-'))
   mkdirSync(path, { recursive: true })
-  if (values.data === undefined)
-    console.error(`kill -9 ${process.pid} at any time, then continue with --data ${path}`)
+  console.error(`kill -9 ${process.pid} at any time, then continue with --data ${path}`)
   const name =
     values.model ?? (values['model-url'] === undefined ? process.env.MODEL || undefined : undefined)
   const isScripted = name === undefined && values['model-url'] === undefined

@@ -2,7 +2,7 @@
 import { Hono } from 'hono'
 import { HTTPException } from 'hono/http-exception'
 import { type Client, PerdureError } from 'perdure'
-import { keyOf, signIn } from './customers.ts'
+import { keyOf, prefixOf, signIn } from './customers.ts'
 import { order } from './order.ts'
 import { shipment } from './shipment.ts'
 
@@ -15,17 +15,33 @@ const STATUS: Record<string, 400 | 404 | 409> = {
   NotHandled: 409, // the order has ended
 }
 
+const ORDERS_LISTED = 20
+
+export interface OrderList {
+  /** Newest first. */
+  readonly orders: readonly { readonly key: string; readonly state: unknown }[]
+  readonly hasMore: boolean
+}
+
 interface Webhook {
   readonly id: string
   readonly orderKey: string
 }
 
-export function shopApp(runtime: Pick<Client, 'actor' | 'fetch'>): Hono {
+export function shopApp(runtime: Pick<Client, 'actor' | 'fetch' | 'list'>): Hono {
   const app = new Hono()
   app.use('/', signIn)
   app.all('/perdure/*', c => runtime.fetch(c.req.raw))
 
-  // The customer's page chooses the id, so a second click places no second order.
+  app.get('/orders', async c => {
+    // The extra row tells whether there are more.
+    const query = { prefix: prefixOf(c), order: 'newest', limit: ORDERS_LISTED + 1 } as const
+    const rows = await Array.fromAsync(runtime.list(order, query))
+    const orders = rows.slice(0, ORDERS_LISTED).map(({ key, value }) => ({ key, state: value }))
+    return c.json({ orders, hasMore: rows.length > ORDERS_LISTED } satisfies OrderList)
+  })
+
+  // The customer's page chooses the id, so a repeated request places no second order.
   app.put('/orders/:id', async c => {
     const key = keyOf(c)
     const handle = runtime.actor(order, key)

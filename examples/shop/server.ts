@@ -1,4 +1,5 @@
 /** The shop's server: the runtime, the web API and the page in one process, which main.ts starts. */
+import { hash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { serve } from '@hono/node-server'
@@ -15,7 +16,8 @@ process.on('disconnect', () => process.kill(process.pid, 'SIGKILL')) // main.ts 
 
 const stock = new Stock(join(path, 'stock.db'))
 const gateway = gatewayAt(`${outsideUrl}/gateway`)
-const carrier: Carrier = { book: async (_, key) => `TRACK-${key.slice(-8)}` }
+// The keys of two shipments have parts in common, so the number is made of the whole key.
+const carrier: Carrier = { book: async (_, key) => `TRACK-${hash('sha256', key).slice(0, 10).toUpperCase()}` }
 const runtime = await createRuntime({
   actors,
   path: join(path, 'actors'),

@@ -10,7 +10,6 @@ import { join } from 'node:path'
 import { pipeline } from 'node:stream'
 import { type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { build } from 'esbuild'
 import type { Page } from 'playwright-core'
 import {
   type Answer,
@@ -21,6 +20,7 @@ import {
   status,
 } from '#examples/agents/model-server.ts'
 import { haltAfter } from '#test/support/agent-fixture.ts'
+import { buildChatPages } from '#test/support/chat-pages.ts'
 import { written } from '#test/support/chat-route.ts'
 import { ChildProgram } from '#test/support/child-program.ts'
 import { closePage, launchBrowser } from '#test/support/console/tab.ts'
@@ -102,16 +102,7 @@ async function forwardTo(
 }
 
 test('the chat page', async t => {
-  await build({
-    entryPoints: ['page.tsx', 'staff.tsx', 'style.css', 'index.html', 'staff.html'].map(name =>
-      inDist(`../examples/agents/chat/${name}`),
-    ),
-    outdir: inDist('examples/agents/chat/public'),
-    loader: { '.html': 'copy' },
-    format: 'esm',
-    bundle: true,
-    minify: true,
-  })
+  await buildChatPages()
   const answers: Answer[] = []
   await using model = await startModelServer(answers)
   const { path, remove } = temporaryDirectory()

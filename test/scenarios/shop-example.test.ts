@@ -88,7 +88,7 @@ test("in Chromium the page follows an order through a kill and a lost network, a
   await shows('delivered')
 
   await bob.goto(ann.url())
-  await bob.getByText('which this caller lacks').waitFor()
+  await bob.getByText('We cannot show this order').waitFor()
   const routes: string[] = Object(await (await fetch(`${url}/perdure/actors/none`)).json()).error.details
     .known
   const served = (page: typeof ann) =>

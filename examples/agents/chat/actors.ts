@@ -3,8 +3,9 @@ import { type LanguageModel, tool } from 'ai'
 import { defineStore } from 'perdure'
 import { type AgentOutline, defineAgent } from 'perdure/agents'
 import { z } from 'zod'
+import { FILE_BYTES_MAX } from './limits.ts'
 
-/** Refunds an order once for each key, and returns what the model is told. */
+/** Refunds an order once for each key, and returns what the model is told. It throws if the refund is refused. */
 export type Refund = (order: string, amount: number, key: string) => string
 
 export const ORDER_TOTAL = 80
@@ -30,6 +31,11 @@ function waitingSince({ messages, waiting }: AgentOutline): number | undefined {
   if (waiting.length > 0) return stamps[stamps.lastIndexOf(undefined) - 1]?.at ?? 0
   const lastReply = messages.findLastIndex(({ role }) => role === 'assistant')
   return stamps.slice(lastReply + 1).find(stamp => stamp?.isForStaff)?.at
+}
+
+/** Returns when a person has last written in a chat. */
+function writtenAt({ messages }: AgentOutline): number {
+  return Math.max(0, ...messages.map(({ metadata }) => (metadata as Stamp | undefined)?.at ?? 0))
 }
 
 export const defineSupport = (model: LanguageModel, refund: Refund) =>
@@ -64,7 +70,8 @@ export const defineSupport = (model: LanguageModel, refund: Refund) =>
     },
     toolApproval: { refund: 'user-approval' },
     approvalMs: '1d',
-    attributes: outline => ({ waitingSince: waitingSince(outline) }),
+    fileBytesMax: FILE_BYTES_MAX,
+    attributes: outline => ({ waitingSince: waitingSince(outline), writtenAt: writtenAt(outline) }),
   })
 
 /** Has the same key as its chat. */

@@ -2,7 +2,8 @@
 import { convertFileListToFileUIParts, type FileUIPart, type UIMessage } from 'ai'
 import { useEffect, useRef, useState } from 'react'
 import { createRoot } from 'react-dom/client'
-import { Attachment, Button, Message, staffNameOf, textOf } from './parts.tsx'
+import { FILE_BYTES_MAX, FILE_MEGABYTES_MAX } from './limits.ts'
+import { Attachment, Button, Message, OlderMessagesNote, staffNameOf, textOf } from './parts.tsx'
 import { useConversation } from './use-conversation.tsx'
 
 type Chat = ReturnType<typeof useConversation>
@@ -33,6 +34,7 @@ function Page({ id }: { id: string }) {
               ))}
             </div>
           )}
+          <OlderMessagesNote messages={chat.messages} />
           {chat.messages.map(message => (
             <Message key={message.id} message={message}>
               <Actions chat={chat} message={message} edit={setDraft} />
@@ -73,25 +75,36 @@ function Composer({
   const { text, files, messageId } = draft
   const field = useRef<HTMLTextAreaElement>(null)
   const picker = useRef<HTMLInputElement>(null)
+  const [tooLarge, setTooLarge] = useState<string>()
   const canSend = !chat.isPosting && (text.trim() !== '' || files.length > 0)
   useEffect(() => void (messageId && field.current?.focus()), [messageId])
 
-  function send(event: React.SyntheticEvent) {
+  async function send(event: React.SyntheticEvent) {
     event.preventDefault()
     if (!canSend) return
     // Another tab may have replaced the message that is being edited.
     const edited = chat.messages.find(message => message.id === messageId)
-    void chat.sendMessage({ ...(text.trim() && { text }), files, messageId: edited?.id })
     setDraft(EMPTY)
+    setTooLarge(undefined)
+    if (await chat.sendMessage({ ...(text.trim() && { text }), files, messageId: edited?.id })) return
+    // A refused message returns to the field. A refused edit can then be sent as a new message.
+    setDraft(now => ({ text: `${text}\n${now.text}`.trim(), files: [...files, ...now.files] }))
   }
   async function attach(input: HTMLInputElement) {
-    const added = await convertFileListToFileUIParts(input.files ?? undefined)
+    const refused = [...(input.files ?? [])].find(({ size }) => size > FILE_BYTES_MAX)
+    setTooLarge(refused?.name)
+    const added = refused ? [] : await convertFileListToFileUIParts(input.files ?? undefined)
     input.value = ''
     setDraft(now => ({ ...now, files: [...now.files, ...added] }))
   }
 
   return (
     <form onSubmit={send}>
+      {tooLarge && (
+        <div role="alert">
+          Sorry, {tooLarge} is too large. Please choose files of up to {FILE_MEGABYTES_MAX} MB.
+        </div>
+      )}
       {messageId && (
         <div className="editing">
           Sending replaces this message and all after it.{' '}

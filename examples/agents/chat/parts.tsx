@@ -1,5 +1,6 @@
 /** Shows the parts of a message, on the customer's page and on the staff's. The server decides what each page gets. */
 import { type FileUIPart, getToolName, isToolUIPart, type UIMessage } from 'ai'
+import { MESSAGES_SHOWN } from './limits.ts'
 
 const TOOL_TITLES: Record<string, string> = {
   findOrder: 'Look up order',
@@ -37,6 +38,10 @@ export function fieldsOf(value: unknown): string {
     .join(', ')
 }
 
+export function OlderMessagesNote({ messages }: { messages: readonly UIMessage[] }) {
+  return messages.length >= MESSAGES_SHOWN && <cite>Only the last {MESSAGES_SHOWN} messages are loaded.</cite>
+}
+
 export function Message({ message, children }: { message: UIMessage; children?: React.ReactNode }) {
   const staffName = staffNameOf(message)
   return (
@@ -56,11 +61,13 @@ function Part({ part }: { part: UIMessage['parts'][number] }) {
   if (part.type === 'file') return <Attachment file={part} />
   if (!isToolUIPart(part)) return null
   const isSkipped = (part.errorText ?? part.approval?.reason) === SKIPPED
+  const isRefused = part.state === 'output-error' && getToolName(part) === 'refund'
+  const state = isRefused ? 'Refused' : CALL_STATES[part.state]
   return (
     <aside className={isSkipped ? 'skipped' : part.state}>
       <b>{titleOf(getToolName(part))}</b>
       <span>{[part.input, part.output].map(fieldsOf).filter(Boolean).join(' → ')}</span>
-      <small title={part.errorText}>{isSkipped ? 'Skipped' : CALL_STATES[part.state]}</small>
+      <small title={part.errorText}>{isSkipped ? 'Skipped' : state}</small>
     </aside>
   )
 }
@@ -75,9 +82,10 @@ export function Attachment({ file: { mediaType, url, filename = 'Attachment' } }
   )
 }
 
-export function Button({ label, ...props }: { label: string } & React.ComponentProps<'button'>) {
+/** Ignores the second click of a double click, which may hit a button that the first click has put there. */
+export function Button({ label, onClick, ...props }: { label: string } & React.ComponentProps<'button'>) {
   return (
-    <button type="button" {...props}>
+    <button type="button" onClick={event => event.detail < 2 && onClick?.(event)} {...props}>
       {label}
     </button>
   )

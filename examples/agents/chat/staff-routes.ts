@@ -5,31 +5,44 @@ import type { Runtime } from 'perdure'
 import { chatMessages } from 'perdure/agents'
 import { z } from 'zod'
 import { type defineSupport, handover, type Stamp } from './actors.ts'
+import { CHATS_SHOWN, MESSAGES_SHOWN } from './limits.ts'
 
 /** A real server takes the name from the login. */
 const STAFF_NAME = 'Ann'
-const TOO_LATE = 'Too late: this call no longer waits. A colleague has decided it, or its time has run out.'
+const TOO_LATE = 'Too late: this call no longer waits. It has been decided, or its time has run out.'
 
+/** The page chooses the id of an action, so that an action which is sent twice gets its first response again. */
+const id = z.string()
 const toolCallId = z.string()
 const text = z.string().trim().min(1)
 const action = z.discriminatedUnion('type', [
-  z.object({ type: z.literal('decide'), toolCallId, approved: z.boolean() }),
-  z.object({ type: z.literal('answer'), toolCallId, text }),
-  z.object({ type: z.literal('reply'), id: z.string(), text }),
+  z.object({ type: z.literal('decide'), id, toolCallId, approved: z.boolean() }),
+  z.object({ type: z.literal('answer'), id, toolCallId, text }),
+  z.object({ type: z.literal('reply'), id, text }),
   z.object({ type: z.literal('handOver'), isWithStaff: z.boolean() }),
 ])
+
+export interface ListedChat {
+  id: string
+  isWaiting: boolean
+  /** Whether the assistant's last answer has failed. */
+  hasFailed?: boolean
+}
 
 export function staffRoutes(runtime: Runtime, support: ReturnType<typeof defineSupport>): Hono {
   const routes = new Hono().use(csrf())
 
-  // The chats that wait for a decision or a reply come first, longest first. The newest other chats follow.
+  // The chats that wait for a decision or a reply come first, longest first. Those with the latest messages follow.
   routes.get('/chats', async context => {
-    const chats = new Map<string, { id: string; isWaiting: boolean }>()
+    const chats = new Map<string, ListedChat>()
     const longestFirst = { where: { waitingSince: { gte: 0 } }, orderBy: 'waitingSince', limit: 200 } as const
     for await (const { key } of runtime.list(support, longestFirst))
       chats.set(key, { id: key, isWaiting: true })
-    for await (const { key } of runtime.list(support, { order: 'newest', limit: 20 }))
-      if (!chats.has(key)) chats.set(key, { id: key, isWaiting: false })
+    for await (const { key } of runtime.list(support, { orderBy: '-writtenAt', limit: CHATS_SHOWN })) {
+      if (chats.has(key)) continue
+      const snapshot = await runtime.actor(support, key).getSnapshot()
+      chats.set(key, { id: key, isWaiting: false, hasFailed: snapshot?.context.error !== undefined })
+    }
     return context.json([...chats.values()])
   })
 
@@ -45,8 +58,9 @@ export function staffRoutes(runtime: Runtime, support: ReturnType<typeof defineS
     context.header('cache-control', 'private, no-cache')
     if (context.req.header('if-none-match') === version) return context.body(null, 304)
     return context.json({
-      messages: await chatMessages(chat, { last: 100, atSeq: snapshot.seq }),
+      messages: await chatMessages(chat, { last: MESSAGES_SHOWN, atSeq: snapshot.seq }),
       waiting: snapshot.context.waiting,
+      failure: snapshot.context.error?.message,
       isWithStaff,
     })
   })
@@ -72,6 +86,7 @@ export function staffRoutes(runtime: Runtime, support: ReturnType<typeof defineS
       posted.type === 'decide'
         ? { type: 'TOOL_APPROVAL', toolCallId, approved: posted.approved, by: STAFF_NAME }
         : { type: 'TOOL_OUTPUT', toolCallId, output: posted.text },
+      { id: posted.id },
     )
     return handled ? context.body(null, 204) : context.text(TOO_LATE, 409)
   })

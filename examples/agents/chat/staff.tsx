@@ -2,7 +2,9 @@
 import type { UIMessage } from 'ai'
 import { useEffect, useState } from 'react'
 import { createRoot } from 'react-dom/client'
-import { Button, fieldsOf, Message, textOf, titleOf } from './parts.tsx'
+import { CHATS_SHOWN } from './limits.ts'
+import { Button, fieldsOf, Message, OlderMessagesNote, textOf, titleOf } from './parts.tsx'
+import type { ListedChat } from './staff-routes.ts'
 
 interface WaitingCall {
   toolCallId: string
@@ -13,25 +15,32 @@ interface WaitingCall {
 interface Chat {
   messages: UIMessage[]
   waiting: WaitingCall[]
+  /** Why the assistant's last answer has failed. */
+  failure?: string
   isWithStaff: boolean
 }
 /** Posts an action of staff-routes.ts, and returns whether the server has taken it. */
 type Act = (action: object) => Promise<boolean>
 
 const POLL_MS = 500
+const POLL_TIMEOUT_MS = 30_000
 
-/** Returns the newest JSON from a URL. While the server is down, the last value stays. */
-function usePolled<Value>(url: string): Value | undefined {
+/** Returns the newest JSON from a URL. While the server is down, the last value stays, and `isStale` is true. */
+function usePolled<Value>(url: string): { value: Value | undefined; isStale: boolean } {
+  const [isStale, setStale] = useState(false)
   const [value, setValue] = useState<Value>()
   useEffect(() => {
     let isMounted = true
     let version: string | null = null
     async function poll() {
-      const response = await fetch(url).catch(() => undefined)
+      const response = await fetch(url, { signal: AbortSignal.timeout(POLL_TIMEOUT_MS) }).catch(
+        () => undefined,
+      )
       const isNew = response?.ok && (version === null || version !== response.headers.get('etag'))
       const loaded = isNew && (await response.json().catch(() => undefined))
       if (!isNew) await response?.body?.cancel()
       if (!isMounted) return
+      setStale(!response?.ok)
       if (loaded) {
         version = response.headers.get('etag')
         setValue(loaded)
@@ -43,21 +52,24 @@ function usePolled<Value>(url: string): Value | undefined {
       isMounted = false
     }
   }, [url])
-  return value
+  return { value, isStale }
 }
 
 function Page({ openId }: { openId: string }) {
-  const chats = usePolled<{ id: string; isWaiting: boolean }[]>('/api/staff/chats')
+  const { value: chats, isStale } = usePolled<ListedChat[]>('/api/staff/chats')
   return (
     <div className="desk">
+      {isStale && <div role="alert">The server cannot be reached, so this page may be out of date.</div>}
       <nav>
         <h1>Support desk</h1>
         {chats?.length === 0 && 'No customer has written yet.'}
-        {chats?.map(({ id, isWaiting }) => (
+        {chats?.map(({ id, isWaiting, hasFailed }) => (
           <a key={id} href={`#${encodeURIComponent(id)}`} aria-current={id === openId}>
-            Chat {id.slice(0, 8)} {isWaiting && <mark>Needs you</mark>}
+            Chat {id.slice(0, 8)} {isWaiting && <mark>Needs you</mark>}{' '}
+            {hasFailed && <mark>Answer failed</mark>}
           </a>
         ))}
+        {chats && chats.length >= CHATS_SHOWN && <cite>Older chats are listed only if they need you.</cite>}
       </nav>
       {openId ? <OpenChat id={openId} /> : <div className="welcome">Choose a chat.</div>}
     </div>
@@ -66,10 +78,10 @@ function Page({ openId }: { openId: string }) {
 
 function OpenChat({ id }: { id: string }) {
   const url = `/api/staff/chats/${encodeURIComponent(id)}`
-  const chat = usePolled<Chat>(url)
+  const { value: chat, isStale } = usePolled<Chat>(url)
   const [problem, setProblem] = useState<string>()
-  if (chat === undefined) return null
-  const { messages, waiting, isWithStaff } = chat
+  if (chat === undefined) return isStale && <div className="welcome">This chat cannot be loaded.</div>
+  const { messages, waiting, failure, isWithStaff } = chat
 
   const act: Act = async action => {
     const init = {
@@ -95,16 +107,23 @@ function OpenChat({ id }: { id: string }) {
       </header>
       <div className="scroller">
         <div role="log">
+          <OlderMessagesNote messages={messages} />
           {messages.map(message => (
             <Message key={message.id} message={message} />
           ))}
           {waiting.map(call => (
             <Decision key={call.toolCallId} call={call} messages={messages} act={act} />
           ))}
+          {failure && <div role="alert">The assistant’s last answer has failed: {failure}</div>}
           {problem && <div role="alert">{problem}</div>}
         </div>
       </div>
-      <TextForm label="Message" button="Send" send={(text, id) => act({ type: 'reply', id, text })} />
+      <TextForm
+        draftKey={`reply:${id}`}
+        label="Message"
+        button="Send"
+        send={(text, id) => act({ type: 'reply', id, text })}
+      />
     </main>
   )
 }
@@ -116,7 +135,9 @@ function Decision({ call, messages, act }: { call: WaitingCall; messages: UIMess
     parts.some(part => 'toolCallId' in part && part.toolCallId === toolCallId),
   )
   const later = messages.slice(answer + 1).filter(message => message.role === 'user')
-  const decide = (approved: boolean) => act({ type: 'decide', toolCallId, approved })
+  const [decisionId] = useState(() => crypto.randomUUID())
+  const decide = (approved: boolean) =>
+    act({ type: 'decide', id: `${decisionId}:${approved}`, toolCallId, approved })
   return (
     <section className="decision">
       <div>
@@ -128,9 +149,11 @@ function Decision({ call, messages, act }: { call: WaitingCall; messages: UIMess
       ))}
       {call.for === 'output' ? (
         <TextForm
+          draftKey={`answer:${toolCallId}`}
+          hint="The customer may see your answer, since the assistant can repeat it."
           label="Answer for the assistant"
           button="Answer"
-          send={text => act({ type: 'answer', toolCallId, text })}
+          send={(text, id) => act({ type: 'answer', id, toolCallId, text })}
         />
       ) : (
         <div className="controls">
@@ -142,31 +165,47 @@ function Decision({ call, messages, act }: { call: WaitingCall; messages: UIMess
   )
 }
 
-function TextForm({
-  label,
-  button,
-  send,
-}: {
+/**
+ * Keeps a draft in the tab's storage, so that it outlasts a look at another chat. A text keeps its id until the server
+ * has taken it, so a text that is sent twice counts once.
+ */
+function useDraft(key: string) {
+  const draftOf = (text: string) => ({ id: crypto.randomUUID(), text })
+  const [draft, setDraft] = useState<{ id: string; text: string }>(
+    () => JSON.parse(sessionStorage.getItem(key) ?? 'null') ?? draftOf(''),
+  )
+  function setText(text: string) {
+    const next = draftOf(text)
+    sessionStorage.setItem(key, JSON.stringify(next))
+    setDraft(next)
+  }
+  return { ...draft, setText }
+}
+
+interface TextFormProps {
+  draftKey: string
   label: string
+  hint?: string
   button: string
   send(text: string, id: string): Promise<boolean>
-}) {
-  // A draft keeps its id until the server has taken it, so a reply that is sent twice is added once.
-  const newDraft = () => ({ id: crypto.randomUUID(), text: '' })
-  const [{ id, text }, setDraft] = useState(newDraft)
+}
+
+function TextForm({ draftKey, label, hint, button, send }: TextFormProps) {
+  const { id, text, setText } = useDraft(draftKey)
   async function submit(event: React.SyntheticEvent) {
     event.preventDefault()
-    if (await send(text, id)) setDraft(newDraft())
+    if (await send(text, id)) setText('')
   }
   return (
     <form onSubmit={submit}>
+      {hint && <small>{hint}</small>}
       <div className="controls">
         <textarea
           aria-label={label}
           placeholder={label}
           rows={1}
           value={text}
-          onChange={event => setDraft({ id, text: event.target.value })}
+          onChange={event => setText(event.target.value)}
         />
         <Button label={button} className="primary" disabled={text.trim() === ''} onClick={submit} />
       </div>

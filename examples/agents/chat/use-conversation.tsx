@@ -2,12 +2,13 @@
 import { useChat } from '@ai-sdk/react'
 import { DefaultChatTransport, type UIMessage } from 'ai'
 import { useEffect, useRef, useState } from 'react'
+import { MESSAGES_SHOWN } from './limits.ts'
 
 const RECONNECT_MS = 1_000
 const pause = () => new Promise(resolve => setTimeout(resolve, RECONNECT_MS))
 const isDisconnect = (error: unknown): boolean => error instanceof TypeError
 
-/** The server has refused a stop, an edit or a regeneration, because it would undo the work of the staff. */
+/** The server has refused a request, because it would undo the work of the staff, or is too large. */
 class Refused extends Error {}
 
 export function useConversation(id: string) {
@@ -20,6 +21,7 @@ export function useConversation(id: string) {
   const [isMerged, setMerged] = useState(false)
   const [loadError, setLoadError] = useState<Error>()
   const [refusal, setRefusal] = useState<string>()
+  const refusals = useRef(0)
 
   /** Repeats a request until it reaches the server. A message that arrives twice is answered once. */
   const request: typeof fetch = async (url, init) => {
@@ -28,13 +30,19 @@ export function useConversation(id: string) {
       setOffline(!response)
       if (response && init?.method === 'POST') setPosting(false)
       if (response?.status === 409) throw new Refused(await response.text())
+      // The server's text names a limit in bytes, which is for developers.
+      if (response?.status === 400 || response?.status === 413)
+        throw new Refused('this message is too long, or its files are too large')
       if (response) return response
       await pause()
     }
   }
 
   function onError(error: Error) {
-    if (error instanceof Refused) setRefusal(error.message)
+    if (error instanceof Refused) {
+      refusals.current++
+      setRefusal(error.message)
+    }
     // Before an edit or a regeneration, `useChat` has removed messages that the server has kept.
     if (error instanceof Refused || isDisconnect(error)) setStale(true)
   }
@@ -57,7 +65,7 @@ export function useConversation(id: string) {
 
   async function load() {
     if (isDisconnect(chat.error)) await pause()
-    const response = await request(`${api}?messages=100`)
+    const response = await request(`${api}?messages=${MESSAGES_SHOWN}`)
     if (!response.ok) throw new Error(await response.text())
     const stored: UIMessage[] = await response.json()
     const isStreaming = isAnsweringNow.current
@@ -66,12 +74,17 @@ export function useConversation(id: string) {
     if (!isStreaming) void chat.resumeStream()
   }
 
-  /** Closes the stream of an answer in progress before a new request, since `useChat` follows one stream at a time. */
+  /**
+   * Closes the stream of an answer in progress before a new request, since `useChat` follows one stream at a time.
+   * @returns false if the server has refused the request
+   */
   async function post(send: () => Promise<void>) {
     setRefusal(undefined)
     setPosting(true)
     await chat.stop()
+    const refusalsBefore = refusals.current
     await send()
+    return refusals.current === refusalsBefore
   }
 
   useEffect(() => {

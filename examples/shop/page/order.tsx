@@ -16,16 +16,21 @@ const WORDS: Record<string, string> = {
   soldOut: 'sold out',
 }
 
+/** An order's key is `<customer>-<sku>-<random part>`. */
+export const skuOf = (orderKey: string) => orderKey.split('-')[1]
+
 export function Order({ orderKey }: { orderKey: string }) {
   const { data, error, isLive, send } = useActor(client.actor('order', orderKey), { select: 'status' })
   if (data === undefined)
     return (
       <p className="empty" role="status">
-        {error?.message ?? 'Loading'}
+        {error
+          ? 'We cannot show this order. Please open it in the browser with which you have placed it.'
+          : 'Loading'}
       </p>
     )
   const { state, dueCents, tracking } = data
-  const [_customer, sku] = orderKey.split('-')
+  const sku = skuOf(orderKey)
   const stage = Object.keys(STAGES).indexOf(state)
   // These stand in for the payment provider and the carrier.
   const pay = () => request('POST', '/webhooks/payment', { id: 'payment', orderKey, cents: dueCents })

@@ -1,22 +1,26 @@
 /** The customer's page: the products, the orders, and the controls that break the shop. */
-import { StrictMode, useState } from 'react'
+import { StrictMode, useEffect, useState } from 'react'
 import { createRoot } from 'react-dom/client'
+import type { OrderList } from '../app.ts'
 import { CATALOG, type Product } from '../catalog.ts'
 import { Action, request } from './action.tsx'
 import { Controls } from './controls.tsx'
-import { Order } from './order.tsx'
+import { Order, skuOf } from './order.tsx'
 import { Picture, price } from './product.tsx'
 
-/** The page's address lists its orders, newest first, so a reload keeps them. */
-const ordersInAddress = () => new URLSearchParams(location.search).getAll('order')
-const ORDERS_SHOWN = 20
+const loadOrders = (): Promise<OrderList> => request('GET', '/orders')
 
 function Shop() {
-  const [orderKeys, setOrderKeys] = useState(ordersInAddress)
-  function addOrder(key: string) {
-    const keys = [key, ...ordersInAddress()].slice(0, ORDERS_SHOWN)
-    history.replaceState(null, '', `?${new URLSearchParams(keys.map(key => ['order', key]))}`)
-    setOrderKeys(keys)
+  // The page's address names the latest order, so that a customer can keep a link to it.
+  const [shownKeys, setShownKeys] = useState(() => new URLSearchParams(location.search).getAll('order'))
+  const [stored, setStored] = useState<OrderList | 'failed'>()
+  useEffect(() => void loadOrders().then(setStored, () => setStored('failed')), [])
+  const list = stored === 'failed' ? undefined : stored
+  const orderKeys = [...new Set([...shownKeys, ...(list?.orders.map(({ key }) => key) ?? [])])]
+
+  function showOrder(key: string) {
+    history.replaceState(null, '', `?${new URLSearchParams({ order: key })}`)
+    setShownKeys(keys => [key, ...keys])
     document.getElementById('orders')?.scrollIntoView({ block: 'nearest' })
   }
   return (
@@ -34,17 +38,23 @@ function Shop() {
           <p className="lead">Loose leaves and simple pots, delivered whatever happens.</p>
           <div className="products">
             {CATALOG.map(product => (
-              <Offer key={product.sku} product={product} onOrder={addOrder} />
+              <Offer key={product.sku} product={product} onOrder={showOrder} />
             ))}
           </div>
         </section>
         <div>
           <Controls />
           <h2 id="orders">Your orders</h2>
-          {orderKeys.length === 0 && <p className="empty">Buy something, and follow your order here.</p>}
+          {stored === 'failed' && (
+            <p role="alert">Your orders could not be loaded. Please reload the page.</p>
+          )}
+          {list && orderKeys.length === 0 && (
+            <p className="empty">Buy something, and follow your order here.</p>
+          )}
           {orderKeys.map(key => (
             <Order key={key} orderKey={key} />
           ))}
+          {list?.hasMore && <p className="empty">Your older orders are not shown.</p>}
         </div>
       </main>
       <footer>An example for Perdure, in which each order is an actor. No real money is charged.</footer>
@@ -62,10 +72,13 @@ function Offer({
   // The id changes only after a response, so a repeated request places no second order.
   const [id, setId] = useState(() => crypto.randomUUID())
   async function buy() {
-    const { key } = await request('PUT', `/orders/${sku}-${id.slice(0, 8)}`, {
-      sku,
-      address: '1 High Street',
-    })
+    // A customer who has reserved this product gets that order again. A second one could find the last item sold out.
+    const { orders } = await loadOrders()
+    const reserved = orders.find(
+      ({ key, state }) => skuOf(key) === sku && (state === 'reserving' || state === 'unpaid'),
+    )
+    const purchase = { sku, address: '1 High Street' }
+    const { key } = reserved ?? (await request('PUT', `/orders/${sku}-${id.slice(0, 8)}`, purchase))
     setId(crypto.randomUUID())
     onOrder(key)
   }

@@ -38,8 +38,9 @@ export interface RunningInspector {
 export async function serveInspector(
   inspector: Inspector,
   { port = PORT, host = LOOPBACK, origins = [], statelyUrl = STATELY_URL }: InspectOptions,
+  actorsMax: number,
 ): Promise<RunningInspector> {
-  const pages = pagesFor(parseStatelyUrl(statelyUrl))
+  const pages = pagesFor(parseStatelyUrl(statelyUrl), actorsMax)
   const sockets = new WebSocketServer({ noServer: true, ...SOCKET_OPTIONS })
   const server = http.createServer((request, response) => servePage(pages, request, response))
   server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
