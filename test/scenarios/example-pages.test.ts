@@ -246,3 +246,17 @@ test("the inspector's list says that it has at most 20 actors", async t => {
   await tab.page.getByRole('listitem').nth(19).waitFor()
   await tab.shows('This list has at most 20 actors')
 })
+
+test("the starter's first address lists the newest orders", async t => {
+  const { path, remove } = temporaryDirectory()
+  const starter = new ChildProgram(example('starter/src/main.ts'), [], {
+    env: { PERDURE_PATH: path, PORT: '0' },
+  })
+  t.after(() => starter.end().then(remove))
+  const lines: string[] = []
+  starter.output.on('line', line => lines.push(line))
+  const url = await until(() => /http:\S+/.exec(lines.join('\n'))?.[0])
+  const context = await browser.newContext()
+  await context.request.post(`${url}/orders/o-1`, { data: { product: 'tea', cents: 900 } })
+  await (await Tab.open(t, context, url)).shows('"id":"o-1"')
+})
