@@ -22,7 +22,7 @@ const action = z.discriminatedUnion('type', [
   z.object({ type: z.literal('handOver'), isWithStaff: z.boolean() }),
 ])
 
-export interface ListedChat {
+interface ListedChat {
   id: string
   isWaiting: boolean
   /** Whether the assistant's last answer has failed. */

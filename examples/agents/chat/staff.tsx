@@ -4,13 +4,17 @@ import { useEffect, useState } from 'react'
 import { createRoot } from 'react-dom/client'
 import { CHATS_SHOWN } from './limits.ts'
 import { Button, fieldsOf, Message, OlderMessagesNote, textOf, titleOf } from './parts.tsx'
-import type { ListedChat } from './staff-routes.ts'
 
 interface WaitingCall {
   toolCallId: string
   toolName: string
   input: unknown
   for: 'approval' | 'output'
+}
+interface ListedChat {
+  id: string
+  isWaiting: boolean
+  hasFailed?: boolean
 }
 interface Chat {
   messages: UIMessage[]
