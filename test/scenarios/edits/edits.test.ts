@@ -15,6 +15,8 @@ const KNOWN_SEEDS = {
   51036: 'verify names a default that a fork lacks, although the function throws on the placeholder',
   51297: 'an upgrade is refused while a stored event does not fit, although the old version is gone',
   51527: 'migrate cannot pass on a field that an unfit actor lacks, although the function hides its fields',
+  60242: 'a rollback takes a rename back, although a stand-in shows the same fields in both builds',
+  61272: 'an actor with a stale field after a rollback stays suspended at the next edit',
 }
 
 async function assertEndsRightly(seed: number): Promise<void> {

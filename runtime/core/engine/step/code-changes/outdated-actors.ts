@@ -257,8 +257,10 @@ function knownFields(
   const is = fields.at(-1)
   if (was === undefined || is === undefined) return undefined
   const since = Math.min(generations.indexOf(generation), generations.indexOf(present))
-  // The present generation was deployed before the actor's too, as after a rollback. So the actor may have run it.
-  const isReturn = generations.indexOf(present) < generations.lastIndexOf(generation)
+  // If a build before the actor's had a field that is new now, as after a rollback, the actor may still have that field.
+  const gained = (shown: Outline | undefined) => fieldsBeyond(shown, was).map(field => field.join('.'))
+  const added = gained(is)
+  const isReturn = fields.slice(0, own).some(shown => gained(shown).some(field => added.includes(field)))
   const reads = { was: inputReads(builds[own]!.fields, path), is: inputReads(builds.at(-1)!.fields, path) }
   const shapes = { was: fieldShapes(builds[own]!.fields, path), is: fieldShapes(builds.at(-1)!.fields, path) }
   return { was, is, reads, shapes, builds: fields.slice(since).flatMap(shown => shown ?? []), isReturn }

@@ -34,10 +34,12 @@ export function renamesSince(actor: LastCode, srcs: readonly string[], bindings:
   const own = builds.findLastIndex(({ generation }) => generation === actor.generation)
   const since = builds.slice(Math.max(0, own))
   const statePairs = options.flatMap(({ states }) => pairsIn(states))
+  // A rollback that removes only this option adds no build to the history, so the definition itself is asked.
+  const present = bindings.definitionOf(typeOf(actor.address), actor.version).renames?.()?.[path]
   return {
     states: stateRename(actor, srcs, since, statePairs, bindings),
     fields: options.flatMap(({ fields }) => pairsIn(fields)),
-    presentFields: pairsIn(builds.at(-1)?.renamed?.[path]?.fields),
+    presentFields: pairsIn(present?.fields),
     fieldsBetween: since.slice(1, -1).flatMap(({ fields }) => fields?.[path] ?? []),
   }
 }
