@@ -3,6 +3,7 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { setTimeout as delay } from 'node:timers/promises'
+import { getHeapStatistics } from 'node:v8'
 import { inFlight } from '../in-flight.ts'
 import { Latencies } from '../statistics.ts'
 import type { Figures, Setting } from './cases.ts'
@@ -41,6 +42,7 @@ export async function measure(setting: Setting): Promise<Figures> {
     perSecond: (1000 * count) / (after.ms - before.ms),
     cpuUs: (after.cpuUs - before.cpuUs) / count,
     mainCpuUs: (after.mainCpuUs - before.mainCpuUs) / count,
+    allocatedBytes: (after.allocatedBytes - before.allocatedBytes) / count,
     ...(!work.finish && { p50Ms: latencies.percentile(50), p99Ms: latencies.percentile(99) }),
     ...(!setting.existing && { diskBytes: bytesIn(setting.path) / (warmUp + count) }),
     // The journal writes its tables later, so this counts from before the warm-up until after the stop.
@@ -65,10 +67,16 @@ async function atRate(count: number, perSecond: number, timed: Timed): Promise<v
   await Promise.all(running)
 }
 
-function usage(): { ms: number; cpuUs: number; mainCpuUs: number } {
+function usage(): { ms: number; cpuUs: number; mainCpuUs: number; allocatedBytes: number } {
   const all = process.cpuUsage()
   const main: NodeJS.CpuUsage = Reflect.get(process, 'threadCpuUsage')()
-  return { ms: performance.now(), cpuUs: all.user + all.system, mainCpuUs: main.user + main.system }
+  return {
+    ms: performance.now(),
+    cpuUs: all.user + all.system,
+    mainCpuUs: main.user + main.system,
+    // This counts the main thread's heap, including the objects that have been collected since.
+    allocatedBytes: getHeapStatistics().total_allocated_bytes,
+  }
 }
 
 /** What this process has written to files and sockets. Only Linux reports it. */
