@@ -46,6 +46,18 @@ function counterpartOf(prototype: object): object {
   return typeof here === 'function' ? here.prototype : prototype
 }
 
+const NO_FIELDS = {}
+
+/**
+ * Prepares an ordinary object for `for…in`, which unlike `Object.keys` allocates no list. That loop also visits
+ * inherited keys. So if a program has added an enumerable property to `Object.prototype`, this returns a copy without
+ * a prototype, and otherwise the object itself. A check of each key would double the loop's time.
+ */
+export function withoutInherited(object: object): Readonly<Record<string, unknown>> {
+  for (const _ in NO_FIELDS) return { __proto__: null, ...object }
+  return object as Record<string, unknown>
+}
+
 /** Sets an own property of any name, also `__proto__`. */
 export function setOwn(object: object, key: string, value: unknown): void {
   if (key === '__proto__')

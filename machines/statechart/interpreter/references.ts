@@ -13,7 +13,7 @@ import {
   Reference,
 } from '#actors/model/address.ts'
 import { BoundedMap } from '#actors/util/bounded-map.ts'
-import { prototypeHere } from '#actors/util/objects.ts'
+import { prototypeHere, withoutInherited } from '#actors/util/objects.ts'
 
 /** Entries of a cache of strings derived from the ids of children and invocations. */
 export const CACHED_CHILD_IDS_MAX = 4_096
@@ -85,7 +85,7 @@ function replaced(value: unknown, by: Replacement, depth: number): unknown {
   }
   const prototype = prototypeHere(value)
   if (prototype !== Object.prototype && prototype !== null) return value
-  return replacedFields(value as Record<string, unknown>, by, depth)
+  return replacedFields(value, by, depth)
 }
 
 function replacedArray(items: unknown[], by: Replacement, depth: number): unknown[] {
@@ -99,13 +99,15 @@ function replacedArray(items: unknown[], by: Replacement, depth: number): unknow
   return copied ?? items
 }
 
-function replacedFields(fields: Record<string, unknown>, by: Replacement, depth: number): unknown {
+function replacedFields(object: object, by: Replacement, depth: number): unknown {
   let copied: Record<string, unknown> | undefined
-  for (const key of Object.keys(fields)) {
-    const next = replaced(fields[key], by, depth + 1)
-    if (next === fields[key]) continue
+  const fields = withoutInherited(object)
+  for (const key in fields) {
+    const field = fields[key]
+    const next = replaced(field, by, depth + 1)
+    if (next === field) continue
     copied ??= { ...fields }
     copied[key] = next
   }
-  return copied ?? fields
+  return copied ?? object
 }
