@@ -11,7 +11,7 @@
  */
 import { Reference } from '../model/address.ts'
 import { FORMAT_OF } from '../model/formats.ts'
-import { prototypeHere, setOwn } from '../util/objects.ts'
+import { prototypeHere, setOwn, withoutInherited } from '../util/objects.ts'
 import { sharedByCopies } from '../util/other-copies.ts'
 import { isOpaque } from './classes.ts'
 import { encode } from './codec.ts'
@@ -44,14 +44,22 @@ export function noteSharedObjects(context: unknown, format: number): void {
 export function mayShareObjects(context: unknown, before: unknown): boolean {
   if (context === before) return false
   if (!isObject(context) || !isObject(before) || pathsByContext.has(before)) return true
-  return Object.entries(context).some(
-    ([name, field]) => typeof field === 'object' && field !== Reflect.get(before, name),
-  )
+  const fields = withoutInherited(context)
+  for (const name in fields)
+    if (typeof fields[name] === 'object' && fields[name] !== Reflect.get(before, name)) return true
+  return false
 }
 
 /** Returns undefined if no object occurs twice. */
 export function findSharedPaths(context: unknown): SharedPaths | undefined {
-  return isObject(context) && hasRepeat(context, new Set(), 0) ? findPaths(context) : undefined
+  if (!isObject(context)) return undefined
+  // A getter in the context may begin another search, which then finds no spare list.
+  const seen = spareList ?? new SeenObjects()
+  spareList = undefined
+  const isRepeated = hasRepeat(context, seen, 0)
+  seen.clear()
+  spareList = seen
+  return isRepeated ? findPaths(context) : undefined
 }
 
 /** Returns the paths to store beside a context, or undefined if it has no shared objects. */
@@ -84,15 +92,51 @@ function hasFields(value: object): boolean {
   return prototype === Object.prototype || (prototype === null && !isOpaque(value))
 }
 
+/** Most contexts have fewer objects than this, and a list of that length is searched faster than a `Set` is built. */
+const LISTED_OBJECTS_MAX = 48
+
+/** A set of objects that can be used again, and allocates nothing while it is small. */
+class SeenObjects {
+  size = 0
+  readonly #first = Array.from<object | undefined>({ length: LISTED_OBJECTS_MAX })
+  #all: Set<object | undefined> | undefined
+
+  /** Returns false if the set has the object already. */
+  add(value: object): boolean {
+    if (this.size < LISTED_OBJECTS_MAX) {
+      for (let index = 0; index < this.size; index++) if (this.#first[index] === value) return false
+      this.#first[this.size++] = value
+      return true
+    }
+    this.#all ??= new Set(this.#first)
+    const sizeBefore = this.size
+    this.size = this.#all.add(value).size
+    return this.size > sizeBefore
+  }
+
+  clear(): void {
+    for (let index = Math.min(this.size, LISTED_OBJECTS_MAX); index > 0;) this.#first[--index] = undefined
+    this.#all = undefined
+    this.size = 0
+  }
+}
+
+let spareList: SeenObjects | undefined
+
 /** Every step runs this search, so it keeps no paths. */
-function hasRepeat(value: object, seen: Set<object>, depth: number): boolean {
-  const count = seen.size
-  if (seen.add(value).size === count) return true
-  const parts = hasFields(value) ? Object.values(value) : itemsOf(value)
-  if (parts === undefined || isBeyondBounds(depth, count + parts.length)) return false
-  for (let index = 0; index < parts.length; index++) {
-    const part: unknown = parts[index]
-    if (isObject(part) && hasRepeat(part, seen, depth + 1)) return true
+function hasRepeat(value: unknown, seen: SeenObjects, depth: number): boolean {
+  if (typeof value !== 'object' || value === null) return false
+  const isOrdinary = hasFields(value)
+  // `isObject` is slow, so it is asked only about an object that occurs twice.
+  if (!seen.add(value)) return isObject(value)
+  const items = isOrdinary ? undefined : itemsOf(value)
+  if (isBeyondBounds(depth, seen.size + (items?.length ?? 0))) return false
+  if (isOrdinary) {
+    const fields = withoutInherited(value)
+    for (const name in fields) if (hasRepeat(fields[name], seen, depth + 1)) return true
+  } else if (items !== undefined) {
+    for (let index = 0; index < items.length; index++)
+      if (hasRepeat(items[index], seen, depth + 1)) return true
   }
   return false
 }

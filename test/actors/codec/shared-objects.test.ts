@@ -3,7 +3,12 @@ import { test } from 'node:test'
 import * as fc from 'fast-check'
 import { assign, createMachine } from 'xstate'
 import { decode, encode } from '#actors/codec/codec.ts'
-import { noteSharedObjects, restoreSharedObjects, sharedPathsOf } from '#actors/codec/shared-objects.ts'
+import {
+  findSharedPaths,
+  noteSharedObjects,
+  restoreSharedObjects,
+  sharedPathsOf,
+} from '#actors/codec/shared-objects.ts'
 import { machineLogic } from '#machines/statechart/machine-logic.ts'
 import { defineMachine, defineStore } from '#runtime/index.ts'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
@@ -116,4 +121,13 @@ test('a path that no longer leads to an equal value is skipped', () => {
     [['gone'], ['b']],
   ])
   assert.deepEqual([context.b, context.a === context.c], [{ n: 2 }, true])
+})
+
+test('a shared object is found among any number of others, and a search forgets the objects of the one before', () => {
+  for (let count = 1; count < 100; count++) {
+    const items = itemsOf(count)
+    assert.equal(findSharedPaths({ items }), undefined)
+    for (const index of [0, count - 1])
+      assert.deepEqual(findSharedPaths({ items, selected: items[index] }), [[['items', index], ['selected']]])
+  }
 })
