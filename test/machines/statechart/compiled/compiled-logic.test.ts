@@ -1,6 +1,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type AnyMachineSnapshot, assign, createMachine, getNextSnapshot, raise, sendTo, setup } from 'xstate'
+import {
+  type AnyMachineSnapshot,
+  assign,
+  createMachine,
+  enqueueActions,
+  getNextSnapshot,
+  raise,
+  sendTo,
+  setup,
+} from 'xstate'
 import { limits } from '#actors/limits/limits.ts'
 import { machineLogic } from '#machines/index.ts'
 import { executorsOf, SideBySide } from '#test/contracts/executors/side-by-side.ts'
@@ -171,4 +180,24 @@ test('an invoked child can be sent to on entry, in between and on exit', () => {
   assert.deepEqual(told(), ['TOLD'])
   both.take({ type: 'event', event: { type: 'GO' } })
   assert.deepEqual(told(), ['OUT', 'stop'])
+})
+
+test('a call of enqueue after its function has returned has no effect, in that step or a later one', () => {
+  const machine = createMachine({
+    context: { n: 0 },
+    on: {
+      GO: {
+        actions: enqueueActions(({ enqueue }) =>
+          enqueue.assign(({ context }) => {
+            enqueue.assign({ n: -1 })
+            return { n: context.n + 1 }
+          }),
+        ),
+      },
+    },
+  })
+  const stepper = new Stepper(machine)
+  stepper.send('GO')
+  stepper.send('GO')
+  assert.deepEqual(stepper.state.context, { n: 2 })
 })
