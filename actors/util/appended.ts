@@ -11,3 +11,8 @@ export function appended<Item>(list: readonly Item[], item: Item): readonly Item
   own.push(item)
   return own
 }
+
+/** Equals `[...list, item]`, for which V8 would allocate room for 16 further items. */
+export function withLast<Item>(list: readonly Item[], item: Item): Item[] {
+  return list.toSpliced(list.length, 0, item)
+}

@@ -34,8 +34,10 @@ export const STOPPED = Symbol('stopped')
 export const ENDED: Completion = { ok: true, value: STOPPED }
 
 export function resume(generator: Step<unknown>, how: Resumption): Progress {
-  if (how === 'stop') return attempt(() => generator.return(STOPPED))
-  return attempt(() => (how.ok ? generator.next(how.value) : generator.throw(how.error)))
+  if (how === 'stop') return attempt(generator, generator.return, STOPPED)
+  return how.ok
+    ? attempt(generator, generator.next, how.value)
+    : attempt(generator, generator.throw, how.error)
 }
 
 /**
@@ -52,9 +54,13 @@ export function leave(delegate: Step<unknown>, generator: Step<unknown>, how: Re
   return resume(generator, how === 'stop' ? how : { ok: false, error: undefined })
 }
 
-function attempt(run: () => IteratorResult<StepRequest, unknown>): Progress {
+function attempt(
+  generator: Step<unknown>,
+  method: (value: unknown) => IteratorResult<StepRequest, unknown>,
+  value: unknown,
+): Progress {
   try {
-    const next = run()
+    const next = method.call(generator, value)
     return next.done === true ? { ok: true, value: next.value } : { request: next.value }
   } catch (error) {
     if (error instanceof WorkflowMistake) throw error
@@ -323,7 +329,7 @@ function frameOf(generator: Step<unknown>): Frame | Progress {
     return { done: false, value: PROBE }
   }
   try {
-    const progress = attempt(() => original.call(generator, STOPPED))
+    const progress = attempt(generator, original, STOPPED)
     if (isCompiledGenerator(callers)) throw new WorkflowMistake(COMPILED_GENERATOR)
     return 'request' in progress && progress.request === PROBE ? frame! : progress
   } finally {

@@ -19,6 +19,7 @@ import {
   candidates,
   eventlessOf,
   matchesWildcard,
+  type Selector,
   selectorFor,
   selectTransitions,
   unhandled,
@@ -84,11 +85,14 @@ export class CompiledMachine implements Planner {
     let selector = selectors.get(type)
     // A cached undefined means that no active state handles the event.
     if (selector === undefined && !selectors.has(type)) {
-      const of = (node: AnyStateNode) => candidates(this.states.get(node)!.on, scope.event.type)
-      selector = selectorFor(this.root, configuration.value, of)
+      selector = this.#newSelector(configuration, scope.event.type)
       selectors.set(type, selector)
     }
     return selector === undefined ? unhandled : selectTransitions(selector, scope)
+  }
+
+  #newSelector({ value }: Configuration, type: string): Selector | undefined {
+    return selectorFor(this.root, value, node => candidates(this.states.get(node)!.on, type))
   }
 
   /**
@@ -96,7 +100,10 @@ export class CompiledMachine implements Planner {
    * number of types needs limited memory.
    */
   #typeFor(type: string): string {
-    if (this.#named.has(type)) return type
+    return this.#named.has(type) ? type : this.#wildcardsFor(type)
+  }
+
+  #wildcardsFor(type: string): string {
     const matching = this.#wildcards.filter(descriptor => matchesWildcard(type, descriptor))
     // The NUL characters keep this key apart from the event types that states name.
     return `\0${matching.join('\0')}`

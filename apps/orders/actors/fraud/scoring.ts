@@ -47,10 +47,10 @@ export interface FraudVerdict {
  * @param more further contributions to the log-odds `z`
  */
 export function scoreFraud(model: FraudModel, facts: FraudCase, more: readonly Reason[] = []): FraudVerdict {
-  const terms = Object.entries(model.weights).map(([name, weight]) => {
-    const signal = name as SignalName
-    return { signal, weight: rounded(weight * signals[signal](facts)) }
-  })
+  const terms = (Object.keys(model.weights) as SignalName[]).map(signal => ({
+    signal,
+    weight: rounded(model.weights[signal]! * signals[signal](facts)),
+  }))
   return verdictOf(model, model.bias, [...terms, ...more])
 }
 

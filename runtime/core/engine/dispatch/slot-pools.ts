@@ -82,8 +82,10 @@ export class SlotPools {
   }
 
   of(actor: Address): SlotPool {
-    if (!isBuiltIn(actor)) return this.users
-    const type = typeOf(actor)
+    return isBuiltIn(actor) ? this.#ofBuiltIn(typeOf(actor)) : this.users
+  }
+
+  #ofBuiltIn(type: string): SlotPool {
     const { builtInActivitiesRunningMax, dispatchQueueMax } = this.#limits
     return this.#builtIn.getOrInsertComputed(
       type,

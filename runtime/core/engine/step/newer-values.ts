@@ -37,21 +37,23 @@ export function withoutNewerValues(draft: Draft, command: Command): Command {
 /** @throws UnserialisableError if the step would store or send such a value */
 export function assertNoNewerValues(draft: Draft, command: Command): void {
   if (!writesOlderFormat(draft)) return
-  const { binding, state, record, effects, sends, published } = draft
   // Unlike the values below, the attributes have not been encoded yet, so `builtInInstances` has not counted them.
-  if (Object.values(record.attributes ?? {}).some(temporalTypeOf))
+  if (Object.values(draft.record.attributes ?? {}).some(temporalTypeOf))
     throw new UnserialisableError('', NEWER_VALUE)
-  if (!mayMeetNewerValues(draft)) return
+  if (mayMeetNewerValues(draft) && storesNewerValue(draft, command))
+    throw new UnserialisableError('', NEWER_VALUE)
+}
+
+function storesNewerValue({ binding, state, effects, sends, published }: Draft, command: Command): boolean {
   const output = command.kind === 'result' && command.outcome.status !== 'error' ? command.outcome : undefined
   const begun = effects.flatMap(effect => {
     if (effect.type === 'invoke') return [effect.input]
     return effect.type === 'timer' ? [effect.event] : []
   })
-  const encodeAll = () => {
+  return hasNewerValue(() => {
     binding.logic.encode(state)
     encodedLength([output, begun, sends, published])
-  }
-  if (hasNewerValue(encodeAll)) throw new UnserialisableError('', NEWER_VALUE)
+  })
 }
 
 /** A process that has never encoded or restored such a value needs no search. */

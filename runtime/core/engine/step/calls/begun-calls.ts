@@ -7,6 +7,7 @@ import { encodedLength } from '#actors/codec/codec.ts'
 import type { BegunCall } from '#actors/model/commit.ts'
 import type { ActorLogic, TaskSource } from '#actors/model/logic.ts'
 import type { Invocation } from '#actors/model/record.ts'
+import { appended } from '#actors/util/appended.ts'
 import { itemsOf } from '#actors/util/shared-list.ts'
 import type { Draft } from '../draft.ts'
 import type { Writable } from '../step-result.ts'
@@ -27,8 +28,7 @@ export function keepCalls(draft: Draft, invocation: Invocation, source: TaskSour
     if (items.length > 1) call.task = task
     if (source.policy.keepInput === false) call.isInputWithheld = true
     else if (!isRepeatedStep(invocation)) setInput(call, input, limits.keptInputBytesMax)
-    draft.calls ??= []
-    draft.calls.push(call)
+    draft.calls = appended(draft.calls, call)
   }
 }
 

@@ -30,6 +30,7 @@ import { isTickStartId, originOf } from '#actors/model/command-id.ts'
 import type { InlineCall } from '#actors/model/logic.ts'
 import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
 import type { ActorRecord, Invocation } from '#actors/model/record.ts'
+import { withLast } from '#actors/util/appended.ts'
 import { itemsOf } from '#actors/util/shared-list.ts'
 import { arrayOf, plainConstructor } from '#actors/util/short-lived.ts'
 import { isWorkflow } from '../actor-instance.ts'
@@ -150,7 +151,7 @@ function countCall(
   const endsBlock = hash === undefined || (calls + 1) % BLOCK_CALLS === 0
   const counted = arrayOf(src, calls + 1, endsBlock ? '' : block + hash)
   if (index !== -1) record.keys = new Keys(seed, counts.with(index, counted))
-  else if (counts.length < NAMES_MAX) record.keys = new Keys(seed, arrayOf(...counts, counted))
+  else if (counts.length < NAMES_MAX) record.keys = new Keys(seed, withLast(counts, counted))
   else record.keys = new Keys(seedOf([seed]), [counted])
   return { seed: record.keys.seed, count, isFirst: hash !== undefined && !block.includes(hash) }
 }

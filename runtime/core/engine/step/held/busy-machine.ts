@@ -3,6 +3,7 @@
 import { copyKnown } from '#actors/codec/codec.ts'
 import type { ActorEvent, Command } from '#actors/model/command.ts'
 import type { ActorSnapshot } from '#actors/model/logic.ts'
+import { timerIn } from '#actors/model/record.ts'
 import { itemIn } from '#actors/util/shared-list.ts'
 import {
   type BusyMachine,
@@ -44,7 +45,7 @@ export function deferrableEventOf(command: Command, actor: ActorInstance): Actor
   if (command.kind === 'message')
     return (command.ask ?? command.delayMs) === undefined ? command.event : undefined
   if (command.kind === 'timer') {
-    const timer = actor.record.timers.find(({ number }) => number === command.timer)
+    const timer = timerIn(actor.record, command.timer)
     return timer && timer.to === undefined && !isReservedType(timer.event.type) ? timer.event : undefined
   }
   if (command.kind !== 'operator' || command.order.type !== 'cancel') return undefined

@@ -11,7 +11,7 @@ import { joined } from '#actors/codec/split-bytes.ts'
 import type { ActorEvent, Command, MessageCommand } from '#actors/model/command.ts'
 import { FORMAT_OF } from '#actors/model/formats.ts'
 import type { Parser, Step } from '#actors/model/logic.ts'
-import type { ActorRecord } from '#actors/model/record.ts'
+import { type ActorRecord, timerIn } from '#actors/model/record.ts'
 import { mismatchOfStored, parserSchemaFor, readerOf } from '#machines/index.ts'
 import { isDelayedEvent } from '../actor-instance.ts'
 import type { Draft } from '../draft.ts'
@@ -42,7 +42,7 @@ export function noteDeferred(draft: Draft, command: Command): void {
   // An event that was deferred before, or sent with a delay, has been noted already.
   if (command.kind === 'message' && command.deferredSeq === undefined) noteStoredMessage(draft, command)
   if (command.kind !== 'timer') return
-  const timer = draft.before.record.timers.find(({ number }) => number === command.timer)
+  const timer = timerIn(draft.before.record, command.timer)
   if (timer !== undefined && !isDelayedEvent(timer)) noteUnparsed(draft, timer.event.type)
 }
 

@@ -18,7 +18,7 @@ import {
 } from '#actors/errors/errors.ts'
 import type { Command, OperationOf, OperatorCommand } from '#actors/model/command.ts'
 import { PAST_FORMAT_OF } from '#actors/model/past-formats.ts'
-import type { ActorRecord } from '#actors/model/record.ts'
+import { type ActorRecord, timerIn } from '#actors/model/record.ts'
 import { isReservedType } from '#machines/index.ts'
 import { type ActorInstance, isDelayedEvent, isWorkflow } from '../actor-instance.ts'
 import { awaits, currentTask, isStopping } from '../apply-result.ts'
@@ -74,8 +74,7 @@ export function isBug(draft: Draft, command: Command, thrown: unknown): boolean 
 function isWellFormed({ before, binding }: Draft, command: Command): boolean {
   if (binding.behavior.onBug === 'wait') return true
   if (command.kind === 'message' && command.sender !== undefined) return true
-  const timer =
-    command.kind === 'timer' ? before.record.timers.find(one => one.number === command.timer) : undefined
+  const timer = command.kind === 'timer' ? timerIn(before.record, command.timer) : undefined
   const event = command.kind === 'message' ? command.event : timer?.event
   // The option `schemas` checks only the events of a root actor.
   const checked = before.record.child === undefined ? binding.behavior.checkedSchemas : undefined
