@@ -30,14 +30,19 @@ function estimate(value: unknown): number {
   return bytes
 }
 
+/** Returns the bytes of the heap that the commands of one inbox, client or source may take. */
+export function heapBytesMaxOf({ commandsHeapBytesMax }: Pick<Limits, 'commandsHeapBytesMax'>): number {
+  return Math.min(commandsHeapBytesMax, HEAP_SHARE * getHeapStatistics().heap_size_limit)
+}
+
 /** While the budget is not full, a command of any size may be added. So no valid command is too large for it. */
 export class HeapBudget {
   readonly bytesMax: number
   #bytes = 0
   #waiting = new Set<() => void>()
 
-  constructor({ commandsHeapBytesMax }: Pick<Limits, 'commandsHeapBytesMax'>) {
-    this.bytesMax = Math.min(commandsHeapBytesMax, HEAP_SHARE * getHeapStatistics().heap_size_limit)
+  constructor(limits: Pick<Limits, 'commandsHeapBytesMax'>) {
+    this.bytesMax = heapBytesMaxOf(limits)
   }
 
   get isFull(): boolean {

@@ -2,9 +2,11 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { connect } from '@nats-io/transport-node'
+import { streamSource } from '#runtime/addons/source/index.ts'
 import { createRuntime, defineStore, type RuntimeOptions } from '#runtime/index.ts'
 import { temporaryDirectory } from '#test/support/journal-files.ts'
 import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { rawStream } from '#test/support/source-fixture.ts'
 import { TIMEOUT_MS } from '#test/support/timeouts.ts'
 import { untilEqual } from '#test/support/until.ts'
 
@@ -70,4 +72,31 @@ test('a member applies every large command of its stream, and refuses every over
     new Set(replies.map(reply => reply.headers?.get('Nats-Service-Error'))),
     new Set(['InvalidEvent']),
   )
+})
+
+test('a source routes no more large messages ahead of their commits than fit into its memory', async t => {
+  const { url: servers } = await serverFor(t)
+  await (await rawStream(t, servers)).publish(Array(8).fill(JSON.stringify(reading)))
+  let [routed, applied, aheadMax] = [0, 0, 0]
+  const on = { READ: () => ({ readings: ++applied }) }
+  const counter = defineStore({
+    type: 'counter',
+    version: '1',
+    create: () => undefined,
+    store: { context: { readings: 0 }, on },
+  })
+  const source = streamSource({
+    name: 'readings',
+    stream: 'ORDERS',
+    servers,
+    from: 'start',
+    route(message, to) {
+      aheadMax = Math.max(aheadMax, ++routed - applied)
+      to.actor(counter, 'c').send(message.json<typeof reading>())
+    },
+  })
+  await using runtime = await start(t, { actors: [counter], limits, sources: [source] })
+  await untilEqual(async () => (await runtime.actor(counter, 'c').getSnapshot())?.context.readings, 8)
+  assert.equal(routed, 8)
+  assert.ok(aheadMax <= 2, `${aheadMax} readings were decoded at once`)
 })
