@@ -117,8 +117,9 @@ const mailsIn = (place: string) => `
     console.log('mailed')
   }, { queue: 'mail' })
   const job = defineWorkflow({ type: 'job', version: '1', actors: { mail }, *run({ mail }) { yield* mail() } })
+  const later = defineWorkflow({ type: 'later', version: '1', *run() { yield* step('log', () => console.log('begun')) } })
   const limits = { onceGraceMs: 0, stopMsMax: 100, leaveMsMax: 100 }
-  const runtime = await start({ actors: [job], limits, queues: ${place === 'worker'} ? 'elsewhere' : undefined })
+  const runtime = await start({ actors: [job, later], limits, queues: ${place === 'worker'} ? 'elsewhere' : undefined })
   const running = ${place === 'worker'} ? await createWorker({ path, queue: 'mail', activities: { mail } }) : runtime`
 
 describe('a running activity ends undisturbed', { concurrency: true }, () => {
@@ -145,11 +146,12 @@ describe('a running activity ends undisturbed', { concurrency: true }, () => {
       assert.deepEqual(lines, ['mailing', 'signaled', 'overdue', 'mailed'])
     })
 
-  it('in a worker whose program does not listen, and the runtime beside it records the result', async t => {
+  it('in a worker whose program does not listen, and the runtime beside it records the result, but begins nothing', async t => {
     const path = directoryFor(t)
     const program = `${mailsIn('worker')}
       await runtime.actor(job, 'j').start()
       while (process.listenerCount('SIGTERM') === 1) await new Promise(resolve => setTimeout(resolve, 10))
+      await runtime.actor(later, 'l').start()
       console.log('stopping')
       console.log((await runtime.actor(job, 'j').waitFor(({ status }) => status === 'done')).status)`
     const { child, lines, printed, closed } = launch(t, path, program)

@@ -18,7 +18,7 @@ interface Stoppable {
 }
 
 /** Stops a runtime or a worker, and never rejects. */
-type Stop = (() => Promise<unknown>) & { readonly isWorker?: boolean }
+type Stop = (() => Promise<unknown>) & { readonly beginGracePeriod?: () => void }
 
 interface Sigterm {
   readonly stops: Set<Stop>
@@ -32,8 +32,13 @@ const sigterm = sharedByCopies<Sigterm>('sigterm', { stops: new Set(), stopListe
 /**
  * Stops a runtime or a worker at a SIGTERM that would end the process. Returns a function that undoes this.
  * @param stopMsMax how long a stop with the default grace period may take
+ * @param beginGracePeriod for a runtime, which stops only after the workers: lets it begin no activity meanwhile
  */
-export function stopAtSigterm(running: Stoppable, kind: 'runtime' | 'worker', stopMsMax: number): () => void {
+export function stopAtSigterm(
+  running: Stoppable,
+  stopMsMax: number,
+  beginGracePeriod?: () => void,
+): () => void {
   const stopInTime = () =>
     new Promise(resolve => {
       // The stop's own limits do not pass if a test has left its fake timers installed. But a stop that the program has
@@ -41,7 +46,7 @@ export function stopAtSigterm(running: Stoppable, kind: 'runtime' | 'worker', st
       if (!running.hasStopBegun) setRealTimeout(resolve, Math.min(stopMsMax + STOP_MARGIN_MS, 2 ** 31 - 1))
       running.stop().then(resolve, resolve)
     })
-  const stop = Object.assign(stopInTime, { isWorker: kind === 'worker' })
+  const stop = Object.assign(stopInTime, { beginGracePeriod })
   sigterm.stops.add(stop)
   sigterm.stopListening ??= listen()
   return () => {
@@ -92,8 +97,9 @@ async function stopAndExit(): Promise<void> {
   process.on('SIGTERM', ignore)
   // The workers stop first, because they may report their results to a runtime of this process.
   const { workers = [], runtimes = [] } = Object.groupBy(sigterm.stops, stop =>
-    stop.isWorker ? 'workers' : 'runtimes',
+    stop.beginGracePeriod ? 'runtimes' : 'workers',
   )
+  if (workers.length > 0) for (const stop of runtimes) stop.beginGracePeriod?.()
   for (const stops of [workers, runtimes]) await Promise.all(stops.map(stop => stop()))
   sigterm.stopListening?.()
   process.off('SIGTERM', ignore)

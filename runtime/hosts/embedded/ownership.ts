@@ -44,7 +44,7 @@ export interface OwnershipDeps<Owner> extends HostDeps {
    * Starts a runtime on the directory.
    * @param onHandover called when the given process asks for the directory
    * @param isTried whether `assertRunsReplay` has just accepted this code
-   * @param onCreated may be called with the runtime before that has started, and before it begins any activity
+   * @param onCreated called with the runtime before that has started, and before it begins any activity
    */
   open(
     onHandover: (process: string) => void,
@@ -79,6 +79,8 @@ export class Ownership<Owner extends Resigning> {
   #isDormant = false
   /** Set once a stop has begun. From then on, no runtime of this process begins an activity on the directory. */
   #grace: Grace | undefined
+  /** The runtime that is starting on the directory, and will then be the `owner`. */
+  #starting: Owner | undefined
   #isStopped = false
 
   constructor(deps: OwnershipDeps<Owner>) {
@@ -141,11 +143,13 @@ export class Ownership<Owner extends Resigning> {
   /** Lets no further activity begin. The directory may still be taken over, so that requests get their replies. */
   beginStop(grace: Grace): void {
     this.#grace = grace
-    if (!this.isHandingOver) this.#joinStop(this.owner)
+    const running = this.isHandingOver ? undefined : this.owner
+    void (this.#starting ?? running)?.beginGracePeriod?.(grace)
   }
 
-  readonly #joinStop = (owner: Owner | undefined): void => {
-    if (this.#grace !== undefined) void owner?.beginGracePeriod?.(this.#grace)
+  readonly #onCreated = (starting: Owner): void => {
+    this.#starting = starting
+    if (this.#grace !== undefined) this.beginStop(this.#grace)
   }
 
   /**
@@ -221,13 +225,14 @@ export class Ownership<Owner extends Resigning> {
   async #open(isTried = false): Promise<boolean> {
     if (lockedError(this.#deps.path) !== undefined) return false
     try {
-      this.owner = await this.#deps.open(process => this.#handOver(process), isTried, this.#joinStop)
-      this.#joinStop(this.owner)
+      this.owner = await this.#deps.open(process => this.#handOver(process), isTried, this.#onCreated)
       this.#standingBy = undefined
       return true
     } catch (error) {
       if (error instanceof SetupError && error.code === 'DirectoryHeld') return false
       throw error
+    } finally {
+      this.#starting = undefined
     }
   }
 

@@ -72,15 +72,17 @@ for (const isMember of [false, true])
       await stop.end()
     })
 
-test('a stopping runtime that takes a shared directory over begins no activity', async t => {
-  const { payouts, beginStop } = payoutsUnderConsumer()
-  const options = { actors: [payouts], path: directoryFor(t), ifHeld: 'share', limits } as const
-  const owner = await createRuntime(options)
-  const standby = await createRuntime(options)
-  const stop = await beginStop(standby)
-  const ownerStopped = owner.stop()
-  await stop.pay()
-  await ownerStopped
-  await until(() => standby.stats())
-  await stop.end()
-})
+for (const isMember of [false, true])
+  test(`a stopping ${isMember ? 'member' : 'runtime'} that takes a shared directory over begins no activity`, async t => {
+    const { payouts, beginStop } = payoutsUnderConsumer()
+    const cluster = isMember ? { servers: (await serverFor(t)).url, shards: 1, replicas: 1 } : undefined
+    const options = { actors: [payouts], path: directoryFor(t), ifHeld: 'share', cluster, limits } as const
+    const owner = await createRuntime(options)
+    const standby = await createRuntime(options)
+    const stop = await beginStop(standby)
+    const ownerStopped = owner.stop()
+    await stop.pay()
+    await ownerStopped
+    await until(() => standby.stats())
+    await stop.end()
+  })
