@@ -64,9 +64,10 @@ test('a member applies every large command of its stream, and refuses every over
   for (const key of keys)
     await untilEqual(async () => (await member.actor(meter, key).getSnapshot())?.context.rows, 40_000)
 
+  // The burst stays below the server's `max_pending` of 64 MiB, beyond which NATS may disconnect the member.
   const body = Buffer.from(JSON.stringify({ type: 'READ', rows: ['x'.repeat(900_000)] }))
   const replies = await Promise.all(
-    Array.from({ length: 100 }, () => nc.request('perdure.ask.meter.m', body, options)),
+    Array.from({ length: 60 }, () => nc.request('perdure.ask.meter.m', body, options)),
   )
   assert.deepEqual(
     new Set(replies.map(reply => reply.headers?.get('Nats-Service-Error'))),
