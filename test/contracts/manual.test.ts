@@ -61,7 +61,7 @@ import { chatMessages, chatResponse, chatStream, defineAgent, eventTools, modelA
 import { createClient } from 'perdure/client'
 import { connectNats, connectWithFailover, streamSource } from 'perdure/nats'
 import { outboxSchema, postgresOutbox } from 'perdure/postgres'
-import { useActor } from 'perdure/react'
+import { useActor, usePage } from 'perdure/react'
 import { createTestRuntime, explore, startNatsServer } from 'perdure/testing'
 import { z } from 'zod'
 
