@@ -162,7 +162,7 @@ test('`npm test`, `fast --rest` and `all --rest` together run every file, and no
   assert.equal(efforts, 'full,short,short+full')
 })
 
-test('a landing runs the released tests and every file below 45 s, and leaves out some long files', () => {
+test('a landing runs the released tests and every file below 20 s, and leaves out some long files', () => {
   const skipped = JSON.parse(
     printedBy(`
       import { listTests, SUITES } from './test/runner/suites.mjs'
@@ -173,7 +173,7 @@ test('a landing runs the released tests and every file below 45 s, and leaves ou
   )
   assert.ok(skipped.length > 0)
   for (const { path, seconds } of skipped)
-    assert.ok(seconds >= 45 && !path.startsWith('test/released/'), path)
+    assert.ok(seconds >= 20 && !path.startsWith('test/released/'), path)
 })
 
 test('the parts of the soak reach every test file, and the scheduled workflow names each part', () => {
