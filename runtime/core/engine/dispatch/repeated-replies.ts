@@ -24,6 +24,11 @@ const LATE_KEPT_MS = 60_000
 type Deps = Pick<ShardOptions, 'journal' | 'bindings' | 'limits' | 'clock' | 'logger'>
 type Repeat = NonNullable<DueReply['repeatOf']>
 
+/** What is kept of a late reply. The reply itself refers to the actor's whole state, which `bytesOf` does not count. */
+interface LateReply extends Required<Pick<AppliedCommand, 'version' | 'at' | 'logic' | 'state'>> {
+  readonly status: AppliedCommand['snapshot']['status']
+}
+
 /** Whether anybody reads the state in the reply to a command. */
 function needsState({ command, wantsNoReply, wantsNoState }: Delivery): boolean {
   // The outcome of a command that has waited in the journal is kept for a sender that repeats it.
@@ -36,7 +41,7 @@ function needsState({ command, wantsNoReply, wantsNoState }: Delivery): boolean 
 export class RepeatedReplies {
   readonly #deps: Deps
   /** By the position of their entries, oldest first. */
-  readonly #late = new Map<number, AppliedCommand>()
+  readonly #late = new Map<number, LateReply>()
   #lateBytes = 0
   #cancelExpiry: (() => void) | undefined
 
@@ -47,14 +52,17 @@ export class RepeatedReplies {
   /** Takes note of the first reply to a command. */
   noteFirst(delivery: Delivery, applied: AppliedCommand, now: number): void {
     const isLate = now - (delivery.storedAt ?? now) > NORMAL_LAG_MS
+    if (!isLate || !needsState(delivery)) return
+    const { position, version, at, logic, state, snapshot } = applied
     // A command without an entry of its own, such as a needless start, has the position of an earlier one.
-    if (!isLate || !needsState(delivery) || this.#late.has(applied.position)) return
-    this.#late.set(applied.position, applied)
-    this.#lateBytes += bytesOf(applied)
+    if (logic === undefined || this.#late.has(position)) return
+    const late = { version, at, logic, state, status: snapshot.status }
+    this.#late.set(position, late)
+    this.#lateBytes += bytesOf(late)
     this.#cancelExpiry ??= this.#deps.clock.after(LATE_KEPT_MS, () => this.forget())
-    for (const [position, oldest] of this.#late) {
+    for (const [oldestPosition, oldest] of this.#late) {
       if (this.#lateBytes <= LATE_BYTES_MAX) return
-      this.#late.delete(position)
+      this.#late.delete(oldestPosition)
       this.#lateBytes -= bytesOf(oldest)
     }
   }
@@ -83,14 +91,11 @@ export class RepeatedReplies {
 
   #fromLateReply(reply: AppliedCommand): AppliedCommand | undefined {
     const first = this.#late.get(reply.position)
-    if (first?.logic === undefined) return undefined
-    const { version, at, logic, state } = first
-    // The state is decoded again, since a later step may have changed the objects of the first snapshot in place.
+    if (first === undefined) return undefined
+    const { version, at, logic, state, status } = first
     const snapshot = logic.snapshot(logic.decode(state))
     // The status of a terminated actor is only in its record, which takes a replay.
-    return snapshot.status === first.snapshot.status
-      ? { ...reply, version, at, logic, snapshot, state }
-      : undefined
+    return snapshot.status === status ? { ...reply, version, at, logic, snapshot, state } : undefined
   }
 
   #replayed(reply: AppliedCommand, { address, seq }: Repeat): AppliedCommand {
@@ -103,6 +108,6 @@ export class RepeatedReplies {
   }
 }
 
-function bytesOf({ state }: AppliedCommand): number {
+function bytesOf({ state }: LateReply): number {
   return Math.max(REPLY_BYTES_MIN, state.length)
 }

@@ -16,11 +16,11 @@ async function fixture(t: TestContext) {
   await actor.start({ from: 0 }, { id: 'start' })
   const { host, journal } = rt.engine.shard
   const deliver = (delivery: Omit<Delivery, 'bytes' | 'respond'>) =>
-    new Promise<AppliedCommand>(resolve =>
+    new Promise<AppliedCommand>((resolve, reject) =>
       host.deliver({
         ...delivery,
         bytes: 0,
-        respond: outcome => 'applied' in outcome && resolve(outcome.applied),
+        respond: outcome => ('applied' in outcome ? resolve(outcome.applied) : reject(outcome)),
       }),
     )
   /** Delivers an event as a cluster does, after it has waited that long in the stream. */
@@ -49,6 +49,36 @@ test('the repeat of a command whose reply was late takes no replay, for a minute
   await rt.advance('1m')
   assert.deepEqual(await deliverAfter(0, 'late'), first)
   assert.ok(replays.callCount() > 0)
+})
+
+test('the repeat of a late command has the same answer as a replay gives', async t => {
+  const { rt, actor, deliver } = await fixture(t)
+  const target = actor.id
+  const commands = [
+    { kind: 'message', target, commandId: 'add', event: ADD },
+    { kind: 'message', target, commandId: 'ignored', event: { type: 'UNKNOWN' } },
+    { kind: 'operator', target, commandId: 'end', order: { type: 'terminate', reason: 'a test' } },
+  ] as const
+  const deliverAll = async (waitedMs: number) => {
+    const answers = []
+    for (const command of commands) {
+      const { snapshot, state, logic, ...rest } = await deliver({
+        command,
+        storedAt: rt.clock.now() - waitedMs,
+      })
+      answers.push({ ...rest, state: state.toHex(), status: snapshot.status, context: snapshot.context })
+      await rt.advance('1s')
+    }
+    return answers
+  }
+  await deliverAll(5_000)
+  const kept = await deliverAll(0)
+  await rt.advance('1m')
+  assert.deepEqual(kept, await deliverAll(0))
+  assert.deepEqual(
+    kept.map(({ duplicate, status }) => duplicate && status),
+    ['active', 'active', 'stopped'],
+  )
 })
 
 test('a reply that comes in time is not kept, and neither is the oldest of very many late ones', async t => {
