@@ -63,6 +63,16 @@ test('a long log that another connection has checkpointed is not freed by the ne
   assert.ok(walBytes() >= 16 * MB)
 })
 
+test('a log whose copier never starts is left to it only up to four times its limit', t => {
+  const { db, write } = opened(t)
+  const copier = new WalCopier(db.name, () => {})
+  const wal = new WriteAheadLog(db, db.name, { walBytesMax: MB, walPauseBytesMax: 0 }, copier)
+  write(3 * MB)
+  assert.ok(wal.isLong && wal.isLeftToCopier())
+  write(MB)
+  assert.deepEqual([wal.isLeftToCopier(), wal.restart(), wal.isLong], [false, true, false])
+})
+
 test('another thread copies each long log, even the first, and ends with the writer', async t => {
   const { db, write } = opened(t)
   const exits: Promise<unknown>[] = []

@@ -10,12 +10,16 @@ import { MemoryJournal } from '#test/support/memory-journal.ts'
 
 const SECONDS = 60
 
-/** Returns the actors that a host samples in a minute, if it commits these actors once a second. */
-function sampled(hosts: number, addresses = ['order/1']): string[] {
+/** Returns the actors that a host samples in that many seconds, if it commits these actors once a second. */
+function sampled(hosts: number, addresses = ['order/1'], { seconds = SECONDS, sampleMs = 0 } = {}): string[] {
   const clock = new VirtualClock(T0)
   const journal = new MemoryJournal()
   const reads: string[] = []
-  journal.read = address => void reads.push(address)
+  journal.read = address => {
+    reads.push(address)
+    clock.moveTo(clock.now() + sampleMs)
+    return undefined
+  }
   const limits = limitsWith({ verifyEveryMs: 1_000 })
   const logger = { warn() {}, error() {} }
   const deps = {
@@ -29,7 +33,7 @@ function sampled(hosts: number, addresses = ['order/1']): string[] {
   }
   const sampler = new Sampler(deps, { submit() {} })
   const maker = new CommitMaker()
-  for (let second = 1; second <= SECONDS; second++) {
+  for (let second = 1; second <= seconds; second++) {
     sampler.committed(maker.make(addresses.map(address => ({ address }))))
     while (clock.ring(T0 + second * 1_000));
   }
@@ -46,6 +50,12 @@ test('a rare type is sampled as often as a busy one, and a built-in actor never'
   assert.deepEqual(types.slice(0, 4), ['order', 'refund', 'order', 'refund'])
   assert.deepEqual(new Set(types), new Set(['order', 'refund']))
   assert.ok(new Set(samples).size > 5, 'the actors of a type take turns too')
+})
+
+test('each of five types is sampled twice in twelve minutes, even if the samples are slow', () => {
+  const addresses = [...'abcde'].map(type => `${type}/1`)
+  const samples = sampled(1, addresses, { seconds: 12 * 60, sampleMs: 900 })
+  assert.deepEqual(samples.slice(0, 10), [...addresses, ...addresses])
 })
 
 test('the hosts of one process together sample no more actors than a single host may', () => {
