@@ -38,6 +38,7 @@ import { mentionsBench } from './mentions.ts'
 import { migrateBench } from './migrate.ts'
 import { onSource } from './on-source.ts'
 import { orderBench } from './order.ts'
+import { clusterPagesBench, pagesBench } from './pages.ts'
 import { peersBench } from './peers/peers.ts'
 import { queuesBench, workersBench } from './queues.ts'
 import { recoveryBench } from './recovery.ts'
@@ -75,6 +76,8 @@ const benches: readonly Bench[] = [
   onSource(conversationBench),
   journalBench,
   searchBench,
+  pagesBench,
+  clusterPagesBench,
   mentionsBench,
   commandsBench,
   wideBench,
@@ -112,7 +115,7 @@ const program = new Command('bench')
   )
   .option(
     '--actors <n>',
-    'actors that are there (idle, search: 1000000; mentions: 200000, pass: 100000, busy: 1000, shop-age: 20000, lost-disks: 100000), children of one parent (children), orders of which a tenth is live (cold: 1000000, order, cluster: 0), orders that are measured (sizing: 10000, cells: 256 for each cell)',
+    'actors that are there (idle, search: 1000000; pages, cluster-pages: 400000; mentions: 200000, pass: 100000, busy: 1000, shop-age: 20000, lost-disks: 100000), children of one parent (children), orders of which a tenth is live (cold: 1000000, order, cluster: 0), orders that are measured (sizing: 10000, cells: 256 for each cell)',
     positive,
   )
   .option('--entries <n>', 'entries of one actor (history, ids), events (source)', positive, 1_000_000)
