@@ -63,8 +63,9 @@ export function assertSearchGranted(
 
 /** Runs a request that `assertSearchGranted` has admitted, and returns the fields of its response. */
 export async function searchGranted(api: Api, grant: Grant, verb: VerbName, input: Search): Promise<Fields> {
-  const where = { ...input.where, ...withComparableTimes(grant.where) }
-  const query = { ...input, where, [GRANTED_WHERE]: grant.where }
+  const own = withComparableTimes(grant.where)
+  const where = { ...input.where, ...own }
+  const query = { ...input, where, [GRANTED_WHERE]: own }
   try {
     if (verb === 'count') return { count: await api.count(query) }
     if (verb === 'countBy') return { groups: await api.countBy(query as Input<'countBy'>) }

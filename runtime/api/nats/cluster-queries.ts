@@ -37,10 +37,15 @@ function listOfAll(
   shards: number,
   pageRowsMax: number,
 ): Promise<ListedView[]> {
+  // Until 3.1: the rows must be merged in the order in which the shards have them, or the next page would skip some.
+  let isAsIn20 = true
+  const positionOf = (last: ListedView) => rowPositionOf(last, request)
   const read = (shard: number, limit: number): Promise<ListedView[]> =>
-    requests.pageOf<ListedView>(shard, 'list', request, limit, last => rowPositionOf(last, request))
+    requests.pageOf<ListedView>(shard, 'list', request, limit, positionOf, ({ sortsBooleansApart }) => {
+      if (sortsBooleansApart === true) isAsIn20 = false
+    })
   const sort = (views: ListedView[]): ListedView[] => {
-    const order = orderOf(request, request.after)
+    const order = orderOf(request, request.after, isAsIn20)
     if (order === undefined) return views.sort((a, b) => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0))
     // `order.page` needs rows with an `address`. With a limit of `all.length`, it sorts them all.
     const all = views.map(view => ({ ...view, address: view.id, view }))

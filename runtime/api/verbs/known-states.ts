@@ -5,20 +5,29 @@
 
 import type { Api, Input } from '#actors/contract/contract.ts'
 import { InvalidOptionError } from '#actors/errors/errors.ts'
+import type { Where } from '#actors/model/attributes.ts'
 import { namedStatesOf } from '#actors/model/list.ts'
+import { defined } from '#actors/util/defined.ts'
 import { type Bindings, unknownStateProblem } from '#runtime/core/engine/index.ts'
+import { GRANTED_WHERE } from '#runtime/core/views/redaction.ts'
 
 type Queries = Pick<Api, 'list' | 'count' | 'countBy'>
 
 /** @param bindings without them, the states of no type are known */
 export function withKnownStates(verbs: Queries, bindings: Bindings | undefined): Queries {
-  async function assertKnown({ type, state, tag }: Input<'count'>): Promise<void> {
+  async function assertKnown(request: Input<'count'>): Promise<void> {
+    const { type, state, tag } = request
     if (type === undefined || bindings?.has(type) !== true) return
+    // A caller with a grant must not learn from a refusal whether an actor of somebody else is in a former state.
+    const granted = defined({ where: Reflect.get(request, GRANTED_WHERE) as Where | undefined })
     for (const { name, filter } of namedStatesOf({ state, tag })) {
       // The verb itself refuses a value that is no string. An empty name matches nothing, and is no misspelling.
+      if (typeof name !== 'string' || name === '' || name === '#') continue
       const problem =
-        typeof name === 'string' && !/^#?$/.test(name) && unknownStateProblem(name, bindings.current(type))
-      if (problem && (await verbs.count({ type, ...filter, upTo: 1 })) === 0)
+        filter.state !== undefined && name.startsWith('#')
+          ? `has no state '${name}': use 'tag' for a tag`
+          : unknownStateProblem(name, bindings.current(type))
+      if (problem !== undefined && (await verbs.count({ type, ...filter, ...granted, upTo: 1 })) === 0)
         throw new InvalidOptionError(
           type,
           `the query can match nothing, because '${type}' ${problem}`,

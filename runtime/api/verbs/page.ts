@@ -4,7 +4,8 @@
  *
  * A cursor holds the position of the page's last row (actors/model/list.ts), a hash of the query, and the time of the
  * first page. It names no shard and no process, and so outlasts restarts and failovers. It needs no signature, because
- * the conditions come with each request: a forged cursor can only begin the same list at another place.
+ * the conditions come with each request: a forged cursor can only begin the same list at another place, and widen
+ * `newerThanMs` by `READING_MS_MAX`.
  */
 
 import { hash } from 'node:crypto'
@@ -17,6 +18,8 @@ import { defined } from '#actors/util/defined.ts'
 import { valuesOf } from '#actors/util/one-or-more.ts'
 
 const ROWS_DEFAULT = 50
+/** A program may use `newerThanMs` to hide old actors, so an old or forged cursor must not lift that condition. */
+const READING_MS_MAX = 3_600_000
 
 type Query = Omit<Input<'page'>, 'cursor' | 'limit' | 'select' | 'argument'>
 
@@ -35,9 +38,8 @@ export async function pageOf(
   const name = hashOf(query)
   const { after, beganAt = now } = cursor ? readCursor(cursor, name) : {}
   // The age counts from the first page, or the oldest actors would drop out before their page is read.
-  const newerThanMs =
-    query.newerThanMs &&
-    Math.min(query.newerThanMs + Math.max(0, Math.ceil(now - beganAt)), Number.MAX_SAFE_INTEGER)
+  const readingMs = Math.min(Math.max(0, Math.ceil(now - beganAt)), READING_MS_MAX)
+  const newerThanMs = query.newerThanMs && Math.min(query.newerThanMs + readingMs, Number.MAX_SAFE_INTEGER)
   // One row beyond the limit shows whether there is a next page.
   const asked = Math.min(limit + 1, rowsMax)
   const found = await api.list({ ...query, ...defined({ after, newerThanMs }), limit: asked })

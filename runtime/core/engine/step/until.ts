@@ -61,7 +61,8 @@ export function assertKnownState(actor: Address, until: string, of: Versioned): 
 /** Explains that no version has the state or `#tag` of a filter; undefined if one may have it. */
 export function unknownStateProblem(name: string, of: Versioned): string | undefined {
   const versions = [of, ...of.previous]
-  if (versions.some(version => mayHave(version, name))) return undefined
+  if (versions.some(version => mayHaveState(version, name))) return undefined
+  if (name === 'done') return "has no state 'done': use 'status' to find the actors that have ended"
   const nearest = nearMiss(name, [...stateNamesIn(versions)])
   return `has no state or tag '${name}'${nearest === undefined ? '' : `; did you mean '${nearest}'?`}`
 }
@@ -101,13 +102,17 @@ function inState(value: unknown): string {
 }
 
 function mayHave(version: Versioned, until: string): boolean {
+  return until === 'done' || mayHaveState(version, until)
+}
+
+function mayHaveState(version: Versioned, name: string): boolean {
   // The events that a workflow waits for are not known statically.
-  if (until === 'done' || (version.kind === 'workflow' && until.startsWith('#'))) return true
+  if (version.kind === 'workflow' && (name === 'done' || name.startsWith('#'))) return true
   // Nor are the names of its inline steps.
   if (version.logic.hasUndeclaredSteps === true) return true
   const names = namesOf(version)
   if (names === undefined) return true
-  return until.startsWith('#') ? names.tags.has(until.slice(1)) : names.paths.has(until)
+  return name.startsWith('#') ? names.tags.has(name.slice(1)) : names.paths.has(name)
 }
 
 /** Returns the state paths and tags of a version, or undefined if they are not known statically. */

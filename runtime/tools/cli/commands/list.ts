@@ -93,7 +93,8 @@ async function list(type: string | undefined, flags: Flags, command: Command): P
   await withApi(flags, async api => {
     if (flags.complete) await assertComplete(api, { ...asked, type: type!, groupBy: flags.groupBy })
     if (filter.retrying) await noteOtherRetries(api, type)
-    const unknown = await unknownFilter(api, filter)
+    // A later page is not refused, although the last actor may have left a former state meanwhile.
+    const unknown = flags.cursor ? undefined : await unknownFilter(api, filter)
     if (unknown !== undefined) throw new PerdureError('InvalidEvent', unknown)
     if (flags.groupBy !== undefined) {
       const groups = await api.countBy({ ...filter, groupBy: flags.groupBy })

@@ -1,8 +1,12 @@
 /** A customer pages through and counts her own claims, and learns nothing of the others. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { createMachine } from 'xstate'
 import { createClient } from '#runtime/addons/web/client.ts'
-import type { Grant, Permission } from '#runtime/index.ts'
+import { searchGranted } from '#runtime/api/http/granted-searches.ts'
+import { defineMachine, type Grant, type Permission } from '#runtime/index.ts'
+import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
 import { claim } from '#test/support/claims.ts'
 import { temporaryDirectory } from '#test/support/journal-files.ts'
 import { createRuntime } from '#test/support/runtime-here.ts'
@@ -119,4 +123,25 @@ test('a grant with conditions', async t => {
       await assert.rejects(ann.count('claim', { groupBy: 'attributes.customer' }), /redacted/)
     },
   )
+})
+
+test("a refusal does not tell whether another customer's actor is in a former state", async () => {
+  const doorWith = (state: string) =>
+    defineMachine({
+      machine: createMachine({ id: 'door', initial: state, states: { [state]: {} } }),
+      version: state,
+      attributes: () => ({ customer: 'bob' }),
+    })
+  const [first, second] = [doorWith('ajar'), doorWith('shut')]
+  await using runtime = await createTestRuntime({ actors: [first], logger: { warn() {}, error() {} } })
+  await runtime.actor(first, 'b').start()
+  await runtime.actor(first, 'b').terminate('a test')
+  await runtime.deploy({ actors: [second] })
+  const countOf = (name: string) =>
+    searchGranted((runtime as VirtualTimeRuntime).engine.api, grantOf(name), 'count', {
+      type: 'door',
+      state: 'ajar',
+    })
+  assert.deepEqual(await countOf('bob'), { count: 1 })
+  await assert.rejects(countOf('ann'), /no state or tag 'ajar'/)
 })

@@ -85,12 +85,14 @@ test('a cursor of another query, an unknown option and an invalid value are refu
   await assert.rejects(runtime.count(claim, { groupBy: 'customer' } as object), /'attributes\.region'/)
 })
 
-test('an age counts from the first page, so a slow reader misses no actor', async () => {
+test('an age counts from the first page, so a slow reader misses no actor, but only for an hour', async () => {
   await using runtime = await createTestRuntime({ actors: [claim], logger })
   for (const key of 'ab') await runtime.actor(claim, key).start({ customer: 'ann' })
   const { cursor } = await runtime.page(claim, { newerThanMs: '1m', limit: 1 })
   await runtime.advance('1h')
   assert.equal(keysOf(await runtime.page(claim, { newerThanMs: '1m', cursor })), 'b')
+  await runtime.advance('2m')
+  assert.equal(keysOf(await runtime.page(claim, { newerThanMs: '1m', cursor })), '')
 })
 
 test('a state is refused unless a listed version or a stored actor has it', async () => {
@@ -105,6 +107,9 @@ test('a state is refused unless a listed version or a stored actor has it', asyn
   const count = (state: string) => runtime.count(door, { state })
   assert.deepEqual([await count('ajar'), await count('shut'), await count('closed')], [1, 0, 0])
   await assert.rejects(count('clossed'), { code: 'InvalidEvent', message: /did you mean 'closed'/ })
+  // These two are conditions of `until`, but no states.
+  await assert.rejects(count('done'), /use 'status'/)
+  await assert.rejects(runtime.count(claim, { state: '#late' as string }), /use 'tag'/)
   await assert.rejects(runtime.page(claim, { tag: ['open', 'lat'] }), /did you mean '#late'/)
   // @ts-expect-error: one of the states is misspelled
   await assert.rejects(runtime.count(claim, { state: ['paid', 'review.frist'] }), /'review\.first'/)
