@@ -20,10 +20,13 @@ function fixture() {
   } as unknown as ReaderDeps)
   /** Asks the reader, and resolves with its answer and the time of that answer. */
   const ask = async (meanwhile = () => {}) => {
-    const answer = reader.stateSince(0).then(state => [state, clock.now()])
+    let answer: [string, number] | undefined
+    void reader.stateSince(0).then(state => {
+      answer = [state, clock.now()]
+    })
     meanwhile()
-    await nextTurn()
-    clock.ring(Number.POSITIVE_INFINITY)
+    do await nextTurn()
+    while (answer === undefined && clock.ring(Number.POSITIVE_INFINITY))
     return answer
   }
   return { clock, reader, ask }
