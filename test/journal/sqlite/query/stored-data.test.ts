@@ -29,24 +29,29 @@ test('a scan yields a command that was sent to another shard, under its sender',
   assert.deepEqual(found, [['order/1', event]])
 })
 
-test('a scan reads all of a journal that has no commit after its checkpoint', async t => {
+test('a scan reads all of a journal that has no commit after a checkpoint without history', async t => {
   const { path, remove } = temporaryDirectory()
   t.after(remove)
   const [original, file, copy] = [join(path, 'original'), join(path, 'checkpoint'), join(path, 'copy')]
   const maker = new CommitMaker()
-  using journal = openForTest(original)
+  const journal = openForTest(original)
   for (const sequence of [1, 2, 3])
     await journal.append(maker.make([{ address: 'order/1' }]), { incarnation: 1, sequence, hash: 'h' })
+  // Closing materializes the commits, so the checkpoint keeps none of them.
+  journal.close()
   const files = new CheckpointFiles()
   mkdirSync(copy)
-  await files.unpack(file, await files.pack(original, file), copy)
+  await files.unpack(file, await files.pack(original, file, { withHistory: false }), copy)
   using restored = openForTest(copy)
   const scanned = [...restored.storedData(undefined)]
   assert.deepEqual(
     scanned.filter(item => 'unread' in item),
     [],
   )
-  assert.ok(scanned.some(item => 'address' in item && item.address === 'order/1'))
+  assert.deepEqual(
+    new Set(scanned.flatMap(item => ('place' in item ? item.place : []))),
+    new Set(['state', 'snapshot']),
+  )
 })
 
 test('a scan ends with the commits since its start, but does not follow new commits forever', async t => {
