@@ -65,7 +65,7 @@ async function placeCharged(id: string, more: object = {}): Promise<void> {
   await reaches(id, 'awaitingCarrier')
 }
 
-/** Opens the page again until it has the text, since a page has no script that would update it. */
+/** Opens the page again until it has the text, since a page does not update itself. */
 async function showsSoon(tab: Tab, text: RegExp): Promise<void> {
   await untilCostly(async () => {
     await tab.page.reload()
@@ -183,7 +183,7 @@ test('each form warns of a value that has become shared since it was opened', as
     [blocking, /^Reject.*phone/],
     [bulk, 'Also block'],
   ] as const) {
-    await tab.shows('another customer has meanwhile bought with this phone number')
+    await tab.shows('another customer turns out to share this phone number')
     await tab.shows(WARNING)
     assert.equal(await checkbox(tab, label).isChecked(), false)
   }
@@ -193,6 +193,21 @@ test('each form warns of a value that has become shared since it was opened', as
   await refusing.click('Refuse and block')
   await refusing.shows('Blocked customer thief-1')
   await placeCharged('regular-3', { customer: 'regular', signals: { phone, card: 'own' } })
+})
+
+test("an allowed customer's phone number begins unselected, and Back returns to a refused form", async t => {
+  const phone = '+12025550148'
+  for (const id of ['crook', 'friend']) await placeDoubtful(id, { signals: { phone, card: id } })
+  const tab = await open(t, '/order?id=crook')
+  await putMark({ kind: 'allow', customer: 'friend' })
+  await tab.fill('Note', 'a thief')
+  await tab.click('Refuse and block')
+  await tab.shows(WARNING)
+  assert.equal(await checkbox(tab, /^This phone/).isChecked(), false)
+  await tab.click('Refuse')
+  await tab.shows('Order crook: Refused')
+  await tab.page.goBack()
+  await tab.shows('It has no open case')
 })
 
 test('the next reviewer reads the note of a form that has left all orders out', async t => {
@@ -255,6 +270,7 @@ test('every amount has its currency and its decimals', async t => {
     await placeDoubtful(currency, { currency, amount, riskInputs: {} })
     const text = await textOf(await open(t, `/order?id=${currency}`))
     assert.ok(text.includes(`The amount: ${shown} (the shop's rule amount >= ${limit})`), text)
+    assert.equal(text.split(`The amount: ${shown}\n`).length, 2, 'only the heading has the bare amount')
   }
   await placeCharged('yen', { amount: 15_800, currency: 'JPY' })
   assert.equal(await service.post({ orderId: 'yen', type: 'REFUND', id: 'r', amount: 20_000 }), 409)

@@ -7,7 +7,7 @@
  */
 import { createStore } from '@xstate/store'
 import { addCounts, counted, type FadingCount, noCount, rounded } from './fading-count.ts'
-import { addMark, createMark, type Marked, type MarkRequest, type ProfileAnswers } from './marks.ts'
+import { addMark, type Marked, type MarkRequest, markAfter, type ProfileAnswers } from './marks.ts'
 import {
   convertPurchases,
   featuresAt,
@@ -178,7 +178,7 @@ export const riskProfileStore = createStore({
     }),
     MARK: (profile: RiskProfile, event: MarkRequest): RiskProfile => ({
       ...profile,
-      mark: createMark(event),
+      mark: markAfter(profile, event),
     }),
     UNMARK: removeMark,
     ERASING: (profile: RiskProfile, { orderIds }: { orderIds: readonly string[] }): RiskProfile => ({

@@ -7,9 +7,9 @@ import { assign, setup } from 'xstate'
 import {
   activeMark,
   addMark,
-  createMark,
   type Marked,
   type MarkRequest,
+  markAfter,
   markAttributes,
   markSchemas,
 } from './marks.ts'
@@ -73,7 +73,9 @@ const machine = setup({
           actions: assign(({ context, event }) => ({ ...afterReport(context, event), usedAt: Date.now() })),
         },
         IMPORT: { actions: assign(({ event }) => ({ imported: event.imported, usedAt: Date.now() })) },
-        MARK: { actions: assign(({ event }) => ({ mark: createMark(event), usedAt: Date.now() })) },
+        MARK: {
+          actions: assign(({ context, event }) => ({ mark: markAfter(context, event), usedAt: Date.now() })),
+        },
         UNMARK: { actions: assign({ mark: undefined }) },
       },
       // An order does not restart the timer, since that would cost a write. If the profile is not idle when the timer

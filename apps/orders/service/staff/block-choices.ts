@@ -10,6 +10,7 @@ import { type orderAttributes, signalPrefix } from '../../actors/order/options.t
 import { order, signalProfile } from '../definitions.ts'
 import { findKnownBuyers, mayBeAccepted, wasAccepted } from './cautions.ts'
 import {
+  isCustomerAllowed,
   isGuestPurchase,
   isOfOnePerson,
   mapInChunks,
@@ -34,7 +35,7 @@ const typedSignals = ['email', 'phone']
 
 export interface BlockChoice {
   readonly subject: Subject
-  /** Other customers may have this personal signal: in accepted or imported orders, or as returning buyers who wait. */
+  /** Other customers may have this personal signal: in accepted or imported orders, or as trusted buyers who wait. */
   readonly hitsOthers: boolean
   /** Whether its checkbox begins selected, which means that the value seems to be this buyer's alone. */
   readonly isSelected: boolean
@@ -80,7 +81,7 @@ export async function readBlockChoice(
   }
 }
 
-/** Returns the purchases with this signal that may be other buyers', and are accepted or are returning buyers'. */
+/** Returns other buyers' purchases with this signal: the accepted ones, and those of known or allowed customers. */
 async function findOtherBuyers(
   client: Client,
   subject: SignalSubject,
@@ -113,7 +114,12 @@ async function findOtherBuyers(
   const isTyped = typedSignals.includes(subject.signal)
   if (accepted.some(other => !isTyped || isStranger(other, purchase, subject))) return accepted
   const ofWaiting = (await readOthers(waiting)).map(other => other.purchase!)
-  return [...accepted, ...(await findKnownBuyers(client, ofWaiting)).keys()]
+  const known = await findKnownBuyers(client, ofWaiting)
+  // A block is stronger than an allowance, so it would also reject the orders of an allowed customer.
+  const trusted = await mapInChunks(ofWaiting, async other =>
+    known.has(other) || (await isCustomerAllowed(client, other)) ? [other] : [],
+  )
+  return [...accepted, ...trusted.flat()]
 }
 
 /** An import creates no orders, so only the signal's profile knows of the imported buyers. It lacks their cards. */

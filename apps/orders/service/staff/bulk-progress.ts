@@ -1,6 +1,6 @@
 /**
- * The page that a browser gets while its form rejects orders. The staff's pages have no scripts, so this page is one
- * response that grows, and the style hides each line of progress once the next has come.
+ * The page that a browser gets while its form rejects orders. The staff's pages work without scripts, so this page is
+ * one response that grows, and the style hides each line of progress once the next has come.
  */
 import type { Context } from 'hono'
 import { html } from 'hono/html'

@@ -1,4 +1,4 @@
-/** What the staff's pages share. They have no scripts, and `html` escapes every value. */
+/** What the staff's pages share. They work without scripts, and `html` escapes every value. */
 import { hash } from 'node:crypto'
 import { html, raw } from 'hono/html'
 import type { CaseKind } from '../../actors/common/cases.ts'
@@ -13,13 +13,22 @@ export interface Visit {
   readonly signedIn?: string | undefined
   /** Whether the visitor may use the pages. */
   readonly isAdmitted?: boolean
+  /** Why the visitor's form was refused. */
   readonly notice?: string | undefined
   /** The note of a refused form, if the page no longer has that form to show it in. */
   readonly unsavedNote?: string | undefined
 }
 
+/**
+ * The page of a refused form is the response to a POST, and the browser may not store that page. This script makes its
+ * entry in the history a GET, so that Back loads the present page instead of showing ERR_CACHE_MISS.
+ */
+const forgetPost = "history.replaceState(null, '', location.href)"
+
+const policySourceOf = (inline: string): string => `'sha256-${hash('sha256', inline, 'base64')}'`
+
 export const pageHeaders = {
-  'content-security-policy': `default-src 'none'; style-src 'sha256-${hash('sha256', style, 'base64')}'; form-action 'self'; frame-ancestors 'none'`,
+  'content-security-policy': `default-src 'none'; style-src ${policySourceOf(style)}; script-src ${policySourceOf(forgetPost)}; form-action 'self'; frame-ancestors 'none'`,
   'referrer-policy': 'same-origin',
   'cache-control': 'no-store',
 }
@@ -70,7 +79,7 @@ export function pageStart(title: string, { signedIn, isAdmitted, notice, unsaved
 </header>
 <main>
   <h1>${title}</h1>
-  ${notice && html`<p role="alert">${notice}</p>`}
+  ${notice && html`<p role="alert">${notice}</p><script>${raw(forgetPost)}</script>`}
   ${unsavedNote && html`<p>The note that you had typed: <q>${unsavedNote}</q></p>`}
 `
 }

@@ -22,4 +22,4 @@ export function isNewlyShared(form: Form, choice: BlockChoice): boolean {
 }
 
 export const newlySharedNotice = ({ subject }: BlockChoice): string =>
-  `Nothing was saved, since another customer has meanwhile bought with this ${subjectInWords(subject)}. Read the warning, and decide again.`
+  `Nothing was saved, since another customer turns out to share this ${subjectInWords(subject)}. Read the warning, and decide again.`
