@@ -28,17 +28,19 @@ interface Webhook {
   readonly orderKey: string
 }
 
-export function shopApp(runtime: Pick<Client, 'actor' | 'fetch' | 'list'>): Hono {
+export function shopApp(runtime: Pick<Client, 'actor' | 'fetch' | 'page'>): Hono {
   const app = new Hono()
   app.use('/', signIn)
   app.all('/perdure/*', c => runtime.fetch(c.req.raw))
 
   app.get('/orders', async c => {
-    // The extra row tells whether there are more.
-    const query = { prefix: prefixOf(c), order: 'newest', limit: ORDERS_LISTED + 1 } as const
-    const rows = await Array.fromAsync(runtime.list(order, query))
-    const orders = rows.slice(0, ORDERS_LISTED).map(({ key, value }) => ({ key, state: value }))
-    return c.json({ orders, hasMore: rows.length > ORDERS_LISTED } satisfies OrderList)
+    const { rows, cursor } = await runtime.page(order, {
+      prefix: prefixOf(c),
+      order: 'newest',
+      limit: ORDERS_LISTED,
+    })
+    const orders = rows.map(({ key, value }) => ({ key, state: value }))
+    return c.json({ orders, hasMore: cursor !== undefined } satisfies OrderList)
   })
 
   // The customer's page chooses the id, so a repeated request places no second order.

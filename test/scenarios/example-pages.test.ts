@@ -191,6 +191,16 @@ test('the chat with its stand-ins', async t => {
     assert.equal(await staff.page.getByLabel('Answer for the assistant').inputValue(), 'Five percent')
     assert.equal(await message(staff).inputValue(), 'One moment')
 
+    // The staff go on typing while their reply is on its way.
+    await staff.page.route(/chats\/drafts$/, async route => {
+      if (route.request().method() === 'POST') await message(staff).fill('And another thing')
+      await route.continue()
+    })
+    await staff.click('Send')
+    await customer.shows('One moment')
+    await staff.page.getByRole('log').getByText('One moment').waitFor()
+    assert.equal(await message(staff).inputValue(), 'And another thing')
+
     await customer.click('Edit')
     await send(customer, 'A large discount?')
     await customer.shows('this message can no longer be changed')
@@ -211,6 +221,14 @@ test('the chat with its stand-ins', async t => {
     await customer.check('example-large-file')
   })
 
+  await t.test("a server's error gets a sentence for a customer", async t => {
+    const customer = await openCustomer(t, 'unlucky')
+    await customer.shows('How can we help?')
+    await customer.page.route(/chat\/unlucky$/, route => route.fulfill({ status: 503, body: 'Overloaded' }))
+    await send(customer, 'Hello')
+    await customer.shows('Something went wrong on our side.')
+  })
+
   await t.test('both pages say that a long chat is cut off', async t => {
     await post('staff/chats/long', { type: 'handOver', isWithStaff: true })
     await post('chat/long', { messages: [written('m', 'Hello')] })
@@ -226,7 +244,7 @@ test('the chat with its stand-ins', async t => {
       for (let n = 0; n < 20; n++)
         await post(`staff/chats/new-${n}`, { type: 'reply', id: 'r', text: 'Hello' })
       const staff = await openStaff(t)
-      await staff.shows('Older chats are listed only if they need you.')
+      await staff.shows('Older chats are listed only if they need you')
       assert.equal(await staff.page.getByText('Chat first').count(), 0)
       interfere = () => status(401)
       await post('chat/first', { messages: [written('again', 'Thank you')] })
@@ -247,7 +265,7 @@ test("the inspector's list says that it has at most 20 actors", async t => {
   await tab.shows('This list has at most 20 actors')
 })
 
-test("the starter's first address lists the newest orders", async t => {
+test("the starter's first address lists the routes and the newest orders", async t => {
   const { path, remove } = temporaryDirectory()
   const starter = new ChildProgram(example('starter/src/main.ts'), [], {
     env: { PERDURE_PATH: path, PORT: '0' },
@@ -258,5 +276,5 @@ test("the starter's first address lists the newest orders", async t => {
   const url = await until(() => /http:\S+/.exec(lines.join('\n'))?.[0])
   const context = await browser.newContext()
   await context.request.post(`${url}/orders/o-1`, { data: { product: 'tea', cents: 900 } })
-  await (await Tab.open(t, context, url)).shows('"id":"o-1"')
+  await (await Tab.open(t, context, url)).shows(/"POST \/orders\/:id\/approve".*"id":"o-1"/)
 })

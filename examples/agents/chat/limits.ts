@@ -2,7 +2,9 @@
 
 /** Of a longer chat, the pages show only the newest messages. */
 export const MESSAGES_SHOWN = 100
-/** The staff's list has the chats that wait, and this many with the latest messages. */
+/** The staff's list has at most this many chats that wait. */
+export const WAITING_CHATS_SHOWN = 200
+/** Behind those, the list has this many chats with the latest messages. */
 export const CHATS_SHOWN = 20
 export const FILE_MEGABYTES_MAX = 20
 export const FILE_BYTES_MAX = FILE_MEGABYTES_MAX * 1024 * 1024

@@ -5,7 +5,7 @@ import type { Runtime } from 'perdure'
 import { chatMessages } from 'perdure/agents'
 import { z } from 'zod'
 import { type defineSupport, handover, type Stamp } from './actors.ts'
-import { CHATS_SHOWN, MESSAGES_SHOWN } from './limits.ts'
+import { CHATS_SHOWN, MESSAGES_SHOWN, WAITING_CHATS_SHOWN } from './limits.ts'
 
 /** A real server takes the name from the login. */
 const STAFF_NAME = 'Ann'
@@ -35,7 +35,11 @@ export function staffRoutes(runtime: Runtime, support: ReturnType<typeof defineS
   // The chats that wait for a decision or a reply come first, longest first. Those with the latest messages follow.
   routes.get('/chats', async context => {
     const chats = new Map<string, ListedChat>()
-    const longestFirst = { where: { waitingSince: { gte: 0 } }, orderBy: 'waitingSince', limit: 200 } as const
+    const longestFirst = {
+      where: { waitingSince: { gte: 0 } },
+      orderBy: 'waitingSince',
+      limit: WAITING_CHATS_SHOWN,
+    } as const
     for await (const { key } of runtime.list(support, longestFirst))
       chats.set(key, { id: key, isWaiting: true })
     for await (const { key } of runtime.list(support, { orderBy: '-writtenAt', limit: CHATS_SHOWN })) {

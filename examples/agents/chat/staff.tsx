@@ -2,7 +2,7 @@
 import type { UIMessage } from 'ai'
 import { useEffect, useState } from 'react'
 import { createRoot } from 'react-dom/client'
-import { CHATS_SHOWN } from './limits.ts'
+import { CHATS_SHOWN, WAITING_CHATS_SHOWN } from './limits.ts'
 import { Button, fieldsOf, Message, OlderMessagesNote, textOf, titleOf } from './parts.tsx'
 
 interface WaitingCall {
@@ -73,7 +73,9 @@ function Page({ openId }: { openId: string }) {
             {hasFailed && <mark>Answer failed</mark>}
           </a>
         ))}
-        {chats && chats.length >= CHATS_SHOWN && <cite>Older chats are listed only if they need you.</cite>}
+        {chats && chats.length >= CHATS_SHOWN && (
+          <cite>Older chats are listed only if they need you, up to {WAITING_CHATS_SHOWN} at a time.</cite>
+        )}
       </nav>
       {openId ? <OpenChat id={openId} /> : <div className="welcome">Choose a chat.</div>}
     </div>
@@ -183,7 +185,11 @@ function useDraft(key: string) {
     sessionStorage.setItem(key, JSON.stringify(next))
     setDraft(next)
   }
-  return { ...draft, setText }
+  /** Empties the field, unless the text was changed while this draft was being sent. */
+  function clear() {
+    if (JSON.parse(sessionStorage.getItem(key) ?? '{}').id === draft.id) setText('')
+  }
+  return { ...draft, setText, clear }
 }
 
 interface TextFormProps {
@@ -195,10 +201,10 @@ interface TextFormProps {
 }
 
 function TextForm({ draftKey, label, hint, button, send }: TextFormProps) {
-  const { id, text, setText } = useDraft(draftKey)
+  const { id, text, setText, clear } = useDraft(draftKey)
   async function submit(event: React.SyntheticEvent) {
     event.preventDefault()
-    if (await send(text, id)) setText('')
+    if (await send(text, id)) clear()
   }
   return (
     <form onSubmit={submit}>

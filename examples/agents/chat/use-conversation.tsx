@@ -11,6 +11,15 @@ const isDisconnect = (error: unknown): boolean => error instanceof TypeError
 /** The server has refused a request, because it would undo the work of the staff, or is too large. */
 class Refused extends Error {}
 
+/** Only the text of a 409 is meant for a customer. The server's other texts are for developers. */
+async function errorOf(response: Response): Promise<Error> {
+  const text = await response.text()
+  if (response.status === 409) return new Refused(text)
+  if (response.status === 400 || response.status === 413)
+    return new Refused('we cannot take this message. It may be too long, or its files may be too large')
+  return new Error('Something went wrong on our side.')
+}
+
 export function useConversation(id: string) {
   const api = `/api/chat/${id}`
   const [isOffline, setOffline] = useState(false)
@@ -29,11 +38,8 @@ export function useConversation(id: string) {
       const response = await fetch(url, init).catch(() => init?.signal?.throwIfAborted())
       setOffline(!response)
       if (response && init?.method === 'POST') setPosting(false)
-      if (response?.status === 409) throw new Refused(await response.text())
-      // The server's text names a limit in bytes, which is for developers.
-      if (response?.status === 400 || response?.status === 413)
-        throw new Refused('this message is too long, or its files are too large')
-      if (response) return response
+      if (response?.ok) return response
+      if (response) throw await errorOf(response)
       await pause()
     }
   }
@@ -66,7 +72,6 @@ export function useConversation(id: string) {
   async function load() {
     if (isDisconnect(chat.error)) await pause()
     const response = await request(`${api}?messages=${MESSAGES_SHOWN}`)
-    if (!response.ok) throw new Error(await response.text())
     const stored: UIMessage[] = await response.json()
     const isStreaming = isAnsweringNow.current
     setMerged(isStreaming)

@@ -14,6 +14,11 @@ export function createApi(
 ): FastifyInstance {
   const api = Fastify({ logger: { level: 'error' } })
 
+  const routes: string[] = []
+  api.addHook('onRoute', ({ method, url }) => {
+    if (method !== 'HEAD') routes.push(`${method} ${url}`)
+  })
+
   // A handle may do everything, so the routes ask `authorize` themselves.
   api.addHook('onRequest', async (request, reply) => {
     if (HEALTH_CHECKS.includes(request.routeOptions.url ?? '')) return
@@ -24,14 +29,14 @@ export function createApi(
     if (caller === false) return reply.code(403).send({ code: 'Forbidden' })
   })
 
-  // The newest orders. `next` is the address of the following page.
+  // The routes, and the newest orders. `next` is the address of the following page.
   api.get<{ Querystring: { cursor?: string } }>('/', async request => {
     const { rows, cursor } = await runtime.page(order, {
       order: 'newest',
       cursor: request.query.cursor,
     })
     const orders = rows.map(({ key, value }) => ({ id: key, state: value }))
-    return { orders, next: cursor && `/?cursor=${cursor}` }
+    return { routes, orders, next: cursor && `/?cursor=${cursor}` }
   })
 
   api.post<OrderRoute<OrderInput>>('/orders/:id', async request => {

@@ -28,5 +28,6 @@ test('the API lists the newest orders, a page at a time', async () => {
   const first = (await api.inject('/')).json()
   assert.equal(first.orders.length, 50)
   const second = (await api.inject(first.next)).json()
-  assert.deepEqual(second, { orders: [{ id: 'o-10', state: 'approval' }] })
+  assert.deepEqual(second.orders, [{ id: 'o-10', state: 'approval' }])
+  assert.equal(second.next, undefined)
 })
