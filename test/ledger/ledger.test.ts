@@ -42,7 +42,7 @@ test('the operations of those seeds took effect', async () => {
     [/records a late event/, 'lateEvent'],
     [/uploads .* whose last holder expires/, 'uploads'],
     [/erases .*: done/, 'erase'],
-    [/a batch sends .* [1-9] applied/, 'sendToAll'],
+    [/a batch sends .* 1 skipped at first, then [1-9] applied/, 'sendToAll'],
     [/a deploy of a changed .*: accepted/, 'changedList'],
     [/repeats .*: acknowledged/, 'repeat'],
   ]

@@ -5,7 +5,7 @@ import { isPartOf } from './actors/programs.ts'
 import { isAcknowledged } from './clients.ts'
 import type { DirectoryHost } from './hosts.ts'
 import { listed, noteRemains, noteRemainsIn } from './promises.ts'
-import type { Actor, Scene } from './scene.ts'
+import { type Actor, idOf, type Scene } from './scene.ts'
 import { drainStream, eraseFromStream } from './stream.ts'
 
 /** Resolves with `done`, or with the code of the refusal. */
@@ -72,12 +72,36 @@ export async function retry(scene: Scene, actor: Actor): Promise<string> {
   return outcome
 }
 
-/** A batch only counts, so the operator is not told which actors got the event. */
-export async function sendToAll(scene: Scene, { type }: Actor): Promise<string> {
+/** Sends an event in a batch to an actor that has changed since a dialog has shown it. Returns who was skipped. */
+async function sendOnStaleView(scene: Scene, actor: Actor, name: string): Promise<string[]> {
+  const route = `/actors/perdure:batch/stale-${name}`
+  const input = {
+    query: { type: actor.type },
+    order: { send: { type: 'NOTE', name } },
+    seen: [[idOf(actor), '0@0']],
+  }
+  type Reply = { snapshot: { context: { skipped: number } } }
+  const { snapshot } = await scene.host.awaited(scene.http<Reply>(`${route}/start?until=done`, { input }))
+  type History = { entries: { command: { outcome?: { output?: { skippedActors?: string[] } } } }[] }
+  const { entries } = await scene.http<History>(`${route}/history`)
+  const named = new Set(entries.flatMap(({ command }) => command.outcome?.output?.skippedActors ?? []))
+  if (named.size !== snapshot.context.skipped)
+    scene.findings.push(`promise 1: a batch has skipped ${idOf(actor)} without naming it`)
+  return [...named]
+}
+
+/**
+ * A first batch skips one actor, and a second sends the same event to all, so that actor must not get it twice.
+ * A batch does not name the actors that have got the event.
+ */
+export async function sendToAll(scene: Scene, changed: Actor): Promise<string> {
+  const { type } = changed
   const name = scene.newId('e')
   for (const actor of scene.actors.filter(actor => actor.type === type))
     scene.requests.push({ actor, verb: 'batch', name, answers: [{ told: 'unknown' }] })
-  return `${name}, ${(await batch(scene, { type }, { send: { type: 'NOTE', name } })).applied} applied`
+  const skipped = await sendOnStaleView(scene, changed, name)
+  const { applied } = await batch(scene, { type }, { send: { type: 'NOTE', name } })
+  return `${name}, ${skipped.length} skipped at first, then ${applied} applied`
 }
 
 export async function cancelAll(scene: Scene, { type }: Actor): Promise<string> {

@@ -447,6 +447,12 @@ suite('a plan', () => {
       [{ ...plan, pattern: { ...pattern, cron: '0 0 0 1 1 * 2020' } }, /^400 .*passed/],
     ] as const)
       assert.match(await post('ask', { type: 'SET', plan: wrong }), message)
+    const withoutInput = { ...plan, input: undefined, missed: 'all' }
+    assert.match(await post('ask', { type: 'SET', plan: withoutInput }), /^200/)
+    const [kept] = await Array.fromAsync(runtime.schedules())
+    assert.deepEqual([kept!.input, kept!.missed], [plan.input, 'all'])
+    const ofOtherType = { ...withoutInput, type: 'other' }
+    assert.match(await post('ask', { type: 'SET', plan: ofOtherType }), /^400 .*input/)
     const reversed = { type: 'BACKFILL', id: 'b', from: at(0).getTime(), to: at(-48).getTime() }
     assert.match(await post('ask', reversed), /^400 .*'from' to be no later than 'to'/)
     const endless = { ...reversed, from: 0, to: at(0).getTime() }
