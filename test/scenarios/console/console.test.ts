@@ -68,7 +68,7 @@ const PARTS: Record<string, (t: TestContext, fixture: Fixture) => Promise<void>>
  * Outside a soak, a cluster gets only these parts, which merge the answers of shards, change an actor and show the
  * members.
  */
-const OF_CLUSTER = isSoak ? Object.keys(PARTS) : ['problems', 'actor', 'decisions', 'system']
+const OF_CLUSTER = isSoak ? Object.keys(PARTS) : ['problems', 'actor', 'decisions', 'reports', 'system']
 
 const only = process.env.PERDURE_CONSOLE?.split(',')
 const browser = await launchBrowser()

@@ -59,7 +59,9 @@ async function lostFailure(t: TestContext, bank: Bank): Promise<void> {
   await tab.click('Retry now')
   await tab.shows('A response was lost')
   await tab.click('Retry now')
-  await tab.page.locator('.toast[data-tone=danger]', { hasText: /the fee table has no such row/ }).waitFor()
+  await tab.page
+    .locator('.toast[data-tone=danger]', { hasText: /had arrived.*the fee table has no such row/ })
+    .waitFor()
 
   const page = await bank.open(t, 'actors/account/c')
   await page.click('Erase')
@@ -189,7 +191,6 @@ async function nameOnPhone(t: TestContext, { open }: Bank): Promise<void> {
 }
 
 export async function reportTasks(t: TestContext, fixture: Fixture): Promise<void> {
-  if (fixture.isCluster) return
   await using bank = await startBank(t, fixture)
   const tasks = {
     'a dead letter that a guard turns down stays, and counts as failed': guardedLetter,
@@ -204,5 +205,8 @@ export async function reportTasks(t: TestContext, fixture: Fixture): Promise<voi
     'a schedule gets another pattern, and keeps its redacted input': hiddenInput,
     'on a phone, the whole signed-in name is shown': nameOnPhone,
   }
-  for (const [name, task] of Object.entries(tasks)) await t.test(name, test => task(test, bank))
+  // In a cluster, the id of a dead letter names its shard, and each shard has its own part of the audit log.
+  const readingAudit = [lostRetry, lostFailure, lostClosing]
+  for (const [name, task] of Object.entries(tasks))
+    if (!fixture.isCluster || readingAudit.includes(task)) await t.test(name, test => task(test, bank))
 }

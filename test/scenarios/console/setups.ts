@@ -124,6 +124,7 @@ async function duringFailover(t: TestContext, { browser }: Fixture): Promise<voi
   upstream = await serve(t, survivor.console)
   await tab.click('Settle all')
   await tab.shows('20 calls settled.')
+  assert.equal(await tab.page.getByText('changed nothing').count(), 0)
   for (const actor of actors) await assert.rejects(actor.output(), /the bank has none/)
   await tab.shows('No paused calls')
   await tab.shows(/^Live$/)

@@ -13,6 +13,7 @@ import {
 } from '#runtime/index.ts'
 import { listeningLogger } from '../engine-fixture.ts'
 import { temporaryDirectory } from '../journal-files.ts'
+import { serverFor } from '../nats/nats-fixture.ts'
 import { payout } from '../paused-payouts.ts'
 import { NEVER_MS, testLimits } from '../timeouts.ts'
 import { untilEqual } from '../until.ts'
@@ -71,8 +72,9 @@ function actorsOf() {
     world.keys.set(input.to, idempotencyKey)
     throw new Error('the bank has timed out')
   }
+  // A call whose first attempt would begin after `pauseAfterMs` is paused without one, so a busy machine needs time.
   const pausing = () =>
-    each(activity(transfer, { retry: { initialMs: 5, pauseAfterMs: 50 } }), { concurrency: 50 })
+    each(activity(transfer, { retry: { initialMs: 5, pauseAfterMs: 1_000 } }), { concurrency: 50 })
   const payroll = defineWorkflow({
     type: 'payroll',
     actors: { pay: pausing() },
@@ -97,13 +99,14 @@ function actorsOf() {
   return { world, account, billing, payroll, company, rent, payout }
 }
 
-export async function startBank(t: TestContext, { browser }: Fixture) {
+export async function startBank(t: TestContext, { browser, isCluster }: Fixture) {
   const { world, ...actors } = actorsOf()
   const { path, remove } = temporaryDirectory()
   const runtime = await createRuntime({
     actors: Object.values(actors),
     path,
-    limits: testLimits,
+    limits: { ...testLimits, leaveMsMax: 100 },
+    cluster: isCluster ? { servers: (await serverFor(t)).url, shards: 3 } : undefined,
     logger: listeningLogger(),
     redact: ['secret'],
     authorize: () => 'alexandra.meier@example.com',

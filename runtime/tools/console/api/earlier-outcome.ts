@@ -51,13 +51,12 @@ async function successorOf(
   const { problems } = await call('problems', { type: typeOf(address) })
   for (const problem of problems.filter(({ kind }) => kind === 'deadLetter')) {
     const members = await membersWithin(address, problem, SEARCHED_MAX)
-    // The ids of letters grow, and the successor is probably among the newest.
-    for (const member of members.filter(one => one.address === address && one.letter! > id).reverse()) {
+    for (const member of members.filter(one => one.address === address && one.at >= retry.at)) {
       const letter = await call('deadLetter', { id: member.letter! })
       if (letter === undefined) continue
       // A letter that replaces a double click does not name the retried letter, but has the time of the retry.
       const { redriven } = letter.command as { readonly redriven?: string }
-      if (redriven === withoutShard(id) || letter.at === retry.at) return letter
+      if (redriven === undefined ? letter.at === retry.at : redriven === withoutShard(id)) return letter
     }
   }
   return undefined

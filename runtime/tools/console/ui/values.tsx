@@ -181,7 +181,7 @@ function Cause({ error, isInner }: { error: ErrorValue; isInner?: boolean }) {
       <p>
         {isInner && <span class="muted">Caused by </span>}
         <strong class="error-name">
-          <Text>{code === undefined ? name : `${name} (${code})`}</Text>
+          <Text>{code === undefined || code === name ? name : `${name} (${code})`}</Text>
         </strong>{' '}
         <Shortened text={message} />
       </p>

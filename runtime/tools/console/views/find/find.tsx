@@ -152,7 +152,7 @@ interface FoundProps {
 }
 
 /**
- * Returns a note for the title that says how many activities are retrying. The view Problems counts each child, while
+ * Returns a note for the title that says how many actors are retrying. The view Problems counts each child, while
  * this list counts their root once, so the two numbers may differ. The note is empty if the search has other
  * conditions.
  */
@@ -160,7 +160,7 @@ function useRetryingNote({ retrying, type, ...others }: Filter): string {
   const enabled = retrying === true && Object.values(others).every(value => value === undefined)
   const problems = useQuery('problems', { type }, { enabled }).data?.problems ?? []
   const total = problems.reduce((sum, { kind, count }) => sum + (kind === 'retrying' ? count : 0), 0)
-  return enabled && total > 0 ? ` with ${plural(total, 'retrying activity', 'retrying activities')}` : ''
+  return enabled && total > 0 ? ` (${formatCount(total)} if each retrying child is counted)` : ''
 }
 
 function Found({ filter, problem, onBatch }: FoundProps) {

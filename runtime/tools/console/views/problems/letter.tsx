@@ -9,9 +9,9 @@ import { Json, valueText } from '../../ui/values.tsx'
 export const LETTERS_SHOWN_MAX = 20
 const LINE_CHARS_MAX = 120
 
-/** A letter never changes, so it is read once. */
+/** A letter never changes, so it is read once. The previous letter stays meanwhile, so that nothing below it moves. */
 function useLetter(id: string) {
-  return useQuery('deadLetter', { id }, { everyMs: false, isFixed: true })
+  return useQuery('deadLetter', { id }, { everyMs: false, isFixed: true, keepsPrevious: true })
 }
 
 /** Returns the letter's event, or else its input, or else the whole command. */
