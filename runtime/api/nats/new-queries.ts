@@ -1,6 +1,7 @@
 /**
- * Refuses the queries that a member of release 2.0 cannot answer. Such a member would find no actor for a list of
- * states, and has no verb `countBy`. So a newer member marks its replies to these queries.
+ * Refuses the queries that a member of release 2.0 cannot answer. Given a list of values, such a member finds no
+ * actor, or fails with an internal error, and it has no verb `countBy`. So a newer member marks its replies to these
+ * queries.
  *
  * Until 3.1: no member of 2.0 runs after that, so this module can go.
  */
@@ -15,6 +16,8 @@ interface Reply {
   readonly error?: { readonly message?: string }
 }
 
+const ERROR_OF_20 = /'countBy'|failed with an internal error/
+
 export function isNewQuery(verb: string, input: unknown): boolean {
   return (
     verb === 'countBy' ||
@@ -25,7 +28,9 @@ export function isNewQuery(verb: string, input: unknown): boolean {
 /** @throws UnavailableError if the reply is that of a member of 2.0 */
 export function assertUnderstood(bytes: Uint8Array, shard: number): void {
   const { ok, isUnderstood, error } = decodeReceived(bytes) as Reply
-  if (ok ? isUnderstood : !error?.message?.startsWith("unknown verb 'countBy'")) return
+  if (isUnderstood) return
+  // An error that has arisen before the request reached its shard has no mark either.
+  if (!ok && !ERROR_OF_20.test(error?.message ?? '')) return
   throw new UnavailableError(
     `the owner of shard ${shard} runs Perdure 2.0, which can neither group a count nor search for several states, tags or statuses: upgrade all members first`,
     undefined,
