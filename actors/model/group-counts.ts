@@ -11,7 +11,7 @@ export interface GroupCount<Value = Comparable> {
   readonly count: number
 }
 
-export const GROUPED_FIELDS: readonly string[] = ['state', 'status', 'version']
+const GROUPED_FIELDS: readonly string[] = ['state', 'status', 'version']
 const ATTRIBUTE_PATH = 'attributes.'
 
 /** Returns `region` for `attributes.region`, and undefined for a field such as `state`. */

@@ -20,7 +20,7 @@ const runtime = await createRuntime({
   services: external.services,
   path: join(directory, 'journal'),
   // The demo may run in a production image, and each run has a new cluster.
-  cluster: { ...cluster, create: true },
+  ...(cluster && { cluster: { ...cluster, create: true } }),
 }).catch(async (error: Error) => {
   // The parent process reports the error to the user; it is also written to the log.
   await new Promise(resolve => process.send?.(error.message, resolve))

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { storedAttributes, whereProblem } from '#actors/model/attributes.ts'
 
-const bounds = { attributesMax: 3, attributeCharsMax: 5 }
+const bounds = { attributesMax: 3, attributeCharsMax: 5, attributeValuesMax: 3 }
 
 test('null and undefined attributes are dropped; invalid ones are refused by name', () => {
   const on = new Date(0)
