@@ -166,6 +166,8 @@ test('an erasure with wait deletes the copies of a journal that are being sent, 
     },
   ).mock
   const fixture = await RepairFixture.open(t, [person])
+  // Otherwise the second member would get the history from a checkpoint, and nothing would be sent.
+  fixture.settings = { checkpointHistory: false }
   const patient = { ...inspectionLimits, remoteReplyMsMax: TIMEOUT_MS, movedJournalMs: NEVER_MS }
   const a = await fixture.start('a', {}, patient)
   await a.actor(person, 'ann').send({ type: 'NOTE', text: 'secret-note' })

@@ -153,7 +153,14 @@ test('a floor whose commit the log has lost prevents the purge', async t => {
   assert.equal(await purge(), 1)
 })
 
-const LIMITS = { checkpointCheckMs: 50, checkpointEntriesMin: 20, logPurgeSpan: 1, largeLogBytesMin: 1 }
+const LIMITS = {
+  checkpointCheckMs: 50,
+  checkpointEntriesMin: 20,
+  // With the default, the log would keep at least a third of a shard's commits.
+  checkpointEntriesPerActor: 1,
+  logPurgeSpan: 1,
+  largeLogBytesMin: 1,
+}
 
 /** Returns a key of that type whose actor is in the shard. */
 function keyIn(type: string, shard: number): string {
