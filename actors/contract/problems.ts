@@ -168,7 +168,10 @@ const CheckpointProblem = object(
     holdsPurge: boolean,
   },
   {
-    /** For `noRoom`: the free bytes that the shard needs in each replica of the checkpoints' stream. */
+    /**
+     * For `noRoom`: the free bytes that the shard needs in each replica of the checkpoints' stream. Before its first
+     * checkpoint with history, that includes the room for the other shards.
+     */
     neededBytes: integer,
     /** For `failed`: the member, and its error. */
     reason: string,

@@ -23,7 +23,9 @@ function textOf(problems: readonly CheckpointProblem[]): string {
     return `no checkpoint with the history of ${shards} can be made, so ${effect}: ${reason}`
   if (cause !== 'noRoom')
     return `the checkpoints of ${shards} lack the history, which is lost if the members' directories vanish together: ${REMEDY_OF[cause]}`
-  const bytes = problems.reduce((sum, { neededBytes = 0 }) => sum + neededBytes, 0)
+  const needs = problems.map(({ neededBytes = 0 }) => neededBytes)
+  // A shard that has yet to store its history names the room for all shards.
+  const bytes = holdsPurge ? needs.reduce((sum, need) => sum + need, 0) : Math.max(...needs)
   return (
     `the next checkpoints of ${shards} do not fit into NATS, so ${effect}. They need at least ${bytes.toLocaleString('en')} ` +
     "free bytes in each replica: raise the max_bytes of the checkpoints' stream, the account's max_file or the " +

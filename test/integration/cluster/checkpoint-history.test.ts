@@ -8,7 +8,8 @@ import { limits as usual } from '#actors/limits/limits.ts'
 import { CheckpointStore } from '#cluster/checkpoints/checkpoint-store.ts'
 import { LogFloors } from '#cluster/checkpoints/log-floor.ts'
 import { SentRetention } from '#cluster/checkpoints/sent-retention.ts'
-import { namesOf } from '#cluster/connection/names.ts'
+import { namesOf, shardOf } from '#cluster/connection/names.ts'
+import { Membership } from '#cluster/members/membership.ts'
 import { WRITTEN_FORMAT } from '#cluster/members/operator-settings.ts'
 import { SystemClock } from '#runtime/core/util/system-clock.ts'
 import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
@@ -118,6 +119,14 @@ async function open(t: TestContext) {
 
 async function seqsOfOld(member: ClusterMember): Promise<number[]> {
   return (await Array.fromAsync(member.actor(strict, 'old').history())).map(({ seq }) => seq)
+}
+
+/** Gives the desk a history that cannot be compressed below 120 KB. */
+async function publishRandomStories(member: ClusterMember, desk: string): Promise<void> {
+  for (let n = 0; n < 40; n++) {
+    const text = hash('shake256', String(n), { outputLength: 3_000 })
+    await publish(member, desk, { type: 'story', n, text })
+  }
 }
 
 test('after an erasure and the loss of every disk, histories, retries and unexported events are whole', async t => {
@@ -261,12 +270,7 @@ for (const when of ['after purges', 'before its first checkpoint'])
     await holdAtFormat13()
     const isYoung = when !== 'after purges'
     const held = await start('a', {}, isYoung ? { checkpointEntriesMin: 1e6 } : {})
-    for (let n = 0; n < 40; n++)
-      await publish(held, 'desk', {
-        type: 'story',
-        n,
-        text: hash('shake256', String(n), { outputLength: 3_000 }),
-      })
+    await publishRandomStories(held, 'desk')
     held.shard(0)!.journal!.materialize()
     await untilEqual(() => held.shard(0)!.journal!.backlog().segments, 0)
     if (!isYoung) await purge(held)
@@ -281,6 +285,39 @@ for (const when of ['after purges', 'before its first checkpoint'])
     await printed(/^no problems/, 'problems')
     assert.equal((await kept())[0]?.historyFrom, 1)
   })
+
+test('no shard of an upgraded cluster uses up the room, if the histories of all shards do not fit', async t => {
+  const { start, kept, perdure, printed, holdAtFormat13, limitStream, fixture } = await open(t)
+  fixture.settings = { shards: 2 }
+  await holdAtFormat13()
+  const held = await start('a')
+  const desks = [0, 1].map(shard => [...'abcdefgh'].find(key => shardOf(`newsroom/${key}`, 2) === shard)!)
+  for (const desk of desks) await publishRandomStories(held, desk)
+  for (const { journal } of held.shards) {
+    journal!.materialize()
+    await untilEqual(() => journal!.backlog().segments, 0)
+  }
+  await held.actor(strict, 'nobody').erase({ wait: true })
+  // Each history takes about 140 KB, so three checkpoints of one shard would fit.
+  await limitStream(600_000)
+  await perdure('format', 'release')
+  const problem = /shards [01], [01] do not fit .* They need at least ([\d,]+)/
+  const neededBytes = Number((await printed(problem, 'problems'))[1]!.replaceAll(',', ''))
+  assert.equal((await kept())[0]?.entries, undefined)
+  assert.ok(neededBytes < 900_000, String(neededBytes))
+  await limitStream(neededBytes + 100_000)
+  await printed(/^good +histories in NATS/m, 'doctor')
+})
+
+test('a member of 2.0 that tries to join an upgraded cluster does not take the history out of checkpoints', async t => {
+  const { start, purge, kept } = await open(t)
+  const a = await start('a')
+  await add(a, 'old', 3)
+  // Until such a member finds that it is refused, its heartbeat lowers the format that the others may write.
+  t.mock.getter(Membership.prototype, 'format', () => 13)
+  await purge(a)
+  assert.ok((await kept()).every(({ entries }) => entries !== undefined))
+})
 
 test('the log is not purged up to a checkpoint without history once the newest has it', async t => {
   const { fixture, start, purge, kept, floor, afterRounds } = await open(t)

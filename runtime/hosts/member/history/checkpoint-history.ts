@@ -32,7 +32,7 @@ export type CheckpointFailure = Pick<CheckpointProblem, 'cause' | 'holdsPurge' |
 export interface CheckpointHistoryDeps {
   readonly metadata: ClusterMetadata
   readonly checkpoints: Pick<CheckpointStore, 'kept'>
-  readonly membership: Pick<Membership, 'format' | 'wasUpgraded'>
+  readonly membership: Pick<Membership, 'writtenFormat'>
   readonly cluster: { readonly checkpointHistory?: boolean }
   /** Whether this member runs in production, on a directory that will vanish. */
   readonly willVanish?: boolean
@@ -79,15 +79,20 @@ export class CheckpointHistory {
   ): Promise<HistoryPolicy> {
     const { membership, acceptedHistories } = this.#deps
     const unbounded = { wholeFrom: historyFrom, storedFromMax: Number.POSITIVE_INFINITY }
-    if (!this.#isOn || membership.format < FORMAT_OF.checkpointHistory)
-      return { rule: 'omitted', ...unbounded }
-    if (newest === undefined) return { rule: membership.wasUpgraded ? 'preferred' : 'required', ...unbounded }
+    if (!this.#isOn || this.#hasEarlierFormat()) return { rule: 'omitted', ...unbounded }
+    const wasUpgraded = membership.writtenFormat?.raisedFrom !== undefined
+    if (newest === undefined) return { rule: wasUpgraded ? 'preferred' : 'required', ...unbounded }
     const isAllWhole = historyFrom === 1 && newest.historyFrom === 1
     const acceptedFrom = isAllWhole ? 1 : ((await acceptedHistories())?.[shard] ?? 1)
     const wholeFrom = Math.max(historyFrom, acceptedFrom)
     if (newest.entries === undefined || newest.historyFrom > wholeFrom)
       return { rule: 'preferred', ...unbounded, wholeFrom }
     return { rule: 'required', wholeFrom, storedFromMax: Math.max(newest.historyFrom, acceptedFrom) }
+  }
+
+  #hasEarlierFormat(): boolean {
+    const written = this.#deps.membership.writtenFormat?.written
+    return written !== undefined && written < FORMAT_OF.checkpointHistory
   }
 
   /** Stores why a checkpoint was not stored, or deletes that note. */
@@ -101,12 +106,11 @@ export class CheckpointHistory {
   }
 
   async problemOf(shard: number, historyFrom: number): Promise<CheckpointProblem | undefined> {
-    const { metadata, checkpoints, membership, willVanish } = this.#deps
+    const { metadata, checkpoints, willVanish } = this.#deps
     const failure = await readCheckpointFailure(metadata, shard, this.#isOn)
     if (failure !== undefined || willVanish !== true) return failure
     if (!this.#isOn) return { shard, cause: 'off', holdsPurge: false }
-    if (membership.format < FORMAT_OF.checkpointHistory)
-      return { shard, cause: 'earlierFormat', holdsPurge: false }
+    if (this.#hasEarlierFormat()) return { shard, cause: 'earlierFormat', holdsPurge: false }
     const [newest] = await checkpoints.kept(shard)
     const { wholeFrom } = await this.policyFor(shard, historyFrom, newest)
     // Without a checkpoint, the log has the whole history.

@@ -28,8 +28,8 @@ export interface CheckpointMakerDeps extends HostDeps {
   readonly history: CheckpointHistory
   readonly membership: { readonly id: string }
   readonly shardCount: number
-  /** How many more bytes the limits of the checkpoints' stream and of the account allow. */
-  freeBytes(): Promise<number>
+  /** The size of the checkpoints' stream, and how many more bytes its limit and the account's allow. */
+  space(): Promise<{ readonly bytes: number; readonly freeBytes: number }>
   /** @throws LogMismatchError when the log does not hold that commit. */
   verify(shard: number, at: LogPosition): Promise<unknown>
 }
@@ -48,6 +48,8 @@ export interface CheckpointOrder extends HistoryPolicy {
 interface Setback {
   readonly failure: CheckpointFailure
   readonly withHistory: boolean
+  /** The size of the checkpoints' stream before the attempt. */
+  readonly streamBytes: number
   readonly pauseRounds: number
   /** On the monotonic clock. */
   readonly retryAt: number
@@ -82,31 +84,38 @@ export class CheckpointMaker {
   }
 
   async #mustWait(shard: number, withHistory: boolean): Promise<boolean> {
-    const { clock, freeBytes, history } = this.#deps
+    const { clock, history } = this.#deps
     const setback = this.#setbacks.get(shard)
     if (setback?.withHistory !== withHistory) return false
-    const { retryAt, failure } = setback
-    if (clock.elapsed() >= retryAt && (failure.neededBytes ?? 0) <= (await freeBytes())) return false
+    if (clock.elapsed() >= setback.retryAt && (await this.#hasRoomAfter(setback))) return false
     // NATS may have been too full for the note.
-    await history.noteFailure(shard, failure).catch(() => {})
+    await history.noteFailure(shard, setback.failure).catch(() => {})
     return true
+  }
+
+  async #hasRoomAfter({ failure, streamBytes }: Setback): Promise<boolean> {
+    const { bytes, freeBytes } = await this.#deps.space()
+    // The room to begin includes that of the other shards, which may have taken theirs meanwhile.
+    const takenByOthers = failure.holdsPurge ? 0 : Math.max(0, bytes - streamBytes)
+    return (failure.neededBytes ?? 0) - takenByOthers <= freeBytes
   }
 
   async #storeOrNoteFailure(
     order: CheckpointOrder,
     withHistory: boolean,
   ): Promise<CheckpointMetadata | undefined> {
-    const { freeBytes, history, membership } = this.#deps
+    const { space, history, membership } = this.#deps
     const { shard, rule } = order
     const holdsPurge = rule !== 'preferred'
+    const { bytes: streamBytes } = await space()
     let neededBytes = 0
     const fail = (failure: Omit<CheckpointFailure, 'holdsPurge'>, pauses: boolean) =>
-      this.#fail(shard, { ...failure, holdsPurge }, { withHistory, pauses })
+      this.#fail(shard, { ...failure, holdsPurge }, { withHistory, streamBytes, pauses })
     try {
       const stored = await this.#packed(shard, withHistory, async (file, metadata) => {
-        neededBytes = rule === 'preferred' ? await this.#bytesToBegin(metadata) : metadata.bytes
+        neededBytes = rule === 'preferred' ? await this.#bytesToBegin(shard, metadata) : metadata.bytes
         // An upload that fills the account would stop all commits, so the known limits are checked first.
-        if (neededBytes > (await freeBytes())) throw await fail({ cause: 'noRoom', neededBytes }, false)
+        if (neededBytes > (await space()).freeBytes) throw await fail({ cause: 'noRoom', neededBytes }, false)
         return await this.#upload(order, file, metadata)
       })
       this.#setbacks.delete(shard)
@@ -121,30 +130,33 @@ export class CheckpointMaker {
 
   /**
    * Returns the room that a shard needs for its first checkpoint with history. From then on, its purges wait for such
-   * checkpoints. So the room must do for all that are kept and one upload, and also for the second checkpoints of the
-   * shards that have just stored their first.
+   * checkpoints, so the room must do for all that are kept, and for one upload. It must do for the other shards too:
+   * if shards began for as long as each one fits, they would use up the room that the cluster needs to go on.
    */
-  async #bytesToBegin({ bytes }: CheckpointMetadata): Promise<number> {
+  async #bytesToBegin(ownShard: number, own: CheckpointMetadata): Promise<number> {
     const { checkpoints, shardCount } = this.#deps
-    let promised = 0
+    let bytes = (CHECKPOINTS_KEPT + 1) * own.bytes
     for (let shard = 0; shard < shardCount; shard++) {
-      const [newest, older] = await checkpoints.kept(shard)
-      if (newest?.entries !== undefined && older?.entries === undefined) promised += newest.bytes
+      if (shard === ownShard) continue
+      const kept = await checkpoints.kept(shard)
+      const withHistory = kept.filter(({ entries }) => entries !== undefined)
+      const estimate = (own.bytes * (kept[0]?.position ?? 0)) / Math.max(1, own.position)
+      bytes += (CHECKPOINTS_KEPT - withHistory.length) * (withHistory[0]?.bytes ?? estimate)
     }
-    return (CHECKPOINTS_KEPT + 1) * bytes + promised
+    return Math.ceil(bytes)
   }
 
   /** Records a failure, and returns its error. @param pauses whether only a further attempt can show that it is over */
   async #fail(
     shard: number,
     failure: CheckpointFailure,
-    { withHistory, pauses }: { readonly withHistory: boolean; readonly pauses: boolean },
+    { pauses, ...attempt }: Pick<Setback, 'withHistory' | 'streamBytes'> & { readonly pauses: boolean },
   ): Promise<NotStoredError> {
     const { clock, limits, history } = this.#deps
     const longer = Math.min(2 * (this.#setbacks.get(shard)?.pauseRounds || 1), PAUSE_ROUNDS_MAX)
     const pauseRounds = pauses ? longer : 0
     const retryAt = clock.elapsed() + pauseRounds * limits.checkpointCheckMs
-    this.#setbacks.set(shard, { failure, withHistory, pauseRounds, retryAt })
+    this.#setbacks.set(shard, { failure, ...attempt, pauseRounds, retryAt })
     // `#mustWait` repeats a note that fails.
     await history.noteFailure(shard, failure).catch(() => {})
     return new NotStoredError(checkpointProblemTexts([{ shard, ...failure }]).join())
