@@ -1,10 +1,11 @@
 /**
  * The bench of what the histories in a cluster's checkpoints cost the order service: two members on three synced NATS
  * servers, with many stored orders. With `--checkout`, that build runs on the same orders beside this one. Storing the
- * orders takes minutes, so `--data DIRECTORY` keeps their backup for further runs. It needs Linux.
+ * orders takes minutes, so `--data DIRECTORY` keeps their backup for further runs, and `DIRECTORY.nats` the restored
+ * cluster. It needs Linux.
  */
 import { execFile } from 'node:child_process'
-import { existsSync, rmSync } from 'node:fs'
+import { cpSync, existsSync, renameSync, rmSync } from 'node:fs'
 import { Agent } from 'node:http'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -41,13 +42,15 @@ export const lostDisksBench: Bench = {
     } = options
     // The other build may be older, and so stores the orders for both.
     if (!existsSync(data)) await storeOrders(checkout ?? root, data, orders, options)
+    const restored = `${data}.nats`
+    if (!existsSync(restored)) await restoreOrders(checkout ?? root, data, restored, options)
     await using stack = new AsyncDisposableStack()
     const shops: Shop[] = []
     for (const build of checkout === undefined ? [root] : [checkout, root]) {
-      progress(`lost-disks: restoring the orders for ${build}`)
+      progress(`lost-disks: starting the members of ${build}`)
       const servers = stack.adopt(await startNatsCluster({ syncAlways: true }), servers => servers.stop())
       shops.push(stack.use(new Shop(build, servers, join(directory, `members-${shops.length}`))))
-      await shops.at(-1)!.open(data, options.shards ?? SHARDS)
+      await shops.at(-1)!.open(restored)
     }
     const lineOf = (shop: Shop, work: string) => ({ bench: 'lost-disks', build: shop.name, orders, work })
     for (const shop of shops) {
@@ -57,7 +60,7 @@ export const lostDisksBench: Bench = {
     }
     // The builds get their orders at the same time, so that other load on the machine slows both alike.
     progress('lost-disks: placing orders')
-    await Promise.all(shops.map(shop => shop.place(WARM_UP_ORDERS)))
+    await Promise.all(shops.map(shop => shop.place(Math.min(WARM_UP_ORDERS, Math.ceil(orders / 5)))))
     const costs = await Promise.all(shops.map(shop => shop.measureOrders(orders)))
     for (const [index, shop] of shops.entries()) {
       const relativeCpu = round(costs[index]!.withCheckpointsCpuMs / costs[0]!.withCheckpointsCpuMs)
@@ -101,6 +104,21 @@ async function storeOrders(build: string, backup: string, orders: number, option
   rmSync(path, { recursive: true })
 }
 
+/** Restores the backup once for all builds, and keeps the servers' files. These servers do not sync, to save time. */
+async function restoreOrders(build: string, backup: string, restored: string, options: BenchOptions) {
+  options.progress('lost-disks: restoring the orders')
+  await using stack = new AsyncDisposableStack()
+  const { urls, servers } = stack.adopt(await startNatsCluster({ syncAlways: false }), nats => nats.stop())
+  const cluster = ['--cluster-name', 'perdure', '--shards', String(options.shards ?? SHARDS)]
+  await perdure(build, 'restore', backup, '--move', ...cluster, '--nats', urls.join())
+  await Promise.all(servers.map(server => server.kill()))
+  const unfinished = `${restored}.unfinished`
+  rmSync(unfinished, { recursive: true, force: true })
+  for (const [index, { storeDir }] of servers.entries())
+    cpSync(storeDir, join(unfinished, String(index)), { recursive: true })
+  renameSync(unfinished, restored)
+}
+
 /** The members of one build, on servers of their own. */
 class Shop implements AsyncDisposable {
   readonly name: string
@@ -121,8 +139,16 @@ class Shop implements AsyncDisposable {
     this.#nats = servers.urls.join()
   }
 
-  async open(backup: string, shards: number): Promise<void> {
-    await this.#perdure('restore', backup, '--move', '--cluster-name', 'perdure', '--shards', String(shards))
+  /** @param restored the servers' files, from `restoreOrders` */
+  async open(restored: string): Promise<void> {
+    const { servers } = this.#servers
+    await Promise.all(servers.map(server => server.kill()))
+    for (const [index, { storeDir }] of servers.entries()) {
+      rmSync(storeDir, { recursive: true })
+      cpSync(join(restored, String(index)), storeDir, { recursive: true })
+    }
+    await Promise.all(servers.map(server => server.start()))
+    await this.#servers.ready()
     await this.#startMembers()
     const isReady = async ({ url }: OrderService) => (await fetch(`${url}/readyz`)).ok || undefined
     for (const member of this.#members) await until(() => isReady(member))
@@ -165,8 +191,9 @@ class Shop implements AsyncDisposable {
    */
   async measureOrders(storedOrders: number) {
     const before = this.#cpuMs()
-    await this.place(MEASURED_ORDERS)
-    const cpuMs = (this.#cpuMs() - before) / MEASURED_ORDERS
+    const count = Math.min(MEASURED_ORDERS, Math.ceil(storedOrders / 5))
+    await this.place(count)
+    const cpuMs = (this.#cpuMs() - before) / count
     const rows = await withCluster({ nats: this.#nats }, cluster => readCheckpoints({ ...cluster, limits }))
     const newest = rows[0]!.checkpoints[0]!
     const ordersPerCheckpoint = Math.round(

@@ -12,10 +12,7 @@ const tally = defineTally(defineStore)
 const KEYS = Array.from({ length: 24 }, (_, n) => `t-${n}`)
 /** The pause between two rounds of the load, in each of which every actor gets one number. */
 const ROUND_PAUSE_MS = 400
-/**
- * After this many rounds, each shard has had two further checkpoints, so its log is purged unless something holds it.
- */
-const ROUNDS_FOR_A_PURGE = 10
+const ROUNDS_FOR_A_PURGE_MIN = 10
 const RESTART_WAIT_MS = 120_000
 const DOCTOR_PAUSES_MS = { first: 500, last: 2_000, factor: 1.5 }
 
@@ -101,6 +98,10 @@ class Life {
     const cluster = this.#cluster
     await Promise.all(cluster.members.map(member => cluster.end(member, signal)))
     for (const member of cluster.members) cluster.emptyDisk(member)
+    await cluster.startAll()
+    await this.#awaitRounds(1)
+    // The audit would find a lost history too, but only after the wait for a healthy cluster has timed out.
+    for (const key of KEYS) await this.#client.actor(tally, key).getSnapshot({ atSeq: 1 })
     await this.#heal([])
   }
 
@@ -114,12 +115,20 @@ class Life {
     const unerased: string[] = []
     for (const trouble of troubles) {
       if (trouble === 'restart of NATS') await cluster.server.restart()
-      await this.#awaitRounds(trouble === 'purge' ? ROUNDS_FOR_A_PURGE : 1)
+      await this.#awaitRounds(trouble === 'purge' ? this.#roundsForAPurge() : 1)
       if (trouble !== 'erasure') continue
       const customer = await this.#createCustomer()
       if (!(await this.#erase(customer))) unerased.push(customer)
     }
     await this.#heal(unerased)
+  }
+
+  /**
+   * After this many rounds, each shard has had two further checkpoints, so its log is purged unless something holds it.
+   * With the limits of these members, a checkpoint is due when the history has grown by an eighth.
+   */
+  #roundsForAPurge(): number {
+    return Math.max(ROUNDS_FOR_A_PURGE_MIN, Math.ceil(this.#rounds / 3))
   }
 
   async #createCustomer(): Promise<string> {

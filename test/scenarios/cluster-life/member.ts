@@ -2,6 +2,7 @@
  * A member of the cluster's life. It prints a line once it has joined, and then a line for each event that it consumes.
  * Arguments: the URL of the build's entry point, and the runtime's options as JSON.
  */
+import { untilCostly } from '#test/support/until.ts'
 import { defineTally } from './tally.ts'
 
 const { createRuntime, defineStore }: typeof import('#runtime/index.ts') = await import(process.argv[2]!)
@@ -12,5 +13,6 @@ const runtime = await createRuntime({ actors: [tally], logger, ...JSON.parse(pro
 process.on('SIGTERM', () => void runtime.stop().then(() => process.exit()))
 console.log('joined')
 
-const group = await runtime.consumerGroup('audit', tally, { from: 'start' })
+// The group's shard may have no owner for longer than a request waits, as when all members start together.
+const group = await untilCostly(() => runtime.consumerGroup('audit', tally, { from: 'start' }))
 group.consume(({ key, event }) => console.log(`event ${key} ${event.n}`))

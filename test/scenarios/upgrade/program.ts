@@ -31,6 +31,8 @@ export type Report =
 
 /** These begin on the release, and are still charging when `defer` is deployed. */
 const OLD_BOOKINGS = 20
+/** The pause between two orders of a lane. A heavier load only slows the starts of the members beside it. */
+const ORDER_PAUSE_MS = 400
 
 const { build, isNew, servers, role, name, defers } = JSON.parse(process.argv[2] ?? '') as Setup
 const perdure = (await import(build)) as typeof Perdure
@@ -94,7 +96,7 @@ async function load(client: Perdure.Client, lane: string): Promise<void> {
     await repeated(() => client.actor(order, id).start(new Blob([`basket ${id}`]), { id }))
     await repeated(() => client.actor(counter, lane).send({ type: 'add' }, { id }))
     await report({ kind: 'acknowledged', order: id })
-    await pause(100)
+    await pause(ORDER_PAUSE_MS)
   }
   await report({ kind: 'counted', count: (await client.actor(counter, lane).getSnapshot())?.context.count })
 }
@@ -135,7 +137,7 @@ async function start(): Promise<() => Promise<unknown>> {
       formatWaitMs: 2_000,
       checkpointEntriesMin: 100,
       checkpointEntriesPerActor: 1,
-      checkpointCheckMs: 1_000,
+      checkpointCheckMs: 2_000,
     }
     const runtime = await createRuntime({
       actors,

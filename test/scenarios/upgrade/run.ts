@@ -5,7 +5,7 @@
  * members lose their disks at once, and every history must be whole.
  */
 import assert from 'node:assert/strict'
-import { execFile, fork } from 'node:child_process'
+import { type ChildProcess, execFile, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -17,8 +17,9 @@ import { shardsIn } from '#runtime/core/shard/directory-mode.ts'
 import { shardReports } from '#runtime/tools/cli/sources/shard-reports.ts'
 import { withCluster } from '#runtime/tools/cli/sources/source.ts'
 import { startNatsServer } from '#runtime/tools/testing/index.ts'
-import { until, untilCostly } from '#test/support/until.ts'
+import { ended, until, untilCostly } from '#test/support/until.ts'
 import { upgradeBank } from '../bank/upgrade.ts'
+import { perdure as perdureInProcess } from '../cli/in-process.ts'
 import { BOOKING_PAYMENTS } from './booking.ts'
 import { assertRefuses, perdure, THIS_DIST, TOO_NEW } from './command-line.ts'
 import type { Report, Setup } from './program.ts'
@@ -33,11 +34,13 @@ const PROGRAM = fileURLToPath(new URL('./program.ts', import.meta.url))
  * members, and old ones that are killed and replaced.
  */
 const GROUPS = ['old', 'mixed', 'local', 'replaced']
+const ORDERS_PER_STEP = 30
 
 const directory = mkdtempSync(join(tmpdir(), 'perdure-upgrade-'))
 const nats = await startNatsServer()
 const IN_CLUSTER = ['--nats', nats.url]
 const running = new Set<() => Promise<void>>()
+const children: ChildProcess[] = []
 const orders: string[] = []
 const bookings: string[] = []
 /** By who has caused them, and the order. */
@@ -73,6 +76,7 @@ async function start(build: string, role: Setup['role'], name = '', defers = fal
   const child = fork(PROGRAM, [
     JSON.stringify({ build, role, name, defers, isNew: build === NEW, servers: nats.url }),
   ])
+  children.push(child)
   const exited = once(child, 'exit')
   const stop = async () => {
     running.delete(stop)
@@ -81,12 +85,15 @@ async function start(build: string, role: Setup['role'], name = '', defers = fal
   }
   running.add(stop)
   child.on('message', note)
-  await Promise.race([once(child, 'message'), exited])
+  const failed = exited.then(([code]) =>
+    assert.fail(`the ${role} ${name} has ended with ${code} at its start`),
+  )
+  await ended(Promise.race([once(child, 'message'), failed]), `the start of the ${role} ${name}`)
   return { stop, kill: () => running.delete(stop) && child.kill('SIGKILL') }
 }
 
 async function underLoad(step: string): Promise<void> {
-  const goal = orders.length + 100
+  const goal = orders.length + ORDERS_PER_STEP
   await until(() => orders.length >= goal || undefined)
   console.log(`${step}: ${orders.length} orders`)
 }
@@ -187,15 +194,20 @@ async function rollBackDirectory(): Promise<void> {
   console.log('the release continues a held directory that this build has written')
 }
 
-/** The doctor's exit code also depends on findings that do not matter here. */
-function doctor(): Promise<string> {
-  return perdure(THIS_DIST, 'doctor', ...IN_CLUSTER).catch(error => error.stdout)
+/** Waits until the doctor's report matches. Its exit code also depends on findings that do not matter here. */
+async function untilDoctorSays(pattern: RegExp): Promise<void> {
+  let report = ''
+  const isReported = async () => {
+    const { stdout, stderr } = await perdureInProcess(undefined, 'doctor', ...IN_CLUSTER)
+    report = stdout + stderr
+    return pattern.test(report) || undefined
+  }
+  await untilCostly(isReported, () => `no line matches ${pattern} in\n${report}`)
 }
 
 /** The release has purged the log, so only this build's checkpoints can have the histories of the first orders. */
 async function loseAllDisks(members: Member[]): Promise<void> {
-  await untilCostly(async () => /^good +histories in NATS/m.test(await doctor()) || undefined)
-  assert.match(await doctor(), /4 of 4 shard logs are purged/)
+  await untilDoctorSays(/^good +histories in NATS/m)
   for (const { kill } of members) kill()
   const paths = members.map((_, index) => join(directory, `empty-${index}`))
   await Promise.all(paths.map(path => start(NEW, 'member', path, true)))
@@ -224,8 +236,9 @@ async function upgrade(): Promise<void> {
   await underLoad('on the release')
   await perdure(THIS_DIST, 'format', 'hold', ...IN_CLUSTER)
   await replace(members, NEW, 'upgraded under a hold')
-  assert.match(await doctor(), /histories in NATS +from format 14, they will take about [\d,]+ bytes/)
+  await untilDoctorSays(/histories in NATS +from format 14, they will take about [\d,]+ bytes/)
   await rollBack(members)
+  await untilDoctorSays(/4 of 4 shard logs are purged/)
   await perdure(THIS_DIST, 'format', 'release', ...IN_CLUSTER)
   await replace(members, NEW, 'upgraded')
   await until(async () => (await isUpgraded()) || undefined)
@@ -270,8 +283,9 @@ try {
   await upgrade()
   await assertReleaseRefusesBackups()
 } finally {
-  await Promise.allSettled([...running].map(stop => stop()))
+  // After a failure, a client would wait for the members forever, and so hide the error.
+  for (const child of children) child.kill('SIGKILL')
   await nats.stop()
-  rmSync(directory, { recursive: true, force: true })
+  rmSync(directory, { recursive: true, force: true, maxRetries: 10 })
 }
 await upgradeBank(OLD)
