@@ -152,10 +152,10 @@ class Shop implements AsyncDisposable {
     await this.#startMembers()
     const isReady = async ({ url }: OrderService) => (await fetch(`${url}/readyz`)).ok || undefined
     for (const member of this.#members) await until(() => isReady(member))
-    const { actors } = await this.#members[0]!.get<{ actors: { address: string }[] }>(
+    const { actors } = await this.#members[0]!.get<{ actors: { id: string }[] }>(
       '/actors?type=order&limit=2',
     )
-    this.#oldOrders = actors.map(({ address }) => address)
+    this.#oldOrders = actors.map(({ id }) => id)
   }
 
   /** The erasure also gives every shard a checkpoint of this build, in place of the one that the restore has made. */
