@@ -24,7 +24,10 @@ const SHARDS = 4
 const ROWS = 20
 const READS = 15
 
-/** Each query, and its flags on the command line. One order in 500 has a given amount. */
+/**
+ * Each query, and its flags on the command line. One order in 500 has a given amount. `longest` is at its worst here,
+ * since it sorts all actors that have entered their state in the same millisecond, as these copies of one order have.
+ */
 const QUERIES = {
   'by key': [{}, ''],
   'of a state': [{ state: 'underway' }, '--in underway'],
@@ -69,10 +72,12 @@ const openCluster: Open = async (size, { directory: root, progress, shards = SHA
   const server = await startNatsServer({ storeDir: join(directory, 'store') })
   ends.defer(() => server.stop())
   const servers = server.url
-  await fillCluster(servers, { actors: size, shards, directory, progress })
+  const { waiting } = await fillCluster(servers, { actors: size, shards, directory, progress })
   const path = join(directory, 'member')
   const runtime = ends.use(await createRuntime({ ...OPTIONS, path, cluster: { servers, shards } }))
   while ((runtime as ClusterMember).owned.length < shards) await delay(300)
+  // A filled shard gets the present indexes with its first commit.
+  for (const key of waiting) await runtime.actor(order, key).send({ type: 'DELIVERED' })
   return {
     size,
     runtime,
