@@ -112,12 +112,14 @@ export function commitOf(recorded: Recorded, position: number, numbers: readonly
     const incarnation = position + entries.length + 1
     for (const entry of instance.entries)
       entries.push({ ...rename(entry), position: position + entries.length + 1 })
-    const { record, ...rest } = rename(instance.last)
+    const { record, index, ...rest } = rename(instance.last)
+    const attributes = attributesOf(orderOf(n))
     records.push({
       ...rest,
+      index: { ...index, attributes },
       record: {
         ...record,
-        attributes: attributesOf(orderOf(n)),
+        attributes,
         incarnation,
         position: position + entries.length,
       },
