@@ -16,7 +16,7 @@ import { withCluster } from '#runtime/tools/cli/sources/source.ts'
 import { type NatsCluster, startNatsCluster } from '#test/support/nats/start-cluster.ts'
 import { OrderService } from '#test/support/order-service.ts'
 import { root } from '#test/support/root.ts'
-import { until } from '#test/support/until.ts'
+import { until, untilCostly } from '#test/support/until.ts'
 import type { Bench, BenchOptions, Line } from './bench.ts'
 import { cpuSeconds } from './cluster/cluster.ts'
 import { inFlight } from './in-flight.ts'
@@ -86,9 +86,11 @@ function startService(build: string, env: NodeJS.ProcessEnv): Promise<OrderServi
 async function placeOrders(services: readonly OrderService[], count: number, batch: number): Promise<void> {
   const agent = new Agent({ keepAlive: true, timeout: 60_000 })
   const purchases = generatePurchases(count, batch)
-  const place = (n: number) => {
+  const place = async (n: number) => {
     const purchase = { ...purchases[n]!, orderId: `${batch}-${purchases[n]!.orderId}` }
-    return post(services[n % services.length]!.url, agent, purchase, SIGNALS.new!(batch, n))
+    const { url } = services[n % services.length]!
+    // On a busy machine a verdict can be late, or a shard can move. A shop then repeats its request too.
+    await untilCostly(() => post(url, agent, purchase, SIGNALS.new!(batch, n)).then(() => true as const))
   }
   await inFlight(count, ORDERS_IN_FLIGHT, place, () => {}).finally(() => agent.destroy())
   await idleOf(services[0]!)

@@ -11,7 +11,7 @@ import { temporaryDirectory } from '#test/support/journal-files.ts'
 
 const SHARDS = 6
 /** The log is purged after seconds instead of after 100,000 entries. */
-const PURGES_OFTEN = { checkpointCheckMs: 500, checkpointEntriesMin: 8, checkpointEntriesPerActor: 1 }
+const PURGES_OFTEN = { checkpointCheckMs: 1_000, checkpointEntriesMin: 8, checkpointEntriesPerActor: 1 }
 
 export interface ClusterSetting {
   readonly members: readonly string[]

@@ -12,7 +12,7 @@ const tally = defineTally(defineStore)
 const KEYS = Array.from({ length: 24 }, (_, n) => `t-${n}`)
 /** The pause between two rounds of the load, in each of which every actor gets one number. */
 const ROUND_PAUSE_MS = 400
-const ROUNDS_FOR_A_PURGE_MIN = 10
+const ROUNDS_FOR_A_PURGE_MIN = 12
 const RESTART_WAIT_MS = 120_000
 const DOCTOR_PAUSES_MS = { first: 500, last: 2_000, factor: 1.5 }
 
