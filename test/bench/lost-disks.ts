@@ -10,6 +10,7 @@ import { Agent } from 'node:http'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { limits } from '#actors/limits/limits.ts'
+import { CURRENT_FORMAT } from '#actors/model/formats.ts'
 import { generatePurchases } from '#apps/demo/purchases.ts'
 import { checkpointInterval, readCheckpoints, readStreams } from '#cluster/index.ts'
 import { withCluster } from '#runtime/tools/cli/sources/source.ts'
@@ -154,9 +155,13 @@ class Shop implements AsyncDisposable {
     await this.#startMembers()
     const isReady = async ({ url }: OrderService) => (await fetch(`${url}/readyz`)).ok || undefined
     for (const member of this.#members) await until(() => isReady(member))
-    const { actors } = await this.#members[0]!.get<{ actors: { id: string }[] }>(
-      '/actors?type=order&limit=2',
-    )
+    // A cluster that an older build has restored gets the new format only after a minute, and so do its checkpoints.
+    const hasCurrentFormat = async () => {
+      const { format } = await withCluster({ nats: this.#nats }, cluster => cluster.tables())
+      return format?.written === CURRENT_FORMAT || undefined
+    }
+    if (this.#build === root) await untilCostly(hasCurrentFormat)
+    const { actors } = await this.#members[0]!.get<{ actors: { id: string }[] }>('/actors?type=order&limit=2')
     this.#oldOrders = actors.map(({ id }) => id)
   }
 
