@@ -7,7 +7,7 @@ import { type DurableSnapshot, defineMachine } from '#runtime/index.ts'
 import type { counterMachine } from '#test/support/engine-counter.ts'
 import { historyOf } from '#test/support/engine-fixture.ts'
 import { workerOf } from '#test/support/engine-worker.ts'
-import { until } from '#test/support/until.ts'
+import { until, untilEqual } from '#test/support/until.ts'
 import { add, counter } from './client.contract.ts'
 import type { FixtureMaker } from './client-fixtures.ts'
 
@@ -97,8 +97,10 @@ function asksContract(fixture: FixtureMaker): void {
     const worker = w.client.actor(slow, 'w')
     const asked = worker.ask({ type: 'POKE' }, { start: {}, until: s => s.matches('done') })
     await worker.waitFor(s => s.seq === 2)
+    // A runtime that stops begins no attempt.
+    await untilEqual(() => gates.length, 1)
     await w.crash()
-    while (gates.length < 2) await new Promise(setImmediate)
+    await untilEqual(() => gates.length, 2)
     gates.at(-1)?.()
     assert.equal((await asked).snapshot.context.result, 'done')
   })
