@@ -434,7 +434,7 @@ test('a consumer runs on through a restore with fewer shards', async t => {
   )
 })
 
-const TO_SCHEMA_12 = `DROP TABLE command_id; DROP TABLE record_chunk;
+const TO_SCHEMA_12 = `DROP TABLE command_id; DROP TABLE record_chunk; DROP INDEX actor_ended_by_entering;
   DROP TRIGGER actor_chunks_replaced; DROP TRIGGER actor_chunks_removed; PRAGMA user_version = 12`
 
 for (const schema of ['this', 'an earlier'])
