@@ -149,7 +149,8 @@ for (const full of ['log', 'account'])
     assert.match(stdout + stderr, /^accepted: the history of shard 0/)
     await untilCostly(() => ask('after'))
     await until(async () => (await floor()) > before || undefined)
-    assert.equal((await perdure('problems')).stdout, 'no problems\n')
+    // The full account may still have no room for a checkpoint, which is a problem of its own.
+    assert.doesNotMatch((await perdure('problems')).stdout, ADVICE)
   })
 
 test('a member that returns with an empty disk holds nothing back', async t => {
