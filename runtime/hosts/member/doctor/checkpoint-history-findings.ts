@@ -8,7 +8,7 @@ import { type CheckpointRow, ClusterMetadata, streamSpace } from '#cluster/index
 import type { ClusterAccess } from '#runtime/api/nats/connect-cluster.ts'
 import { checkpointProblemTexts } from '#runtime/core/views/checkpoint-problems.ts'
 import { copiesIn, type MemberCopies } from '../api/member-replies.ts'
-import { readCheckpointFailure, readHistorySetting } from '../history/checkpoint-history.ts'
+import { readCheckpointFailure, readHistorySetting } from '../shards/checkpoint-history.ts'
 import { hasWholeCheckpoint, readAcceptedHistories } from './history-findings.ts'
 
 type Cluster = Pick<ClusterAccess, 'connection' | 'layout'>

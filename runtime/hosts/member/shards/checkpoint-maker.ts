@@ -13,7 +13,7 @@ import { type CheckpointStore, isOutOfSpace } from '#cluster/index.ts'
 import type { CheckpointFiles } from '#journal/index.ts'
 import type { HostDeps } from '#runtime/core/util/host-deps.ts'
 import { checkpointProblemTexts } from '#runtime/core/views/checkpoint-problems.ts'
-import type { CheckpointFailure, CheckpointHistory, HistoryPolicy } from '../history/checkpoint-history.ts'
+import type { CheckpointFailure, CheckpointHistory, HistoryPolicy } from './checkpoint-history.ts'
 import { packedCheckpointFile } from './checkpoint-work-files.ts'
 import { shardDirectory } from './shard-directory.ts'
 
