@@ -33,8 +33,8 @@ interface Arrival {
 }
 
 /**
- * Buffers deliveries until the engine takes them. They leave in stream order, even when asynchronous validation finishes out
- * of order.
+ * Buffers deliveries until the engine takes them. They leave in stream order, even when asynchronous validation
+ * finishes out of order.
  */
 export class Arrivals {
   readonly #onReady: () => void

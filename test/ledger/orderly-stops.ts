@@ -1,6 +1,6 @@
 /**
- * A runtime is stopped while a consumer's handler keeps the stop waiting. The handler's event is of an actor whose input
- * has many small objects. Meanwhile the runtime applies commands, but it begins no call.
+ * A runtime is stopped while a consumer's handler keeps the stop waiting. The handler's event is of an actor whose
+ * input has many small objects. Meanwhile the runtime applies commands, but it begins no call.
  */
 import { untilTrue } from '#test/support/until.ts'
 import type { DirectoryHost } from './hosts.ts'

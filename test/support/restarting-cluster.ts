@@ -1,6 +1,7 @@
 /**
  * A cluster of the members `a`, `b` and `c`, which have run before under their names. Its log was purged, and
- * `checkpointHistory` is off, so only the journals of each shard's owner and standby have the first entries of the old actors.
+ * `checkpointHistory` is off, so only the journals of each shard's owner and standby have the first entries of the old
+ * actors.
  */
 import assert from 'node:assert/strict'
 import { cpSync, rmSync } from 'node:fs'

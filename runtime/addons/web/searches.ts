@@ -61,7 +61,9 @@ function read(
   )
 }
 
-/** Writes a part of `where`. An undefined value must not vanish with its condition, so the server gets a null to refuse. */
+/**
+ * Writes a part of `where`. An undefined value must not vanish with its condition, so the server gets a null to refuse.
+ */
 function comparable(this: Fields, name: string, json: unknown): unknown {
   const ms = (this[name] as Partial<Temporal.Instant> | undefined)?.epochMilliseconds
   return typeof ms === 'number' ? new Date(ms).toISOString() : (json ?? null)

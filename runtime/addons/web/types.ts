@@ -112,7 +112,8 @@ export interface WebClient<Actors extends WebDefinitions> {
     query?: WebQuery<ActorIn<Actors, Type>, State>,
   ): Promise<Page<WebRow<ActorIn<Actors, Type>>>>
   /**
-   * Counts the actors of a type that match the query, or with `groupBy` those of each group, as a runtime's `count` does.
+   * Counts the actors of a type that match the query, or with `groupBy` those of each group, as a runtime's `count`
+   * does.
    * @example
    * const byState = await client.count('order', { groupBy: 'state' })
    */
@@ -127,8 +128,8 @@ export interface WebClient<Actors extends WebDefinitions> {
     query?: WebFilter<ActorIn<Actors, Type>, State>,
   ): Promise<number>
   /**
-   * Opens all streams again with the current credentials, and makes watches and `usePage` discard their values. Call it after a login
-   * or logout.
+   * Opens all streams again with the current credentials, and makes watches and `usePage` discard their values. Call it
+   * after a login or logout.
    */
   reconnect(): void
 }

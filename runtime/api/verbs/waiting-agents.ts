@@ -60,7 +60,10 @@ function asksForWaiting({ tag }: ListFilter): boolean {
   return valuesOf(tag).includes(WAITING)
 }
 
-/** The workflows that lack the query's tags, meet the other conditions, and have a waiting agent. A machine's tags are its author's alone. */
+/**
+ * The workflows that lack the query's tags, meet the other conditions, and have a waiting agent. A machine's tags are
+ * its author's alone.
+ */
 function* workflowsAbove({ tag, ...filter }: ListFilter, journal: Journal): TimeSliced<ListedActor[]> {
   const found: ListedActor[] = []
   for (const root of yield* rootsOfWaitingChildren(filter, journal)) {

@@ -39,7 +39,10 @@ export interface Query<Found = Record<never, never>, State extends string = stri
    * object with any of `{ gt, gte, lt, lte, in }`. An attribute that is a list matches if one of its values does.
    */
   readonly where?: [keyof Found] extends [never] ? never : WhereOf<Found>
-  /** The attribute that orders a list, with `-` for descending. Actors without it are left out, and it must not be a list. Default: the key. */
+  /**
+   * The attribute that orders a list, with `-` for descending. Actors without it are left out, and it must not be a
+   * list. Default: the key.
+   */
   readonly orderBy?: `${'' | '-'}${keyof Found & string}`
   /**
    * An alternative to `orderBy`. `newest` and `oldest` order the list by start time. `longest` begins with the actors
@@ -47,8 +50,9 @@ export interface Query<Found = Record<never, never>, State extends string = stri
    */
   readonly order?: 'newest' | 'oldest' | 'longest'
   /**
-   * Makes the search fail with `Unavailable` while the index is being built, and if a version has stored actors of which
-   * none has an attribute that the query names. The search can still miss actors, so use `mentions` for an erasure.
+   * Makes the search fail with `Unavailable` while the index is being built, and if a version has stored actors of
+   * which none has an attribute that the query names. The search can still miss actors, so use `mentions` for an
+   * erasure.
    * Default: false.
    */
   readonly complete?: boolean
@@ -75,7 +79,10 @@ export interface Page<Row> {
 export type GroupBy<Found = Record<never, never>> =
   'state' | 'status' | 'version' | `attributes.${keyof Found & string}`
 
-/** The state of a query. A literal must be a state of the logic. A `string`, as from a URL, is checked when the query runs. */
+/**
+ * The state of a query. A literal must be a state of the logic. A `string`, as from a URL, is checked when the query
+ * runs.
+ */
 export type KnownState<Given extends string, L extends AnyActorLogic> = string extends Given
   ? Given
   : Given extends StateOf<L>

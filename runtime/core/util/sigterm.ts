@@ -61,7 +61,8 @@ export function stopAtSigterm(
  * when the last of those is removed, in time for the repeated signal.
  *
  * A program that listens with `once` also leaves the next signal to this listener, and `npm start` often delivers the
- * signal twice. That program may close its server before it calls `stop` with its grace period, so it gets time for that.
+ * signal twice. That program may close its server before it calls `stop` with its grace period, so it gets time for
+ * that.
  */
 function listen(): () => void {
   // A listener from `prependOnceListener` runs even earlier, and is already removed when this one counts the listeners.

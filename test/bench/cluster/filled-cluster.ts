@@ -2,10 +2,10 @@
  * Fills a cluster as if it had run for a long time: many orders, a tenth of them active, in checkpoints and in the tail of
  * the log.
  *
- * The journals are filled without running the orders (fill.ts), each order with only its last entry, and the checkpoints omit
- * history. Only the last commit of a shard goes through the cluster's log, which therefore looks as it does after a
- * purge. The orders differ only in their ids, so they compress better than real ones. Checkpoints are made and stored one at
- * a time, by the code that a member uses.
+ * The journals are filled without running the orders (fill.ts), each order with only its last entry, and the
+ * checkpoints omit history. Only the last commit of a shard goes through the cluster's log, which therefore looks as it
+ * does after a purge. The orders differ only in their ids, so they compress better than real ones. Checkpoints are made
+ * and stored one at a time, by the code that a member uses.
  */
 
 import { openSync, readSync, rmSync } from 'node:fs'

@@ -1,6 +1,7 @@
 /**
  * Replaces `createRuntime` in the order service, for the members bench. It counts the member's function calls, its
- * traffic with NATS, and the events that its consumers read and handle, and prints a `Probe` as a line of JSON at each SIGUSR2.
+ * traffic with NATS, and the events that its consumers read and handle, and prints a `Probe` as a line of JSON at each
+ * SIGUSR2.
  */
 import { Session } from 'node:inspector/promises'
 import {

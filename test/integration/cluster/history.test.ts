@@ -1,4 +1,6 @@
-/** Without `checkpointHistory`, histories outlive the members that wrote them, and a history that is incomplete says so. */
+/**
+ * Without `checkpointHistory`, histories outlive the members that wrote them, and a history that is incomplete says so.
+ */
 
 import assert from 'node:assert/strict'
 import { rm, writeFile } from 'node:fs/promises'

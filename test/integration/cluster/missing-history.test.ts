@@ -1,4 +1,7 @@
-/** Without `checkpointHistory`: while only a stopped member may have the history of a shard, the shard's log is not purged. */
+/**
+ * Without `checkpointHistory`: while only a stopped member may have the history of a shard, the shard's log is not
+ * purged.
+ */
 import assert from 'node:assert/strict'
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'

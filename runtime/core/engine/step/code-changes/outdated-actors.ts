@@ -257,7 +257,8 @@ function knownFields(
   const is = fields.at(-1)
   if (was === undefined || is === undefined) return undefined
   const since = Math.min(generations.indexOf(generation), generations.indexOf(present))
-  // If a build before the actor's had a field that is new now, as after a rollback, the actor may still have that field.
+  // If a build before the actor's had a field that is new now, as after a rollback, the actor may still have that
+  // field.
   const gained = (shown: Outline | undefined) => fieldsBeyond(shown, was).map(field => field.join('.'))
   const added = gained(is)
   const isReturn = fields.slice(0, own).some(shown => gained(shown).some(field => added.includes(field)))
