@@ -52,6 +52,8 @@ export class DeployPass implements Extension {
   readonly #total: number
   #visited = 0
   #hasStoredProgress = false
+  /** Set while the pass rests. */
+  #cancelRest: (() => void) | undefined
   /** What remains to be visited, in order. */
   #stretches: Stretch[]
   /** Yields after each small piece of work. Undefined once the pass has ended. */
@@ -62,7 +64,7 @@ export class DeployPass implements Extension {
     this.#deps = deps
     this.#host = host
     this.#poisonDetector = poisonDetector
-    this.#pace = new PassPace(deps, () => host.wake())
+    this.#pace = new PassPace(deps)
     this.#since = clock.now()
     const counts = journal.counts().filter(({ type, count }) => count > 0 && bindings.types.includes(type))
     this.#total = counts.reduce((sum, { status, count }) => (status === 'active' ? sum + count : sum), 0)
@@ -88,7 +90,7 @@ export class DeployPass implements Extension {
   }
 
   get canAdvance(): boolean {
-    if (this.#work === undefined || this.#pace.isResting || this.#host.isPaused) return false
+    if (this.#work === undefined || this.#cancelRest !== undefined || this.#host.isPaused) return false
     // If a visit killed the process now, the poison detector would blame the commands that it has marked.
     if (this.#poisonDetector?.hasMarkedCommands) return false
     return this.#host.waiting.internal < QUEUED_COMMANDS_MAX
@@ -109,20 +111,25 @@ export class DeployPass implements Extension {
         'the pass over the waiting actors has failed, and continues at the next start',
       )
     }
-    if (this.#work !== undefined) this.#pace.endSlice(this.#host.waiting.internal > queuedBefore)
+    if (this.#work === undefined || this.#cancelRest !== undefined) return
+    const restMs = this.#pace.endSlice(this.#host.waiting.internal > queuedBefore)
+    if (restMs > 0) this.#rest(restMs)
   }
 
-  committed({ entries }: Commit): void {
-    // Nobody waits for a timer's step, and the entries that the pass itself causes are those of operations.
-    if (
-      this.#work !== undefined &&
-      entries.some(({ command: { kind } }) => kind !== 'operator' && kind !== 'timer')
-    )
-      this.#pace.noteTraffic()
+  committed(commit: Commit): void {
+    if (this.#work !== undefined) this.#pace.noteCommit(commit)
   }
 
   stop(): void {
-    this.#pace.stop()
+    this.#cancelRest?.()
+  }
+
+  #rest(forMs: number): void {
+    const { clock } = this.#deps
+    this.#cancelRest = (clock.inBackground ?? clock.after).call(clock, forMs, () => {
+      this.#cancelRest = undefined
+      this.#host.wake()
+    })
   }
 
   /** Whether the version is not missing, although this member lacks it. Its actors wait for a member that has it. */
@@ -136,7 +143,7 @@ export class DeployPass implements Extension {
       const next = this.#stretches.find(stretch => !this.#isElsewhere(stretch))
       if (next === undefined) {
         this.#warnings.log(this.#deps.logger)
-        this.#pace.rest(ANNOUNCEMENT_CHECK_MS)
+        this.#rest(ANNOUNCEMENT_CHECK_MS)
         yield
         continue
       }

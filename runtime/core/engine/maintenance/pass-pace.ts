@@ -1,8 +1,10 @@
 /**
- * Limits the share of the time that the deploy pass takes (deploy-pass.ts). The pass works in short slices, and rests
- * after each in proportion to its length. A virtual clock stands still during a slice, so a test's pass never rests.
+ * Limits the share of the time that a pass over a shard's actors takes (deploy-pass.ts, attribute-backfill.ts). The
+ * pass works in short slices, and rests after each in proportion to its length. A virtual clock stands still during a
+ * slice, so a test's pass never rests.
  */
 
+import type { Commit } from '#actors/model/commit.ts'
 import type { ShardOptions } from '../ports/shard-options.ts'
 
 type PaceDeps = Pick<ShardOptions, 'clock' | 'hosts'>
@@ -19,23 +21,18 @@ const BUSY_MS = 1_000
 
 export class PassPace {
   readonly #deps: PaceDeps
-  readonly #wake: () => void
   #busyUntil = Number.NEGATIVE_INFINITY
   #sliceBegan = 0
   #pieces = 0
-  #cancelRest: (() => void) | undefined
 
-  constructor(deps: PaceDeps, wake: () => void) {
+  constructor(deps: PaceDeps) {
     this.#deps = deps
-    this.#wake = wake
   }
 
-  get isResting(): boolean {
-    return this.#cancelRest !== undefined
-  }
-
-  noteTraffic(): void {
-    this.#busyUntil = this.#deps.clock.elapsed() + BUSY_MS
+  noteCommit({ entries }: Commit): void {
+    // Nobody waits for a timer's step, and the entries that the deploy pass itself causes are those of operations.
+    if (entries.some(({ command: { kind } }) => kind !== 'operator' && kind !== 'timer'))
+      this.#busyUntil = this.#deps.clock.elapsed() + BUSY_MS
   }
 
   beginSlice(): void {
@@ -50,29 +47,20 @@ export class PassPace {
     return ++this.#pieces < SLICE_PIECES_MAX && now - this.#sliceBegan < sliceMs
   }
 
-  /** @param hasSentCommands whether steps will repeat the work of the slice, which then counts twice */
-  endSlice(hasSentCommands: boolean): void {
+  /**
+   * Returns the milliseconds for which the pass must rest.
+   * @param hasSentCommands whether steps will repeat the work of the slice, which then counts twice
+   */
+  endSlice(hasSentCommands = false): number {
     const now = this.#deps.clock.elapsed()
     const isBusy = now < this.#busyUntil
     const shards = Math.max(1, this.#deps.hosts?.() ?? 1)
     // Nothing competes with the pass of a single quiet shard, and the event loop still turns after each slice.
-    if (!isBusy && shards === 1) return
+    if (!isBusy && shards === 1) return 0
     const sliceMs = Math.min(now - this.#sliceBegan, COUNTED_MS_MAX)
     const workMs = hasSentCommands ? 2 * sliceMs : sliceMs
     const share = (isBusy ? SHARE.busy : SHARE.quiet) / shards
     // The next slice begins when the work has become that share of the time since the beginning of this one.
-    if (sliceMs > 0 && !this.isResting) this.rest(Math.ceil(workMs / share - sliceMs))
-  }
-
-  rest(forMs: number): void {
-    const { clock } = this.#deps
-    this.#cancelRest = (clock.inBackground ?? clock.after).call(clock, forMs, () => {
-      this.#cancelRest = undefined
-      this.#wake()
-    })
-  }
-
-  stop(): void {
-    this.#cancelRest?.()
+    return Math.ceil(workMs / share - sliceMs)
   }
 }

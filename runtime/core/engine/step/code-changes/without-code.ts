@@ -2,7 +2,7 @@
 
 import { joined } from '#actors/codec/split-bytes.ts'
 import { limits } from '#actors/limits/limits.ts'
-import { type Address, typeOf } from '#actors/model/address.ts'
+import { typeOf } from '#actors/model/address.ts'
 import { type Attributes, storedAttributes } from '#actors/model/attributes.ts'
 import type { Behavior } from '#actors/model/definition.ts'
 import type { ActorLogic } from '#actors/model/logic.ts'
@@ -22,7 +22,7 @@ export function withoutCode(
   record: ActorRecord,
   journal: Journal,
   bindings?: Bindings,
-  indexed: Partial<ListedActor> | undefined = listedActor(journal, record.address),
+  indexed: Partial<ListedActor> | undefined = journal.listed(record.address),
 ): ActorInstance {
   const { value, tags = [] } = indexed ?? {}
   const { address, version, generation, status } = record
@@ -75,16 +75,4 @@ function endedAttributes(
     // The late event must not fail for this. The backfill logs the error.
     return undefined
   }
-}
-
-/** What the journal's index says about one actor: value and tags, which otherwise only the definition can compute. */
-export function listedActor(journal: Journal, address: Address): ListedActor | undefined {
-  const [found] = journal.list({ after: justBefore(address), limit: 1 })
-  return found?.address === address ? found : undefined
-}
-
-/** The greatest string below an address. Addresses are ASCII. */
-function justBefore(address: Address): string {
-  const last = address.length - 1
-  return `${address.slice(0, last)}${String.fromCharCode(address.charCodeAt(last) - 1)}\uffff`
 }

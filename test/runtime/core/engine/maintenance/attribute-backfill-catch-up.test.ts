@@ -189,3 +189,54 @@ test('an index that release 1.5 has built is built again, since it lacks the act
     UPDATE fact SET value = json_object('by', replace(value ->> 'by', ' ended', '')) WHERE name = 'attributes order@1'`)
   assert.deepEqual(await run(edited, runtime => whenIndexed(runtime, edited)), ['x'])
 })
+
+/** An order whose `attributes` takes longer than a slice of the backfill, until `whenCalled` returns false. */
+function slowOrderOf(whenCalled: (customer: string) => boolean) {
+  const machine = createMachine({
+    id: 'order',
+    types: {} as { context: Context; input: string },
+    context: ({ input }) => ({ customer: input }),
+    initial: 'open',
+    states: { open: { on: { PAY: 'paid' } }, paid: { type: 'final' } },
+  })
+  const attributes = ({ context }: { context: Context }) => {
+    if (whenCalled(context.customer!)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 11)
+    return { customer: context.customer }
+  }
+  return defineMachine({ machine, version: '1', unhandled: 'record', attributes })
+}
+
+test('commands are answered while one page of a slow backfill is computed', async t => {
+  const { run } = shopFor(t)
+  await run(before, runtime => startOthers(runtime, before))
+  let [calls, isAnswered] = [0, false]
+  const slow = slowOrderOf(customer => customer.startsWith('a-') && ++calls > 0 && !isAnswered)
+  await run(slow, async runtime => {
+    await until(() => calls > 0 || undefined)
+    await runtime.actor(slow, 'x').start('ann')
+    isAnswered = true
+    assert.ok(calls < 64, `the command waited for ${calls} actors`)
+    assert.deepEqual(await whenIndexed(runtime, slow), ['x'])
+  })
+})
+
+test("an actor that is erased and started again during a page does not get the erased one's attributes", async t => {
+  const { run } = shopFor(t)
+  await run(before, async runtime => {
+    await runtime.actor(before, 'a').start('ann')
+    await startOthers(runtime, before)
+  })
+  let [isComputed, isReplaced] = [false, false]
+  const slow = slowOrderOf(customer => {
+    isComputed ||= customer === 'ann'
+    return !isReplaced
+  })
+  await run(slow, async runtime => {
+    await until(() => isComputed || undefined)
+    await runtime.actor(slow, 'a').erase()
+    await runtime.actor(slow, 'a').start('bob')
+    ;(runtime as EmbeddedRuntime).shard.journal.materialize()
+    isReplaced = true
+    assert.deepEqual(await whenIndexed(runtime, slow), [])
+  })
+})
