@@ -84,7 +84,7 @@ function assertNoHiddenName(verb: VerbName, input: Fields, names: Names): void {
   const granted: object = Reflect.get(input, GRANTED_WHERE) ?? {}
   const inBatches = typeof address === 'string' && isBuiltIn(address) ? queriedAttributes(input) : []
   const used = [
-    ...Object.keys(Object(where)).filter(name => !Object.hasOwn(granted, name)),
+    ...attributesIn(where).filter(name => !Object.hasOwn(granted, name)),
     attributeNamedBy(String(groupBy)),
     select,
     // A leading `-` asks for descending order, and is not part of the attribute's name.
@@ -109,10 +109,14 @@ function assertNoHiddenName(verb: VerbName, input: Fields, names: Names): void {
  */
 function queriedAttributes(value: unknown): string[] {
   if (!isPlain(value)) return []
-  return [
-    ...Object.keys(Object(Object(value.query).where)),
-    ...Object.values(value).flatMap(queriedAttributes),
-  ]
+  const { query } = value
+  const hasWhere = typeof query === 'object' && query !== null && 'where' in query
+  return [...(hasWhere ? attributesIn(query.where) : []), ...Object.values(value).flatMap(queriedAttributes)]
+}
+
+/** Returns the attributes that a query's `where` names. The query has not been validated yet. */
+function attributesIn(where: unknown): string[] {
+  return typeof where === 'object' && where !== null ? Object.keys(where) : []
 }
 
 /** Redacts an error. That of a failed step repeats what the actor's code has thrown. */

@@ -132,7 +132,9 @@ function byMigrate(
   const migrated = 'migrated' in operation ? operation.migrated : runDeterministically(context, run)
   const start = foreignStart(before, operation, draft)
   if (deps.isReplay !== true && migration.workflow === undefined) {
-    assertOmitsNoField(Object(migrated).context, oldFieldsOf(before, deps.bindings), binding.behavior, start)
+    // For a machine or store, `migration.run` has checked that the result has a context.
+    const state = migrated as { readonly context: object }
+    assertOmitsNoField(state.context, oldFieldsOf(before, deps.bindings), binding.behavior, start)
   }
   // The new schemas parse the events that are still to come: those in a workflow's mailbox, and the delayed ones.
   const record = {
