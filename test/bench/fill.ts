@@ -3,7 +3,8 @@
  * and record under other ids, written directly to the journal without syncs. Nine in ten have ended; the tenth waits
  * for its customer, with a distant timer.
  *
- * Each copy has its own attributes, so that their indexes are as scattered as that of the ids.
+ * Each copy has its own attributes, so that their indexes are as scattered as that of the ids. As in a real journal,
+ * only the orders of one commit share their times.
  */
 import { rmSync } from 'node:fs'
 import type { Commit, JournalEntry, RecordChange } from '#actors/model/commit.ts'
@@ -110,8 +111,9 @@ export function commitOf(recorded: Recorded, position: number, numbers: readonly
     const instance = n % WAITING_EVERY === 0 ? recorded.waiting : recorded.ended
     const rename = renaming(recorded.orderId, orderOf(n).orderId)
     const incarnation = position + entries.length + 1
+    const laterMs = Math.floor(n / ORDERS_A_COMMIT)
     for (const entry of instance.entries)
-      entries.push({ ...rename(entry), position: position + entries.length + 1 })
+      entries.push({ ...rename(entry), at: entry.at + laterMs, position: position + entries.length + 1 })
     const { record, index, ...rest } = rename(instance.last)
     const attributes = attributesOf(orderOf(n))
     records.push({
@@ -119,6 +121,7 @@ export function commitOf(recorded: Recorded, position: number, numbers: readonly
       index: { ...index, attributes },
       record: {
         ...record,
+        at: record.at + laterMs,
         attributes,
         incarnation,
         position: position + entries.length,

@@ -24,10 +24,7 @@ const SHARDS = 4
 const ROWS = 20
 const READS = 15
 
-/**
- * Each query, and its flags on the command line. One order in 500 has a given amount. `longest` is at its worst here,
- * since it sorts all actors that have entered their state in the same millisecond, as these copies of one order have.
- */
+/** Each query, and its flags on the command line. One order in 500 has a given amount. */
 const QUERIES = {
   'by key': [{}, ''],
   'of a state': [{ state: 'underway' }, '--in underway'],
