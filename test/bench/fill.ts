@@ -7,6 +7,7 @@
  * only the orders of one commit share their times.
  */
 import { rmSync } from 'node:fs'
+import { decode, encode } from '#actors/codec/codec.ts'
 import type { Commit, JournalEntry, RecordChange } from '#actors/model/commit.ts'
 import { behavior, type Definition } from '#actors/model/definition.ts'
 import { openJournal } from '#journal/index.ts'
@@ -14,7 +15,7 @@ import { thisProcess } from '#runtime/compose.ts'
 import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
 import { createRuntime } from '#runtime/index.ts'
 import { tap } from './floor.ts'
-import { attributesOf, order, orderOf } from './order-machine.ts'
+import { attributesOf, type BenchOrder, order, orderOf } from './order-machine.ts'
 
 export const ORDERS_A_COMMIT = 128
 const STEPS_TOLD = 10
@@ -122,6 +123,7 @@ export function commitOf(recorded: Recorded, position: number, numbers: readonly
       record: {
         ...record,
         at: record.at + laterMs,
+        state: withOrder(record.state as Uint8Array, orderOf(n)),
         attributes,
         incarnation,
         position: position + entries.length,
@@ -131,6 +133,12 @@ export function commitOf(recorded: Recorded, position: number, numbers: readonly
   const at = Date.now()
   const none = { pending: [], published: [], letters: [], resolvedLetters: [] }
   return { first: position + 1, at, entries, records, ...none }
+}
+
+/** If the states did not give the indexed attributes, a runtime would index all orders again while it is measured. */
+function withOrder(state: Uint8Array, own: BenchOrder): Uint8Array {
+  const [value, context, ...rest] = decode(state) as [unknown, object, ...unknown[]]
+  return encode([value, { ...context, ...own }, ...rest])
 }
 
 /** Copies values with one id in place of another of the same length, in encoded ones too. */
