@@ -15,11 +15,21 @@ export interface AddressPage {
 export type AddressSource = (after: Address, length: number) => TimeSliced<AddressPage>
 
 /** Rows of an index that are read in one time slice. */
-const SLICE_ROWS = 512
+const SLICE_ROWS = 1_024
 /** Short ranges, such as those of rare kinds, that are read in one time slice. */
 const SLICE_RANGES = 4
 /** Rows that `byValue` returns in one time slice. */
 const SORTED_ROWS = 256
+
+export const ADDRESS_PAGE_MAX = 16_384
+
+/**
+ * A page of a list usually needs few addresses, and the fewer SQLite must keep, the faster it picks the lowest ones. But
+ * each page of addresses may read a whole index, so a reader that needs more asks for much more.
+ */
+export function nextPageLength(length: number): number {
+  return Math.min(ADDRESS_PAGE_MAX, 8 * length)
+}
 
 /** Makes a source of an index that is in address order, so that each page takes one query. */
 export function addressesIn(next: AddressesAfter): AddressSource {
@@ -59,21 +69,23 @@ interface Cursor {
 /** An index by name, value and number of the actor, with its address. */
 export class SecondaryIndex {
   readonly #db: Connection
-  readonly #sql: Readonly<Record<'count' | 'after' | 'between' | 'ascending' | 'descending', string>>
+  readonly #sql: Readonly<Record<'count' | 'after' | 'between' | 'all' | 'ascending' | 'descending', string>>
 
   constructor(db: Connection, table: string, [name, value]: readonly [string, string]) {
     const named = `FROM ${table} WHERE ${name} = @name`
     const after = `${named} AND (${value}, no) > (@value, @no)`
     const ascending = `${after} AND ${value} <= @to ORDER BY ${value}, no`
+    const inRange = `${named} AND ${value} >= @from AND ${value} <= @to`
+    const lowest = 'AND address > @after AND address < @before ORDER BY address LIMIT @length'
     this.#db = db
     this.#sql = {
-      count: `SELECT count(*) FROM (SELECT 1 ${named} AND ${value} >= @from AND ${value} <= @to LIMIT @max)`,
+      count: `SELECT count(*) FROM (SELECT 1 ${inRange} LIMIT @max)`,
       after: `SELECT ${value} AS value, no ${ascending} LIMIT 1 OFFSET ${SLICE_ROWS}`,
       ascending: `SELECT ${value} AS value, no, address ${ascending} LIMIT ${SORTED_ROWS}`,
       descending: `SELECT ${value} AS value, no, address ${named} AND (${value}, no) < (@value, @no)
         AND ${value} >= @from ORDER BY ${value} DESC, no DESC LIMIT ${SORTED_ROWS}`,
-      between: `SELECT address ${after} AND (${value}, no) <= (@lastValue, @lastNo)
-        AND address > @after AND address < @before ORDER BY address LIMIT @length`,
+      between: `SELECT address ${after} AND (${value}, no) <= (@lastValue, @lastNo) ${lowest}`,
+      all: `SELECT address ${inRange} ${lowest}`,
     }
   }
 
@@ -126,7 +138,9 @@ export class SecondaryIndex {
         const last: Cursor = next ?? { value: range.to, no: Number.MAX_SAFE_INTEGER }
         // Addresses are ASCII. Once there are enough, only smaller ones matter.
         const bounds = { lastValue: last.value, lastNo: last.no, after, before: first[length - 1] ?? '\x7f' }
-        const found = this.#db.values<Address>(this.#sql.between, { ...range, ...cursor, ...bounds, length })
+        // If one slice has the whole range, SQLite need not compare pairs of columns, which takes a third of the time.
+        const sql = cursor.no === -1 && next === undefined ? this.#sql.all : this.#sql.between
+        const found = this.#db.values<Address>(sql, { ...range, ...cursor, ...bounds, length })
         if (found.length > 0) first = merged(first, found).slice(0, length)
         cursor = next
         if (next !== undefined || (index + 1) % SLICE_RANGES === 0) yield
