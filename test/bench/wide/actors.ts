@@ -1,5 +1,7 @@
 /** The actors of the wide bench. They have default options, except for what a row measures. */
+import assert from 'node:assert/strict'
 import { type AnyEventObject, assign, createMachine, emit, sendTo, spawnChild } from 'xstate'
+import { z } from 'zod'
 import { activity, defineMachine, defineWorkflow, each, saga, step, undo } from '#runtime/index.ts'
 
 export const range = (length: number) => Array.from({ length }, (_, n) => n)
@@ -125,4 +127,75 @@ export const booking = defineWorkflow({
   },
 })
 
-export const actors = [ticket, meter, gate, payment, sequence, spread, booking]
+const EXTRA = z.object({ cents: z.number(), note: z.string() })
+
+export const extraOf = (n: number) => ({ type: 'EXTRA' as const, cents: n, note: `extra ${n}` })
+
+/** While it is busy, it defers each extra. Once it is closed, an extra is unexpected. */
+export const desk = defineMachine({
+  version: '1',
+  create: () => undefined,
+  events: { EXTRA, PAUSE: z.object({}), RESUME: z.object({}), CLOSE: z.object({}), MAIL: z.object({}) },
+  defer: ['EXTRA'],
+  machine: createMachine({
+    id: 'desk',
+    context: { count: 0 },
+    initial: 'ready',
+    states: {
+      ready: {
+        on: {
+          EXTRA: { actions: increment as never },
+          MAIL: { actions: () => assert.fail('the mail server is down') },
+          PAUSE: 'busy',
+          CLOSE: 'closed',
+        },
+      },
+      busy: { tags: 'defer', on: { RESUME: 'ready' } },
+      closed: { on: { RESUME: 'ready' } },
+    },
+  }),
+})
+
+/** Its extras wait in its mailbox until it is resumed. */
+export const tab = defineWorkflow({
+  type: 'tab',
+  version: '1',
+  events: { EXTRA, RESUME: z.object({}) },
+  *run({ receive }) {
+    yield* receive('RESUME')
+    for (;;) yield* receive('EXTRA')
+  },
+})
+
+const loseAnswer = ({ idempotencyKey }: { idempotencyKey: string }): Promise<void> =>
+  Promise.reject(Object.assign(new Error(`no answer for ${idempotencyKey}`), { status: 503 }))
+
+/** Its call gets no answer. The call is then in doubt, or it waits for its next attempt. */
+export const payout = defineWorkflow({
+  type: 'payout',
+  version: '1',
+  actors: {
+    giveUp: activity(loseAnswer, { retry: { attempts: 1 } }),
+    keepTrying: activity(loseAnswer, { retry: { initialMs: '1h', maxMs: '1h' } }),
+  },
+  *run({ giveUp, keepTrying }, isRetried: boolean) {
+    try {
+      yield* (isRetried ? keepTrying : giveUp)(undefined)
+    } catch {}
+  },
+})
+
+/** It stores the value of its input or of `SET`, and carries that value through each `ADD`. */
+export const shelf = defineMachine({
+  version: '1',
+  machine: createMachine({
+    id: 'shelf',
+    context: ({ input }: { input: { value: unknown } }) => ({ count: 0, value: input.value }),
+    on: {
+      ADD: { actions: increment as never },
+      SET: { actions: assign({ value: ({ event }) => event.value }) },
+    },
+  }),
+})
+
+export const actors = [ticket, meter, gate, payment, sequence, spread, booking, desk, tab, payout, shelf]

@@ -1,13 +1,11 @@
 /** The rows of the wide bench. A row's name says for which unit of work its time is given. */
-import { setTimeout as delay } from 'node:timers/promises'
 import { sendUnawaited } from '#test/support/engine-fixture.ts'
 import { booking, gate, meter, payment, sequence, spread, ticket, ticketOf } from './actors.ts'
-import { type Group, type Survey, take, times } from './survey.ts'
-
-async function until(isMet: () => Promise<boolean> | boolean): Promise<void> {
-  // A shorter interval would add to the measured CPU time.
-  while (!(await isMet())) await delay(40)
-}
+import { edits } from './edits.ts'
+import { unexpected, waits } from './events.ts'
+import { cluster, interfaces } from './interfaces.ts'
+import { type Group, type Survey, take, times, until } from './survey.ts'
+import { values } from './values.ts'
 
 function startTickets({ runtime }: Survey, size: number): Promise<void> {
   return times(size, n => runtime.actor(ticket, `t-${(n * 7_919) % size}`).start(ticketOf(n)))
@@ -36,10 +34,8 @@ const lists: Group = {
     await startTickets(survey, size)
     await times(25, n => survey.runtime.actor(ticket, `t-${n * 7}`).send({ type: 'ESCALATE' }))
     await times(25, n => survey.runtime.actor(ticket, `t-${n * 7 + 1}`).terminate('by the bench'))
-    await survey.restart()
+    await survey.deploy()
     const { runtime } = survey
-    // The pass after a start would run between the time slices of a query, and count as its time.
-    await until(async () => (await runtime.api.system()).deployPasses === undefined)
     const [page, all] = ['a page of 20', 'all, for each actor']
     await survey.measureCall(page, () => take(runtime.list(ticket, { limit: 20 })))
     for (const [name, query] of Object.entries(PAGES))
@@ -84,7 +80,7 @@ const upkeep: Group = {
     const start = 'a start'
     await survey.measure(start, size, () => startTickets(survey, size))
     await survey.runtime.consumerGroup('mail', ticket)
-    await survey.restart()
+    await survey.deploy()
     const { runtime, path } = survey
     const perActor = (name: string, work: () => Promise<unknown>, baseline?: string) =>
       survey.measure(`${name}, for each actor`, size, work, baseline && `${baseline}, for each actor`)
@@ -247,7 +243,7 @@ const doubts: Group = {
     await survey.measure(start, size, () => times(size, n => paymentOf(n).start(undefined)))
     const terminate = (n: number) => paymentOf(n).terminate('by the bench')
     await survey.measure('a termination during the call', size, () => times(size, terminate), start)
-    await survey.restart()
+    await survey.deploy()
     const { api } = survey.runtime
     await survey.measureCall(state, () => api.get({ address: 'payment/p-0' }))
     await survey.measureCall('the debts of one actor', () => api.debts({ address: 'payment/p-0' }), state)
@@ -257,4 +253,18 @@ const doubts: Group = {
   },
 }
 
-export const GROUPS = [lists, upkeep, history, workflows, children, letters, doubts]
+export const GROUPS = [
+  lists,
+  upkeep,
+  history,
+  workflows,
+  children,
+  letters,
+  doubts,
+  waits,
+  unexpected,
+  edits,
+  values,
+  interfaces,
+  cluster,
+]

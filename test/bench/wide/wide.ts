@@ -3,6 +3,7 @@
  * costs that grow faster than their work, and for costs far above a baseline that does comparable work.
  */
 import { join } from 'node:path'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.ts'
 import type { Bench } from '../bench.ts'
 import { round } from '../statistics.ts'
 import { GROUPS } from './groups.ts'
@@ -13,7 +14,9 @@ const GROWTH_MAX = 2.5
 const OF_BASELINE_MAX = 5
 
 async function rowsOf(group: Group, size: number, path: string): Promise<Row[]> {
-  await using survey = new Survey(path)
+  await using ends = new AsyncDisposableStack()
+  const server = group.isCluster && ends.adopt(await startNatsServer(), server => server.stop())
+  const survey = ends.use(new Survey(path, server?.url))
   await survey.restart()
   await group.run(survey, size)
   return survey.rows
