@@ -44,9 +44,8 @@ const NULL = hashOf(null)
  * @param known the fields that the actor has had so far. Without it, no default is left out.
  */
 export function ownFields(code: Code, start: KeptStart, known?: Outline): Outline | undefined {
-  const makeInput = acceptedInput(code, start)
-  if (makeInput === undefined) return undefined
-  const context = contextOf(code.logic, makeInput(), start.at)
+  const { makeInput, context } = acceptedInput(code, start)
+  if (context === undefined) return undefined
   // A key that depends on the time or on chance is data, so only the keys of both calls count.
   const other = contextOf(code.logic, makeInput(), start.at + STAND_IN_MS) ?? context
   const fields = withoutData(fieldsIn(context, other))
@@ -83,14 +82,20 @@ function contextOf(logic: ActorLogic, input: unknown, at: number): unknown {
 /**
  * Returns a function that copies the actor's input in a form that the context function takes. That is the stored form
  * if possible. Otherwise the input gets the defaults that its schema has gained, but a spread does not copy them.
+ * `context` is made of that input, and is undefined if the function takes neither form.
  */
-function acceptedInput({ logic, parser }: Code, start: KeptStart): (() => unknown) | undefined {
-  const stored = () => copyKnown(start.input)
-  if (contextOf(logic, stored(), start.at) !== undefined) return stored
-  if (parser === undefined) return undefined
+function acceptedInput(
+  { logic, parser }: Code,
+  start: KeptStart,
+): { makeInput(): unknown; context: unknown } {
+  const tried = (makeInput: () => unknown) => ({
+    makeInput,
+    context: contextOf(logic, makeInput(), start.at),
+  })
+  const stored = tried(() => copyKnown(start.input))
+  if (stored.context !== undefined || parser === undefined) return stored
   const { input } = inputWithDefaults(start, parser)
-  const completed = () => withAdditionsHidden(copyKnown(input), start.input)
-  return contextOf(logic, completed(), start.at) === undefined ? undefined : completed
+  return tried(() => withAdditionsHidden(copyKnown(input), start.input))
 }
 
 /** Makes the properties that `stored` lacks non-enumerable, in place. */

@@ -23,6 +23,7 @@ import {
   fieldsBeyond,
   inputReads,
   missedEdits,
+  once,
   outlinedCode,
   outlinedLogic,
   reshapedFields,
@@ -50,10 +51,13 @@ type Deps = Omit<ReplayDeps, 'limits'>
  * @throws UnavailableError if the actor lacks its code and is not outdated
  */
 export function loadActor(stored: ActorRecord, journal: Journal, bindings: Bindings): ActorInstance {
-  if (!needsFitting(stored, { journal, bindings })) return revive(stored, bindings.of(stored))
-  const { address, version, generation } = stored
+  const { address, version, generation, status } = stored
   const srcs = stored.child?.srcs ?? []
-  const fit = fittedRecord(stored, { journal, bindings })
+  const past = pastOf(stored, journal)
+  const isOutdated =
+    bindings.isOutdated(stored) || (status === 'active' && hasOtherOwnFields(stored, srcs, bindings, past))
+  if (!isOutdated) return revive(stored, bindings.of(stored))
+  const fit = fitted(plainRecord(stored), srcs, bindings, past)
   if (fit instanceof Error) return unfitActor(stored, fit, journal, bindings)
   const binding = bindings.find(typeOf(address), version, srcs, address)
   // For reads, the actor gets the fitted state, and keeps its old generation. Its timers, invocations and children stay
@@ -84,14 +88,8 @@ export function hasKilledProcess({ quarantine }: ActorRecord): boolean {
   return quarantine?.suspension?.error.name === 'Poisonous'
 }
 
-/** Whether the actor is outdated, as its generation or its own fields show. */
-function needsFitting(stored: ActorRecord, deps: Deps): boolean {
-  return deps.bindings.isOutdated(stored) || (stored.status === 'active' && isFromOtherFields(stored, deps))
-}
-
 /** Calls `hasOtherOwnFields` for a record of the journal. */
 export function isFromOtherFields(stored: ActorRecord, { journal, bindings }: Deps): boolean {
-  if (!bindings.hasEarlierCode(stored.address)) return false
   return hasOtherOwnFields(stored, stored.child?.srcs ?? [], bindings, pastOf(stored, journal))
 }
 
@@ -123,6 +121,9 @@ export function addedOwnFields(stored: ActorRecord, { journal, bindings }: Deps)
   }
 }
 
+/** A comparison runs the context function, and both the check for an edit and the fit need it. */
+const comparisons = new WeakMap<ActorPast, OwnComparison | undefined>()
+
 function comparedFields(
   record: LastCode,
   srcs: readonly string[],
@@ -141,7 +142,8 @@ function comparedFields(
   // A build of 2.0 does not count. That release has left no trace of an edit which made the function throw, and its
   // actors must not get the fields of such an edit now.
   const was = shownBy(last, path) === 'all' ? last![path] : undefined
-  return compareOwnFields(record, binding, past, { was, is: builds.at(-1)?.fields?.[path] })
+  const shown = { was, is: builds.at(-1)?.fields?.[path] }
+  return comparisons.getOrInsertComputed(past, () => compareOwnFields(record, binding, past, shown))
 }
 
 /** Calls `fitted` for a record of the journal. */
@@ -150,7 +152,7 @@ export function fittedRecord(stored: ActorRecord, { journal, bindings }: Deps): 
 }
 
 function pastOf(record: ActorRecord, journal: Journal): ActorPast {
-  return { start: () => keptStart(record, journal), format: journal.format }
+  return { start: once(() => keptStart(record, journal)), format: journal.format }
 }
 
 /**

@@ -54,7 +54,7 @@ function storedForm(fields: Outline, { input, at, seed, isForeign }: KeptStart, 
   return { fields, ...defined({ isForeign, start }) }
 }
 
-/** What is known about an actor besides its record. */
+/** What is known about an actor besides its record. Each object serves one record, and one state of the code. */
 export interface ActorPast {
   /** Reads the actor's start. Returns undefined if that is no longer known. */
   start(): KeptStart | undefined

@@ -5,6 +5,7 @@ import { type TestContext, test } from 'node:test'
 import { type AnyStateMachine, assign, createMachine } from 'xstate'
 import { z } from 'zod'
 import { behavior } from '#actors/model/definition.ts'
+import { loadActor } from '#runtime/core/engine/index.ts'
 import { type AnyDefinition, defineMachine, defineStore } from '#runtime/index.ts'
 import { Deploys } from '#test/support/edited-code.ts'
 
@@ -60,6 +61,20 @@ async function started(t: TestContext, definition: AnyDefinition, format = 14) {
   await set(site, { cents: 800 })
   return site
 }
+
+test('the load of an edited actor reads its start once, and compares its fields once', async t => {
+  const site = await started(t, parsing())
+  const { record } = site.runtime.engine.shard.journal.read('order/k')!
+  const context = t.mock.fn(HIDING.parses({ fee: 5 }))
+  await site.deploy(orderWith(context))
+  const { shard, bindings } = site.runtime.engine
+  const entries = t.mock.method(shard.journal, 'entries')
+  context.mock.resetCalls()
+  assert.notEqual(loadActor(record, shard.journal, bindings).binding.upgrade, undefined)
+  assert.equal(entries.mock.callCount(), 1)
+  // Two calls show the fields, two look for a default behind the new field, and three give its value.
+  assert.equal(context.mock.callCount(), 7)
+})
 
 for (const [how, contextWith] of Object.entries(HIDING))
   test(`if the function ${how}, an added field arrives once, and the past stays readable`, async t => {
