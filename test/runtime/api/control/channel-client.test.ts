@@ -5,6 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import type { RequestListener } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { Duplex } from 'node:stream'
 import { type TestContext, test } from 'node:test'
 import { decode, encode } from '#actors/codec/codec.ts'
 import { OverloadedError } from '#actors/errors/errors.ts'
@@ -77,6 +78,16 @@ test('reports pass an open poll; values, errors and long requests arrive as by H
   assert.deepEqual(byHttp, ['/activities/report'])
   open()
   assert.deepEqual(await polled, [])
+})
+
+test('frames that a chain of promises writes take one system call', async () => {
+  const { promise: written, resolve } = Promise.withResolvers<number>()
+  const socket = new Duplex({ write: () => resolve(1), writev: frames => resolve(frames.length) })
+  for (const number of [1, 2, 3]) {
+    await Promise.resolve()
+    writeFrame(socket, number, encode(number))
+  }
+  assert.equal(await written, 3)
 })
 
 test('a worker opens a channel to the next runtime on the directory', async t => {
