@@ -30,5 +30,3 @@ export function claimWith({ isRenamed, hasFee, hasTimer, needsCurrency }: Edits)
     }),
   })
 }
-
-export const actors = [claimWith({ isRenamed: true, hasFee: true, hasTimer: true })]

@@ -4,8 +4,11 @@ import { claimWith, type Edits } from './edited-actors.ts'
 import { type Group, times, until } from './survey.ts'
 
 /** For a TypeScript module, the command line would register tsx, which slows all later commands of its process. */
-function writeModule(path: string): string {
-  writeFileSync(path, `export { actors } from ${JSON.stringify(import.meta.resolve('./edited-actors.ts'))}`)
+function writeModule(path: string, made: Edits): string {
+  const [url, argument] = [import.meta.resolve('./edited-actors.ts'), made].map(value =>
+    JSON.stringify(value),
+  )
+  writeFileSync(path, `import { claimWith } from ${url}\nexport const actors = [claimWith(${argument})]\n`)
   return path
 }
 
@@ -26,7 +29,7 @@ export const edits: Group = {
     await survey.measure(start, size, () => times(size, n => claimOf(n).start({ cents: n })))
     await times(size, n => claimOf(n).send({ type: 'PAY', cents: n }, { delayMs: '1d' }))
     await deploy('a deploy without an edit', {})
-    const module = writeModule(`${survey.path}.mjs`)
+    const module = writeModule(`${survey.path}.mjs`, { isRenamed: true, hasFee: true, hasTimer: true })
     const verify = () => survey.command('verify', survey.path, '--actors', module, '--waiting')
     await survey.measure('perdure verify --waiting, for each actor', size, verify, start)
     await deploy('a deploy of renames', { isRenamed: true })
