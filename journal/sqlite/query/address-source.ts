@@ -24,8 +24,8 @@ const SORTED_ROWS = 256
 export const ADDRESS_PAGE_MAX = 16_384
 
 /**
- * A page of a list usually needs few addresses, and the fewer SQLite must keep, the faster it picks the lowest ones. But
- * each page of addresses may read a whole index, so a reader that needs more asks for much more.
+ * A page of a list usually needs few addresses, and the fewer SQLite must keep, the faster it picks the lowest ones.
+ * But each page of addresses may read a whole index, so a reader that needs more asks for much more.
  */
 export function nextPageLength(length: number): number {
   return Math.min(ADDRESS_PAGE_MAX, 8 * length)
@@ -132,8 +132,8 @@ export class SecondaryIndex {
     let first: Address[] = []
     for (const [index, range] of ranges.entries())
       for (let cursor: Cursor | undefined = { value: range.from, no: -1 }; cursor !== undefined;) {
-        // `after` finds the row at which this slice ends, and `between` reads the slice's lowest addresses. The last
-        // slice has no such row, and ends with the range.
+        // `after` finds the row at which this slice ends, and a second query reads the slice's lowest addresses. The
+        // last slice has no such row, and ends with the range.
         const next: Cursor | undefined = this.#db.get(this.#sql.after, { ...range, ...cursor })
         const last: Cursor = next ?? { value: range.to, no: Number.MAX_SAFE_INTEGER }
         // Addresses are ASCII. Once there are enough, only smaller ones matter.

@@ -62,8 +62,8 @@ export class WriteAheadLog {
   }
 
   /**
-   * Asks another thread to copy a long log. Returns true while that thread is copying, so that the checkpoint can wait,
-   * but false once the log has grown to four times its limit.
+   * Asks another thread to copy a long log. Returns true while that thread is starting or copying, so that the
+   * checkpoint can wait, but false once the log has grown to four times its limit.
    */
   isLeftToCopier(): boolean {
     return (

@@ -14,7 +14,7 @@ const SLICE_MS = { busy: 1, quiet: 10 }
 const SLICE_PIECES_MAX = 32
 /** A longer slice was most likely interrupted, as by a garbage collection, and earns no longer rest. */
 const COUNTED_MS_MAX = 25
-/** The share of the process's time that the passes of its shards take together, with and without other commands. */
+/** The share of the process's time that each kind of pass takes on all its shards, with and without other commands. */
 const SHARE = { busy: 0.2, quiet: 0.5 }
 /** A shard counts as busy for this long after a command. */
 const BUSY_MS = 1_000

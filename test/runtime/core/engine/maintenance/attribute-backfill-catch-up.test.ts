@@ -240,3 +240,33 @@ test("an actor that is erased and started again during a page does not get the e
     assert.deepEqual(await whenIndexed(runtime, slow), [])
   })
 })
+
+test("an actor that is upgraded during a page is not given to the old version's function", async t => {
+  const { run } = shopFor(t)
+  await run(before, async runtime => {
+    await startOthers(runtime, before)
+    // This key is among the last of the first page.
+    await runtime.actor(before, 'a-150x').start('ann')
+  })
+  let [isBegun, isUpgraded] = [false, false]
+  const slow = slowOrderOf(customer => {
+    // This throws on a state of version 2, which has no `customer`.
+    if (customer.startsWith('a-')) isBegun = true
+    return !isUpgraded
+  })
+  const next = defineMachine({
+    machine: orderOf({ field: 'buyer' }).machine,
+    version: '2',
+    previous: [slow],
+    migrate: ({ context }) => ({ value: 'open' as const, context: { buyer: context.customer! } }),
+    attributes: ({ context }) => ({ customer: context.buyer }),
+  })
+  await run(next, async runtime => {
+    await until(() => isBegun || undefined)
+    await runtime.actor(next, 'a-150x').upgrade()
+    isUpgraded = true
+    const indexState = async () => (await (runtime as EmbeddedRuntime).api.suggest({ type: 'order' })).index
+    await until(async () => (await indexState()) !== 'building' || undefined)
+    assert.deepEqual(await keysOfAnn(runtime, next), ['a-150x'])
+  })
+})
