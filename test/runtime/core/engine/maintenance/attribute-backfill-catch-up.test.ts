@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import Database from 'better-sqlite3'
-import { createMachine } from 'xstate'
+import { assign, createMachine } from 'xstate'
 import { SqliteJournal } from '#journal/sqlite/sqlite-journal.ts'
 import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
 import {
@@ -180,6 +180,30 @@ for (const moment of ['before', 'after'])
     await runtime.crash()
     assert.deepEqual(await keysOfAnn(runtime, renamed, false), ['x'])
   })
+
+test('a step that fails takes no attribute from an actor that only the backfill has indexed', async () => {
+  const fail = assign(() => assert.fail('a bug'))
+  const states = { open: { on: { PAY: { actions: fail } } } }
+  const searchable = orderOf({ isIndexed: true, states })
+  const plain = orderOf({ states })
+  await using runtime = await createTestRuntime({ actors: [plain], logger })
+  await runtime.actor(plain, 'x').start('ann')
+  await runtime.deploy({ actors: [searchable] })
+  await runtime.advance('1m')
+  await assert.rejects(runtime.actor(searchable, 'x').send({ type: 'PAY' }), { code: 'StepFailed' })
+  assert.deepEqual(await keysOfAnn(runtime, searchable, false), ['x'])
+  await runtime.crash()
+  assert.deepEqual(await keysOfAnn(runtime, searchable, false), ['x'])
+})
+
+test('the entry that begins an added timer indexes the present attributes', async () => {
+  await using runtime = await createTestRuntime({ actors: [before], logger })
+  await runtime.actor(before, 'x').start('ann')
+  const expiring = orderOf({ isIndexed: true, states: { open: { after: { 3600000: 'paid' } } } })
+  await runtime.deploy({ actors: [expiring] })
+  await runtime.advance(0)
+  assert.deepEqual(await keysOfAnn(runtime, expiring, false), ['x'])
+})
 
 test('an index that release 1.5 has built is built again, since it lacks the actors that ended before an edit', async t => {
   const { run, sql } = shopFor(t)
