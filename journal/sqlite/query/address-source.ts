@@ -21,14 +21,12 @@ const SLICE_RANGES = 4
 /** Rows that `byValue` returns in one time slice. */
 const SORTED_ROWS = 256
 
-export const ADDRESS_PAGE_MAX = 16_384
-
 /**
  * A page of a list usually needs few addresses, and the fewer SQLite must keep, the faster it picks the lowest ones.
- * But each page of addresses may read a whole index, so a reader that needs more asks for much more.
+ * But each page of addresses may read a whole index, so a reader that needs more asks for up to a slice of rows.
  */
 export function nextPageLength(length: number): number {
-  return Math.min(ADDRESS_PAGE_MAX, 8 * length)
+  return Math.max(length, Math.min(SLICE_ROWS, 8 * length))
 }
 
 /** Makes a source of an index that is in address order, so that each page takes one query. */
