@@ -33,7 +33,7 @@ groups:
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: "Calls of the type {{ $labels.type }} were stopped, and may have taken effect. Run 'perdure problems', then check and close them."
+          summary: "Calls of the type {{ $labels.type }} got no answer, and may have taken effect. Run 'perdure problems', then check and close them."
       - alert: PerdureReplayDiffers
         expr: increase(perdure_verify_differences_total[1h]) > 0 or (perdure_verify_differences_total > 0 unless perdure_verify_differences_total offset 1h)
         labels: { severity: critical }
@@ -144,7 +144,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "A shard has no standby, so only one member has its history. Run 'perdure shards', and start the missing member."
+          summary: "A shard has no standby, so a takeover must first load its whole journal. Run 'perdure shards', and start the missing member."
       - alert: PerdureStreamReplicaMissing
         expr: max by (job, stream) (perdure_cluster_missing_replicas) > 0
         for: 10m
