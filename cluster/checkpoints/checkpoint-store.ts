@@ -135,7 +135,7 @@ export class CheckpointStore {
     })
     const manifest: CheckpointManifest = { ...metadata, id, member, at: clock.now(), chunks, before }
     try {
-      await connection.js.publish(layout.names.checkpointManifest(shard), JSON.stringify(manifest), {
+      await connection.slow.js.publish(layout.names.checkpointManifest(shard), JSON.stringify(manifest), {
         expect: { lastSubjectSequence: before },
       })
     } catch (error) {
@@ -164,7 +164,8 @@ export class CheckpointStore {
       const head = headers()
       head.set(CHUNK, `${chunk}`)
       head.set(HASH, hash('sha256', body))
-      await connection.js.publish(subject, body, { headers: head })
+      // The stream answers nobody while it purges a large checkpoint, and one late answer would fail the whole upload.
+      await connection.slow.js.publish(subject, body, { headers: head })
       offset += body.length
       // Keeps the upload to `checkpointBytesPerSecond`.
       const aheadMs = (offset / limits.checkpointBytesPerSecond) * 1000 - (clock.elapsed() - since)
@@ -275,7 +276,7 @@ export class CheckpointStore {
 
   async #purge(what: { readonly filter: string; readonly keep?: number }): Promise<void> {
     const { connection, layout } = this.#deps
-    await connection.jsm.streams.purge(layout.names.checkpointsStream, what)
+    await connection.slow.jsm.streams.purge(layout.names.checkpointsStream, what)
   }
 }
 
