@@ -8,6 +8,7 @@ import { execFile } from 'node:child_process'
 import { cpSync, existsSync, renameSync, rmSync } from 'node:fs'
 import { Agent } from 'node:http'
 import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { limits } from '#actors/limits/limits.ts'
 import { CURRENT_FORMAT } from '#actors/model/formats.ts'
@@ -29,6 +30,7 @@ const SHARDS = 4
 const ORDERS_IN_FLIGHT = 128
 const WARM_UP_ORDERS = 2_000
 const MEASURED_ORDERS = 3_000
+const PASS_CHECK_MS = 5_000
 
 export const lostDisksBench: Bench = {
   name: 'lost-disks',
@@ -81,6 +83,11 @@ function perdure(build: string, ...words: string[]) {
 function startService(build: string, env: NodeJS.ProcessEnv): Promise<OrderService> {
   const main = join(build, 'dist/orders/service/main.js')
   return new OrderService({ SIGNAL_KEY, ...env }).start([...NODE_FLAGS, main])
+}
+
+async function isInDeployPass(member: OrderService): Promise<boolean> {
+  const { system } = await member.get<{ system: { deployPasses?: unknown } }>('/system')
+  return system.deployPasses !== undefined
 }
 
 /** @param batch makes the ids and the signals differ from those of other calls */
@@ -161,6 +168,8 @@ class Shop implements AsyncDisposable {
       return format?.written === CURRENT_FORMAT || undefined
     }
     if (this.#build === root) await untilCostly(hasCurrentFormat)
+    // The deploy pass visits every fraud profile once, and its time would count toward the erasure and the orders.
+    for (const member of this.#members) while (await isInDeployPass(member)) await delay(PASS_CHECK_MS)
     const { actors } = await this.#members[0]!.get<{ actors: { id: string }[] }>('/actors?type=order&limit=2')
     this.#oldOrders = actors.map(({ id }) => id)
   }
