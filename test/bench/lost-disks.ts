@@ -212,8 +212,10 @@ class Shop implements AsyncDisposable {
     const cpuMs = (this.#cpuMs() - before) / count
     const rows = await withCluster({ nats: this.#nats }, cluster => readCheckpoints({ ...cluster, limits }))
     const newest = rows[0]!.checkpoints[0]!
+    // A restored shard's positions begin after the last one of the backup, which had the entries of all shards.
+    const entriesOfShard = newest.position / (rows.length + 1)
     const ordersPerCheckpoint = Math.round(
-      (storedOrders * checkpointInterval(newest, limits)) / newest.position,
+      (storedOrders * checkpointInterval(newest, limits)) / entriesOfShard,
     )
     const withCheckpointsCpuMs = round(cpuMs + this.#erasureCpuMs / ordersPerCheckpoint)
     return { cpuMs: round(cpuMs), ordersPerCheckpoint, withCheckpointsCpuMs }
