@@ -12,10 +12,11 @@ import { closeSync, mkdtempSync, openSync, readdirSync, rmSync, statfsSync } fro
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isJournalFull, SetupError, UnavailableError } from '#actors/errors/errors.ts'
-import type { AttributeIndexPage, Compacted } from '#actors/ports/journal.ts'
+import type { Compacted } from '#actors/ports/journal.ts'
 import { isLocked } from '../files/database.ts'
 import { IS_WINDOWS, type JournalFiles, journalFiles } from '../files/directory.ts'
 import { compactionBytes, type FileSpace, megabytes } from '../files/file-space.ts'
+import type { WrittenIndexPage } from '../sqlite/tables/attribute-text.ts'
 import type { JournalLimits, JournalWriter } from '../sqlite/writer/journal-writer.ts'
 import { readingThreads, withoutQueries } from '../threads/reading-threads.ts'
 import { inWorker } from '../threads/start-thread.ts'
@@ -70,7 +71,7 @@ export class Compaction {
   #running: Promise<Compacted> | undefined
   #onCleaned: (() => void) | undefined
   /** Attributes backfilled during the copy. They are in no commit, so they are written to the new file afterwards. */
-  #attributes: AttributeIndexPage[] | undefined
+  #attributes: WrittenIndexPage[] | undefined
   /** While this timer runs, only `run` starts a compaction. */
   #postponed: NodeJS.Timeout | undefined
   /** Descriptor of the journal's file. It stays open after a failed copy, since closing it would drop SQLite's locks. */
@@ -125,7 +126,7 @@ export class Compaction {
     this.#onCleaned?.()
   }
 
-  noteAttributes(page: AttributeIndexPage): void {
+  noteAttributes(page: WrittenIndexPage): void {
     this.#attributes?.push(page)
   }
 
@@ -308,7 +309,7 @@ export class Compaction {
 
   async #copy(upTo: number): Promise<void> {
     const { files, limits, writing } = this.#deps
-    const attributes: AttributeIndexPage[] = []
+    const attributes: WrittenIndexPage[] = []
     this.#attributes = attributes
     await this.#clean(upTo)
     this.#assertSpace()

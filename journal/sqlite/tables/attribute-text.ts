@@ -10,6 +10,7 @@ import {
   type Comparable,
   comparable,
 } from '#actors/model/attributes.ts'
+import type { AttributeIndexPage } from '#actors/ports/journal.ts'
 import type { OneOrMore } from '#actors/util/one-or-more.ts'
 import { type TemporalType, temporalTypeOf } from '#actors/util/temporal.ts'
 
@@ -21,6 +22,17 @@ interface WrittenDate {
 
 export function writeAttributes(attributes: Attributes): string {
   return JSON.stringify(mapValues(attributes, writeValue))
+}
+
+/** A page whose attributes are text, since a Temporal value cannot be sent to the writer's thread. */
+export type WrittenIndexPage = ReturnType<typeof writeIndexPage>
+
+export function writeIndexPage(page: AttributeIndexPage) {
+  const actors = page.actors.map(actor => ({
+    ...actor,
+    attributes: actor.attributes && writeAttributes(actor.attributes),
+  }))
+  return { ...page, actors }
 }
 
 function mapValues<From, To>(

@@ -8,7 +8,12 @@ import { assign } from 'xstate'
 import { limits } from '#actors/limits/limits.ts'
 import { openJournal } from '#journal/index.ts'
 import { offlineView } from '#runtime/core/views/offline-view.ts'
-import { type AnyDefinition, defineMachine, type Runtime } from '#runtime/index.ts'
+import {
+  type AnyDefinition,
+  createRuntime as createRuntimeWithThread,
+  defineMachine,
+  type Runtime,
+} from '#runtime/index.ts'
 import { orderWith } from '#test/support/edited-code.ts'
 import { counterMachine } from '#test/support/engine-counter.ts'
 import { createRuntime } from '#test/support/runtime-here.ts'
@@ -149,4 +154,20 @@ test('after an edit and its rollback, lists and batches agree with the snapshots
   await using runtime = await start(before)
   const batch = await runtime.batch('none', before, { tag: 'unpaid', prefix: 'o-1' }, { terminate: 'a test' })
   assert.equal((await batch.output()).matched, 0)
+})
+
+test("a backfill hands Temporal values to the writer's thread", async () => {
+  const before = await start(plain)
+  await before.actor(plain, 'a').start({ from: 7 })
+  await before.stop()
+
+  const dated = defineMachine({
+    machine: counterMachine,
+    version: '1',
+    attributes: ({ context: { n } }) => ({ due: new Temporal.PlainDate(2027, 3, n) }),
+  })
+  await using runtime = await createRuntimeWithThread({ actors: [dated], path, control: false })
+  const where = { due: Temporal.PlainDate.from('2027-03-07') }
+  const found = await until(async () => (await listed(runtime.list(dated, { where })))[0])
+  assert.ok(found.attributes.due.equals(where.due))
 })
