@@ -3,13 +3,13 @@ import assert from 'node:assert/strict'
 import { type Fields, type ProviderAnswer, type ProviderRequest, Shop } from '../shop.ts'
 
 const STORED_AT = Date.parse('2027-01-04T06:00:00Z')
-const BOT_IP = '198.51.100.7'
+export const BOT_IP = '198.51.100.7'
 export const paid = { state: { open: { stage: 'awaitingCarrier' } } }
 export const rejected = { state: 'rejected', review: { reason: 'Rejected in bulk: a bot' } }
 
 export class ReleasedShop extends Shop {
   /** @param hours the time since the orders were stored */
-  constructor(directory: string, hours: number) {
+  constructor(directory: string, hours: number, answer = answerAsProviders) {
     super({
       directory,
       now: new Date(STORED_AT + hours * 3_600_000).toISOString(),
@@ -21,7 +21,7 @@ export class ReleasedShop extends Shop {
         CARRIER: 'off',
         REVIEW_IF: 'shop:risklevel=elevated,shop:risklevel=highest',
       }),
-      answer: answerAsProviders,
+      answer,
     })
   }
 
@@ -60,7 +60,7 @@ export class ReleasedShop extends Shop {
 }
 
 /** The fraud model accepts every order. */
-function answerAsProviders({ url, key }: ProviderRequest): ProviderAnswer {
+export function answerAsProviders({ url, key }: ProviderRequest): ProviderAnswer {
   if (url.startsWith('/fraud')) return { body: { decision: 'accept', probability: 0.01, model: 'ours' } }
   return { body: { receiptId: key } }
 }
