@@ -9,14 +9,17 @@ import { CheckpointStore } from '#cluster/checkpoints/checkpoint-store.ts'
 import { LogFloors } from '#cluster/checkpoints/log-floor.ts'
 import { SentRetention } from '#cluster/checkpoints/sent-retention.ts'
 import { namesOf, shardOf } from '#cluster/connection/names.ts'
+import { StreamErasure } from '#cluster/index.ts'
 import { Membership } from '#cluster/members/membership.ts'
 import { WRITTEN_FORMAT } from '#cluster/members/operator-settings.ts'
+import { Compaction } from '#journal/compaction/compaction.ts'
 import { SystemClock } from '#runtime/core/util/system-clock.ts'
 import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
 import { defineStore, defineWorkflow, NonRetryableError, step } from '#runtime/index.ts'
 import { perdure as call } from '#test/scenarios/cli/in-process.ts'
 import { connectionFor } from '#test/support/cluster-log.ts'
 import { strict } from '#test/support/http-fixture.ts'
+import { UNTIL_DRAINED } from '#test/support/members.ts'
 import { newsroom, publish } from '#test/support/newsroom.ts'
 import { add, RepairFixture } from '#test/support/repair-fixture.ts'
 import { until, untilCalls, untilCostly, untilEqual } from '#test/support/until.ts'
@@ -159,6 +162,39 @@ test('after an erasure and the loss of every disk, histories, retries and unexpo
     [...fixture.warnings, ...fixture.errors].filter(({ message }) => /histor/.test(message)),
     [],
   )
+})
+
+test('a member that takes the shard over during an erasure stores no checkpoint with the erased entries', async t => {
+  // The new owner's journal would compact itself, but need not finish before its checkpoint.
+  t.mock.method(Compaction.prototype, 'runIfDue', () => {})
+  const { start, isStored } = await open(t)
+  const limits = { checkpointEntriesMin: usual.checkpointEntriesMin, ...UNTIL_DRAINED }
+  const a = await start('a', {}, limits)
+  await a.actor(diary, 'erased').send({ type: 'WRITE', text: 'a secret' })
+  // The padding comes after all members have cleaned their journals. The new member then reads the secret from the log.
+  const { pad } = StreamErasure.prototype
+  const successor = Promise.withResolvers<ClusterMember>()
+  t.mock.method(
+    StreamErasure.prototype,
+    'pad',
+    async function (this: StreamErasure, ...given: Parameters<typeof pad>) {
+      const b = await start('b', {}, limits)
+      await untilEqual(() => a.membership.members().length, 2)
+      await a.drain()
+      await untilEqual(() => b.owned, [0])
+      successor.resolve(b)
+      return pad.apply(this, given)
+    },
+  )
+  const purges = t.mock.method(StreamErasure.prototype, 'purge').mock
+  // The caller may be told that the shard has moved, but the erasure goes on.
+  await a
+    .actor(diary, 'erased')
+    .erase({ wait: true })
+    .catch(error => assert.match(error.message, /moved to another member/))
+  await untilCalls(purges, 1)
+  const { journal } = (await successor.promise).shard(0)!
+  assert.deepEqual([await isStored('a secret'), journal!.hasErasure], [false, false])
 })
 
 test('what keep and retainMs have deleted leaves the checkpoints of an idle shard, and then uploads end', async t => {

@@ -6,7 +6,12 @@ import { defineMachine } from '#runtime/index.ts'
 import { counterMachine } from '#test/support/engine-counter.ts'
 import { engineFixture } from '#test/support/engine-fixture.ts'
 
-const counter = defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
+const counter = defineMachine({
+  machine: counterMachine,
+  version: '1',
+  reopen: 'ended',
+  create: () => ({ from: 0 }),
+})
 const ADD = { type: 'ADD', n: 5 } as const
 
 async function fixture(t: TestContext) {
@@ -72,6 +77,8 @@ test('the repeat of a late command has the same answer as a replay gives', async
     return answers
   }
   await deliverAll(5_000)
+  // Once the key has a new actor, the repeat of the termination cannot take the current state either.
+  await actor.start({ from: 0 })
   const kept = await deliverAll(0)
   await rt.advance('1m')
   assert.deepEqual(kept, await deliverAll(0))

@@ -8,7 +8,7 @@ import { suite, test } from 'node:test'
 import { inspect } from 'node:util'
 import { setup } from 'xstate'
 import { joined } from '#actors/codec/split-bytes.ts'
-import { activity, defineMachine } from '#runtime/index.ts'
+import { activity, defineMachine, NonRetryableError } from '#runtime/index.ts'
 import { assertReplays, engineFixture, historyOf } from '#test/support/engine-fixture.ts'
 import { workerOf } from '#test/support/engine-worker.ts'
 
@@ -109,4 +109,17 @@ test('`output()` of an actor that ended in an error gives that error as the caus
     assert.deepEqual({ name, ...logged }, { name: 'Declined', code: 'E_FUNDS', details: { short: 7 } })
     return true
   })
+})
+
+test('a SuppressedError is not retried if either of its errors is non-retryable', async () => {
+  const attemptsAfter = async (ofDisposal: Error, ofBlock: Error) => {
+    const thrown = () => {
+      throw new SuppressedError(ofDisposal, ofBlock)
+    }
+    return (await triesOf(thrown, {})).length
+  }
+  const [final, passing] = [new NonRetryableError('declined'), new Error('down')]
+  assert.equal(await attemptsAfter(passing, passing), 3)
+  assert.equal(await attemptsAfter(passing, final), 1)
+  assert.equal(await attemptsAfter(final, passing), 1)
 })
