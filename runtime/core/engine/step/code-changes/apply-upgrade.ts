@@ -132,9 +132,9 @@ function byMigrate(
   const migrated = 'migrated' in operation ? operation.migrated : runDeterministically(context, run)
   const start = foreignStart(before, operation, draft)
   if (deps.isReplay !== true && migration.workflow === undefined) {
-    // For a machine or store, `migration.run` has checked that the result has a context.
-    const state = migrated as { readonly context: object }
-    assertOmitsNoField(state.context, oldFieldsOf(before, deps.bindings), binding.behavior, start)
+    // The result of a machine or store has a context. That of an agent can be null.
+    const state = migrated as { readonly context?: unknown } | null | undefined
+    assertOmitsNoField(state?.context, oldFieldsOf(before, deps.bindings), binding.behavior, start)
   }
   // The new schemas parse the events that are still to come: those in a workflow's mailbox, and the delayed ones.
   const record = {
