@@ -4,7 +4,6 @@
  * and the body in MessagePack. Responses come in any order.
  */
 
-import { nextTick } from 'node:process'
 import type { Duplex } from 'node:stream'
 
 /** The target of `CONNECT`. Another protocol needs another name. */
@@ -33,7 +32,7 @@ export function writeFrame(socket: Duplex, number: number, body: Uint8Array): vo
   // Frames that are ready together, such as the responses to requests that have arrived together, take one system call.
   if (socket.writableCorked === 0) {
     socket.cork()
-    nextTick(() => socket.uncork())
+    process.nextTick(() => socket.uncork())
   }
   socket.write(frame)
 }
