@@ -8,8 +8,8 @@
  * - `declined` has tested the class of an error, and `stuck` is suspended by an error that has replaced another.
  *
  * In a cluster, only the checkpoints have the histories of the claims and the ticket, since the log was purged.
- * `<path>.seen.json` gets the idempotency key of each call. The lookup of `unknown` is due 15 minutes after its attempt,
- * so the tests pass only once the archive is that old.
+ * `<path>.seen.json` gets the idempotency key of each call. The lookup of `unknown` is due 15 minutes after its
+ * attempt, so the tests pass only once the archive is that old.
  */
 import { writeFileSync } from 'node:fs'
 import { createRuntime, type Runtime } from '#runtime/index.ts'
