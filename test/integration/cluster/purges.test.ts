@@ -153,7 +153,7 @@ test('a checkpoint that another one overtakes while its chunks are sent is not s
 test('dropping old checkpoints leaves the chunks of a checkpoint in progress', async t => {
   const { connection, checkpoints, names, store, publish, sequencesIn } = await withCheckpoints(t)
   // Another member sees the new manifest and sends its first chunk, before the old checkpoints are dropped.
-  const { streams } = connection.jsm
+  const { streams } = connection.slow.jsm
   const purge = streams.purge.bind(streams)
   let chunk = 0
   t.mock.method(streams, 'purge').mock.mockImplementationOnce(async (...request) => {
