@@ -1,11 +1,11 @@
 /** Commands that take much memory once they are decoded, and requests that are too large, alone and in a burst. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { connect } from '@nats-io/transport-node'
 import { streamSource } from '#runtime/addons/source/index.ts'
 import { createRuntime, defineStore, type RuntimeOptions } from '#runtime/index.ts'
+import { between } from '#test/support/faults/link.ts'
 import { temporaryDirectory } from '#test/support/journal-files.ts'
-import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { connectionTo, serverFor } from '#test/support/nats/nats-fixture.ts'
 import { rawStream } from '#test/support/source-fixture.ts'
 import { TIMEOUT_MS } from '#test/support/timeouts.ts'
 import { untilEqual } from '#test/support/until.ts'
@@ -36,6 +36,14 @@ async function codesOf(requests: Promise<unknown>[]): Promise<string[]> {
   return outcomes.map(outcome => (outcome.status === 'fulfilled' ? 'ok' : outcome.reason.code))
 }
 
+async function errorsOfOversizedBurst(nc, count: number): Promise<Set<string>> {
+  const body = Buffer.from(JSON.stringify({ type: 'READ', rows: ['x'.repeat(900_000)] }))
+  const replies = await Promise.all(
+    Array.from({ length: count }, () => nc.request('perdure.ask.meter.m', body, { timeout: TIMEOUT_MS })),
+  )
+  return new Set(replies.map(reply => reply.headers?.get('Nats-Service-Error')))
+}
+
 for (const isMember of [false, true])
   test(`${isMember ? 'a member' : 'a runtime'} bounds the memory of its callers' commands, and of a pause's reason`, async t => {
     const cluster = isMember ? { servers: (await serverFor(t)).url, shards: 2 } : undefined
@@ -54,8 +62,7 @@ for (const isMember of [false, true])
 test('a member applies every large command of its stream, and refuses every oversized request of a burst', async t => {
   const { url: servers } = await serverFor(t)
   await using member = await start(t, { limits, cluster: { servers, shards: 4 } })
-  const nc = await connect({ servers })
-  t.after(() => nc.close())
+  const nc = await connectionTo(t, servers)
   const keys = Array.from({ length: 8 }, (_, number) => `m-${number}`)
   const options = { timeout: TIMEOUT_MS }
   await Promise.all(
@@ -65,14 +72,18 @@ test('a member applies every large command of its stream, and refuses every over
     await untilEqual(async () => (await member.actor(meter, key).getSnapshot())?.context.rows, 40_000)
 
   // The burst stays below the server's `max_pending` of 64 MiB, beyond which NATS may disconnect the member.
-  const body = Buffer.from(JSON.stringify({ type: 'READ', rows: ['x'.repeat(900_000)] }))
-  const replies = await Promise.all(
-    Array.from({ length: 60 }, () => nc.request('perdure.ask.meter.m', body, options)),
-  )
-  assert.deepEqual(
-    new Set(replies.map(reply => reply.headers?.get('Nats-Service-Error'))),
-    new Set(['InvalidEvent']),
-  )
+  assert.deepEqual(await errorsOfOversizedBurst(nc, 60), new Set(['InvalidEvent']))
+})
+
+test('a member that needs longer than a lease to read a burst keeps its connection, and answers every request', async t => {
+  const { url } = await serverFor(t)
+  const link = await between(url)
+  await using _member = await start(t, { cluster: { servers: link.url, shards: 1 } })
+  t.after(() => link.close())
+  // The link holds 1 MB at a time, so it now carries 5 MB a second. Heartbeats come back behind the burst.
+  await link.slow(200)
+  assert.deepEqual(await errorsOfOversizedBurst(await connectionTo(t, url), 30), new Set(['InvalidEvent']))
+  await link.slow(0)
 })
 
 test('a source routes no more large messages ahead of their commits than fit into its memory', async t => {
