@@ -20,9 +20,10 @@ export function drainCommand(): Command {
   const command = new Command('drain')
     .summary("move a member's shards to other members")
     .description(
-      'Move all shards of a member, with their histories, to others. It takes no new ones, but stays a member until it is stopped. Drain a ' +
-        'member that leaves for good. A member that is only stopped (SIGTERM) hands its shards over too, but the others may wait for its ' +
-        'return before they replace its copies.',
+      'Move all shards of a member to other members, and wait until they have arrived. The member takes no new shards, ' +
+        'but runs until it is stopped. A member that is stopped with SIGTERM hands its shards over too, so you usually ' +
+        "need no drain. But drain a member that leaves for good if you have set 'limits.memberRestartMsMax', or if the " +
+        "checkpoints in NATS lack the histories, as with 'cluster.checkpointHistory' off.",
     )
     .argument('[member]', "as 'perdure members' lists it; default: the one that uses --path")
     .addOption(pathOption())
