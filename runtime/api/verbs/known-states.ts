@@ -23,10 +23,13 @@ export function withKnownStates(verbs: Queries, bindings: Bindings | undefined):
     for (const { name, filter } of namedStatesOf({ state, tag })) {
       // The verb itself refuses a value that is no string. An empty name matches nothing, and is no misspelling.
       if (typeof name !== 'string' || name === '' || name === '#') continue
+      // A grant may show states and hide tags, or the reverse. Its caller has searched by the kind that it shows.
+      const maySuggest = (known: string) =>
+        granted.where === undefined || known.startsWith('#') === name.startsWith('#')
       const problem =
         filter.state !== undefined && name.startsWith('#')
           ? `has no state '${name}': use 'tag' for a tag`
-          : unknownStateProblem(name, bindings.current(type))
+          : unknownStateProblem(name, bindings.current(type), maySuggest)
       if (problem !== undefined && (await verbs.count({ type, ...filter, ...granted, upTo: 1 })) === 0)
         throw new InvalidOptionError(
           type,

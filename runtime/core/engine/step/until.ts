@@ -58,12 +58,20 @@ export function assertKnownState(actor: Address, until: string, of: Versioned): 
   throw new InvalidEventError(actor, `'until' as ${listStateNames(until, versions)}`, `'${until}'`)
 }
 
-/** Explains that no version has the state or `#tag` of a filter; undefined if one may have it. */
-export function unknownStateProblem(name: string, of: Versioned): string | undefined {
+/**
+ * Explains that no version has the state or `#tag` of a filter; undefined if one may have it.
+ *
+ * @param maySuggest whether the explanation may name this state or `#tag`
+ */
+export function unknownStateProblem(
+  name: string,
+  of: Versioned,
+  maySuggest: (known: string) => boolean,
+): string | undefined {
   const versions = [of, ...of.previous]
   if (versions.some(version => mayHaveState(version, name))) return undefined
   if (name === 'done') return "has no state 'done': use 'status' to find the actors that have ended"
-  const nearest = nearMiss(name, [...stateNamesIn(versions)])
+  const nearest = nearMiss(name, [...stateNamesIn(versions)].filter(maySuggest))
   return `has no state or tag '${name}'${nearest === undefined ? '' : `; did you mean '${nearest}'?`}`
 }
 

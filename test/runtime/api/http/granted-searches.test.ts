@@ -101,6 +101,15 @@ test('a grant with conditions', async t => {
     await assert.rejects(ann.page('claim', { select: 'broken' }), { message: 'claim: its code has failed' })
   })
 
+  await t.test('suggests no state or tag that it hides', async () => {
+    await assert.rejects(ann.count('claim', { state: 'revew' as string }), /did you mean 'review'/)
+    await assert.rejects(runtime.count(claim, { state: 'open' as string }), /did you mean '#open'/)
+    await assert.rejects(ann.count('claim', { state: 'open' as string }), { message: /or tag 'open'$/ })
+    decide = name => ({ ...grantOf(name), shows: ['tag'] })
+    await assert.rejects(ann.page('claim', { tag: 'opn' }), /did you mean '#open'/)
+    await assert.rejects(ann.page('claim', { tag: 'review' }), { message: /or tag '#review'$/ })
+  })
+
   await t.test('decides the selectors and their argument, and must have each value', async () => {
     decide = name => ({ ...grantOf(name), selectors: ['times'], argument: 3n })
     assert.equal((await ann.page('claim', { select: 'times', argument: 100n })).rows[1]!.selected, 6n)
