@@ -5,8 +5,8 @@ import { refuseOption } from '#actors/contract/queues.ts'
 import { SetupError } from '#actors/errors/errors.ts'
 import { type LimitOptions, limitsWith, TIMEOUT_MS_MAX } from '#actors/limits/limits.ts'
 import { addressOf } from '#actors/model/address.ts'
+import { behaviorOf } from '#actors/model/behavior-of.ts'
 import type { Command } from '#actors/model/command.ts'
-import { behavior } from '#actors/model/definition.ts'
 import { A_DURATION, type Duration, toMs } from '#actors/options/duration.ts'
 import { OptionNames } from '#actors/options/option-names.ts'
 import { A_TIME, type Time, toDate } from '#actors/options/time.ts'
@@ -176,7 +176,7 @@ export async function postgresOutbox(
       return {
         actor: (definition, key) =>
           handleOn(
-            { address: addressOf(definition.type, key), behavior: definition[behavior], service },
+            { behavior: behaviorOf(definition), address: addressOf(definition.type, key), service },
             table,
             client,
           ),

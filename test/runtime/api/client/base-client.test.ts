@@ -33,6 +33,16 @@ suite('a list', () => {
   })
 })
 
+test("a type's name in place of its definition is refused with what was expected", async () => {
+  await using rt = await engineFixture([counter])
+  const refusal = { code: 'InvalidDefinition', message: /expected a definition from .* found string$/ }
+  const name = 'counter' as unknown as typeof counter
+  assert.throws(() => rt.actor(name, 'c'), refusal)
+  await assert.rejects(rt.count(name), refusal)
+  await assert.rejects(rt.consumerGroup('mailer', name), refusal)
+  assert.throws(() => rt.actor(undefined as never, 'c'), { message: /found undefined$/ })
+})
+
 test('reading many actors keeps at most activeActorsMax in memory', async () => {
   await using rt = await engineFixture([counter], { activeActorsMax: 10 })
   const keys = Array.from({ length: 40 }, (_, n) => `k-${n}`)
