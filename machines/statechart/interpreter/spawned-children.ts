@@ -68,13 +68,13 @@ export function spawnEpochs(
  * them.
  */
 function isKnownByName(recorded: readonly Recorded[]): boolean {
-  // Each new child is recorded as a `spawn`. An `invoke` or a `spawnChild` also records an action for its child,
+  // Each new child is recorded as `spawned`. An `invoke` or a `spawnChild` also records an action for its child,
   // whereas the `spawn` function of an `assign` does not, and returns the child to user code.
   let unnamed = 0
   for (const each of recorded)
-    if (each.kind === 'spawn') unnamed++
-    else if (each.action.type === 'xstate.spawnChild')
-      if ((each.action.params as { actorRef: unknown }).actorRef !== undefined) unnamed--
+    if ('spawned' in each) unnamed++
+    else if (each.type === 'xstate.spawnChild')
+      if ((each.params as { actorRef: unknown }).actorRef !== undefined) unnamed--
   return unnamed === 0
 }
 

@@ -85,7 +85,7 @@ function scopeOver(system: StepSystem): Scope {
     emit: nothing,
     stopChild: nothing,
     actionExecutor: (action: ListedAction) => {
-      system.recorded.push({ kind: 'action', action })
+      system.recorded.push(action)
     },
   }
 }
