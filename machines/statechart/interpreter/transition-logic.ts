@@ -60,6 +60,8 @@ export function transitionLogic(logic: LogicShape): ActorLogic<ReducerState> {
   }
 }
 
+const NO_TAGS: ReadonlySet<string> = new Set()
+
 /** The snapshot of a state that consists only of a context. */
 export function statelessSnapshot(state: { readonly context: unknown }): ActorSnapshot {
   return {
@@ -68,6 +70,6 @@ export function statelessSnapshot(state: { readonly context: unknown }): ActorSn
     status: 'active',
     output: undefined,
     error: undefined,
-    tags: new Set(),
+    tags: NO_TAGS,
   }
 }
