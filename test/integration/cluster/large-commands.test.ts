@@ -1,6 +1,7 @@
 /** Commands that take much memory once they are decoded, and requests that are too large, alone and in a burst. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import type { NatsConnection } from '@nats-io/transport-node'
 import { streamSource } from '#runtime/addons/source/index.ts'
 import { createRuntime, defineStore, type RuntimeOptions } from '#runtime/index.ts'
 import { between } from '#test/support/faults/link.ts'
@@ -36,7 +37,7 @@ async function codesOf(requests: Promise<unknown>[]): Promise<string[]> {
   return outcomes.map(outcome => (outcome.status === 'fulfilled' ? 'ok' : outcome.reason.code))
 }
 
-async function errorsOfOversizedBurst(nc, count: number): Promise<Set<string>> {
+async function errorsOfOversizedBurst(nc: NatsConnection, count: number) {
   const body = Buffer.from(JSON.stringify({ type: 'READ', rows: ['x'.repeat(900_000)] }))
   const replies = await Promise.all(
     Array.from({ length: count }, () => nc.request('perdure.ask.meter.m', body, { timeout: TIMEOUT_MS })),
