@@ -10,6 +10,7 @@ import { ACCOUNT, type Code } from './actors/parts.ts'
 import { isPartOf, type Kind, type Node, nodesOf } from './actors/programs.ts'
 import { answerRow } from './answers.ts'
 import { auctionRow } from './auctions.ts'
+import { awaitedStateRow } from './awaited-states.ts'
 import { busyActorRow } from './busy-actors.ts'
 import { callsInDoubtRow } from './calls-in-doubt.ts'
 import { catchUp, cutSourceOff } from './catching-up.ts'
@@ -766,6 +767,7 @@ const table = {
   answers: answerRow(machine.crash.run),
   onceTool: onceToolRow(machine.crash.run),
   repeatedAsk: repeatedAskRow(machine.crash.run),
+  awaitedState: awaitedStateRow(machine.crash.run),
   repeatedToolCall: repeatedToolCallRow(machine.crash.run),
   staffedChat: staffedChatRow(machine.crash.run),
   payroll,

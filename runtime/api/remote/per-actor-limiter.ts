@@ -26,10 +26,10 @@ interface ActorQueue {
 
 /** A command's place among those in flight, until its reply arrives. */
 export class Slot {
-  /** Whether no other command to the actor was in flight when this one was sent. */
-  readonly isAlone: boolean
   /** Whether the command's reply comes only once the actor has reached a later state. */
   awaitsState = false
+  /** Whether no other command to the actor was in flight when this one was sent. */
+  readonly #isAlone: boolean
   readonly #queue: ActorQueue
   readonly #onLeave: (queue: ActorQueue) => void
   #isInDoubt = false
@@ -39,8 +39,16 @@ export class Slot {
   constructor(queue: ActorQueue, onLeave: (queue: ActorQueue) => void) {
     this.#queue = queue
     this.#onLeave = onLeave
-    this.isAlone = queue.inFlight.size === 0
+    this.#isAlone = queue.inFlight.size === 0
     queue.inFlight.add(this)
+  }
+
+  /**
+   * Whether the command's reply may wait for a later state. Only one command to an actor may wait like that at a time.
+   * Otherwise such commands could take all slots, and hold back the command that brings their state about.
+   */
+  get mayAwaitState(): boolean {
+    return !this.#queue.inFlight.values().some(slot => slot.awaitsState)
   }
 
   /** The command will be sent again. @param isReceived whether the runtime has it, so that later ones cannot overtake it */
@@ -53,7 +61,7 @@ export class Slot {
 
   /** Whether the command could overtake an earlier one that the runtime may not have yet. */
   get follows(): boolean {
-    if (this.isAlone) return false
+    if (this.#isAlone) return false
     // `inFlight` is in the order of sending. Look for a command before this one that the runtime has not received.
     for (const slot of this.#queue.inFlight) if (slot === this || !slot.#isReceived) return slot !== this
     return false

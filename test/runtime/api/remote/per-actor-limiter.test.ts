@@ -67,3 +67,15 @@ test('an operation waits for the replies to earlier commands, but not for one th
   ;(await third).leave()
   await answered
 })
+
+test('a command may await a state behind other commands, unless one of those does', async () => {
+  const limiter = new PerActorLimiter(limitsWith({}))
+  const enter = () => limiter.enter('counter/c')
+  await enter()
+  const waiting = await enter()
+  assert.equal(waiting.mayAwaitState, true)
+  waiting.awaitsState = true
+  assert.equal((await enter()).mayAwaitState, false)
+  waiting.leave()
+  assert.equal((await enter()).mayAwaitState, true)
+})
