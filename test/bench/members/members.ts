@@ -164,12 +164,15 @@ function perOrder(
   }
 }
 
-/** Counts the requests to follow and unfollow actors. A member's requests to its own shards stay in its process. */
+/**
+ * Counts the requests to follow and unfollow orders. A request to unfollow names no type, so all of those count. A
+ * member's requests to its own shards stay in its process.
+ */
 function countRequests(nats: NatsConnection): { readonly follow: number } {
   const counts = { follow: 0 }
   nats.subscribe('perdure.o.>', {
     callback(_, { subject }) {
-      if (subject.endsWith('follow')) counts.follow++
+      if (subject.endsWith('.order.follow') || subject.endsWith('.unfollow')) counts.follow++
     },
   })
   return counts
