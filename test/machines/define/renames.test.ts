@@ -314,3 +314,47 @@ test('the paths are checked when the actor is defined', () => {
   for (const [renamed, message] of refusals)
     assert.throws(() => claimWith(NEW, renamed), { code: 'InvalidDefinition', message })
 })
+
+const NOTHING_FOUND = { differences: [], replayedDifferently: [], notReplayed: [] }
+
+function strictFindings(site: Deploys, definition?: AnyDefinition) {
+  const { differences, replayedDifferently, notReplayed } = site.strict(definition)
+  return { differences, replayedDifferently, notReplayed }
+}
+
+test('verify --strict passes a renamed field, before its deploy, after it, and after its rollback', async t => {
+  const amount = z.int().default(0)
+  const before = defineStore({
+    type: 'account',
+    version: '1',
+    store: {
+      context: (input: unknown) => ({ balance: amount.parse(input) }),
+      on: { ADD: ({ balance }) => ({ balance: balance + 5 }) },
+    },
+  })
+  const after = defineStore({
+    type: 'account',
+    version: '1',
+    renamed: { fields: { balance: 'cents' } },
+    store: {
+      context: (input: unknown) => ({ cents: amount.parse(input) }),
+      on: { ADD: ({ cents }) => ({ cents: cents + 5 }) },
+    },
+  })
+  const site = await waiting(t, before, 'ADD', 'ADD')
+  for (const definition of [after, before]) {
+    assert.deepEqual(strictFindings(site, definition), NOTHING_FOUND)
+    await site.deploy(definition)
+    await site.send('c', 'ADD')
+    assert.deepEqual(strictFindings(site), NOTHING_FOUND)
+  }
+})
+
+test('verify --strict reports a renamed state, since the entries have recorded its old name', async t => {
+  const site = await waiting(t, claimWith({}), 'ADD')
+  const fieldOnly = claimWith({ cents: 'cents' }, { fields: RENAMED.fields })
+  assert.deepEqual(strictFindings(site, fieldOnly), NOTHING_FOUND)
+  const { differences, replayedDifferently } = strictFindings(site, claimWith(NEW, RENAMED))
+  assert.deepEqual(differences, [])
+  assert.match(replayedDifferently[0]!.what, /leads to state .*adjudication.* now, and led to .*review/)
+})
