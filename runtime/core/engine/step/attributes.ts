@@ -1,11 +1,10 @@
 /** Computes the attributes by which an actor is searched. */
 
 import type { Limits } from '#actors/limits/limits.ts'
-import { type Attributes, storedAttributes } from '#actors/model/attributes.ts'
+import { type Attributes, storedAttributes, withComparableTimes } from '#actors/model/attributes.ts'
 import { FORMAT_OF } from '#actors/model/formats.ts'
-import { temporalTypeOf } from '#actors/util/temporal.ts'
 import { runDeterministically } from '#machines/index.ts'
-import { type ActorInstance, type Binding, copiedSnapshot } from './actor-instance.ts'
+import { type ActorInstance, type Binding, copiedSnapshot, withStatus } from './actor-instance.ts'
 import type { Draft } from './draft.ts'
 import { readSnapshot } from './read-snapshot.ts'
 
@@ -46,25 +45,10 @@ function attributesOf(draft: Draft, attributes: NonNullable<Binding['behavior'][
 }
 
 /**
- * Returns the attributes for the index, if the record's own may be outdated. A step that fails, holds its command or
- * only fits the actor to an edit computes none. Its commit still replaces what a backfill has put into the index.
+ * Computes an actor's attributes with the present code of its version, outside of a step.
+ * @param format the format in which they will be stored
+ * @throws whatever the definition's function throws, and Error if its result is not valid
  */
-export function newerAttributes(
-  actor: ActorInstance,
-  limits: Limits,
-  format: number,
-): Attributes | undefined {
-  const { record, binding } = actor
-  if (binding.behavior.attributes === undefined || binding.hasNoCode || record.child !== undefined)
-    return undefined
-  if (record.attributes !== undefined && computedHere.has(record.attributes)) return undefined
-  const present = presentAttributes(actor, limits, format)
-  // Until 3.1: a commit of format 13 must have no Temporal value (newer-values.ts).
-  const isTooNew = format < FORMAT_OF.builtInClasses && Object.values(present ?? {}).some(temporalTypeOf)
-  return isTooNew ? undefined : present
-}
-
-/** Computes the attributes with the present code, outside of a step. If that throws, returns those of the record. */
 export function presentAttributes(
   actor: ActorInstance,
   limits: Limits,
@@ -72,12 +56,55 @@ export function presentAttributes(
 ): Attributes | undefined {
   const { record, binding } = actor
   const { attributes } = binding.behavior
-  if (attributes === undefined) return record.attributes
+  if (attributes === undefined || record.child !== undefined) return lastAttributes(actor)
+  const snapshot = withStatus(copiedSnapshot(actor), record.status)
+  const computed = runDeterministically({ at: record.at, seed: 0 }, () => attributes.of(snapshot))
+  const present = storedAttributes(computed, limits, format)
+  // Such a state has not been fitted to the present code, so the function may miss a field that an edit has renamed.
+  // The actor therefore only gains attributes, and keeps those of its last step.
+  if (binding.hasNoCode) return { ...binding.indexedAttributes, ...present, ...record.attributes }
+  return present
+}
+
+/** Like `presentAttributes`, for a command that must not fail if the function throws. The backfill logs that error. */
+export function presentOrLastAttributes(
+  actor: ActorInstance,
+  limits: Limits,
+  format?: number,
+): Attributes | undefined {
   try {
-    const snapshot = copiedSnapshot(actor)
-    const computed = runDeterministically({ at: record.at, seed: 0 }, () => attributes.of(snapshot))
-    return storedAttributes(computed, limits, format)
+    return presentAttributes(actor, limits, format)
   } catch {
-    return record.attributes
+    return lastAttributes(actor)
   }
+}
+
+function lastAttributes({ record, binding: { indexedAttributes } }: ActorInstance): Attributes | undefined {
+  return indexedAttributes === undefined ? record.attributes : { ...indexedAttributes, ...record.attributes }
+}
+
+/**
+ * Returns the attributes under which a commit indexes the actor. A commit replaces what a backfill has put into the
+ * index, even if its step has computed no attributes: a step that fails, holds its command, only fits the actor to an
+ * edit, or records a late event for an actor without code.
+ */
+export function attributesForCommit(
+  actor: ActorInstance,
+  limits: Limits,
+  format: number,
+): Attributes | undefined {
+  const { attributes } = actor.record
+  if (attributes !== undefined && computedHere.has(attributes)) return attributes
+  return attributesInFormat(presentOrLastAttributes(actor, limits, format), format)
+}
+
+/**
+ * Until 3.1: a commit of format 13 must have no Temporal value (newer-values.ts), although a backfill may have put one
+ * into the index. Searches find the actor by the string that takes its place.
+ */
+export function attributesInFormat(
+  attributes: Attributes | undefined,
+  format: number,
+): Attributes | undefined {
+  return format < FORMAT_OF.builtInClasses ? withComparableTimes(attributes) : attributes
 }

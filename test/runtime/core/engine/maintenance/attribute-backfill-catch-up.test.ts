@@ -294,3 +294,14 @@ test("an actor that is upgraded during a page is not given to the old version's 
     assert.deepEqual(await keysOfAnn(runtime, next), ['a-150x'])
   })
 })
+
+test('an actor that does not fit an edit keeps the attributes of its last step', async () => {
+  await using runtime = await createTestRuntime({ actors: [order], logger })
+  await runtime.actor(order, 'x').start('ann')
+  // The present function finds no customer in the stored state.
+  const renamed = orderOf({ isIndexed: true, field: 'buyer', states: { open: { type: 'final' } } })
+  await runtime.deploy({ actors: [renamed], acceptBrokenRuns: true })
+  await runtime.advance('1m')
+  assert.match(JSON.stringify(await runtime.problems()), /does not fit the edited/)
+  assert.deepEqual(await keysOfAnn(runtime, renamed), ['x'])
+})

@@ -1,9 +1,13 @@
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { builtInInstances } from '#actors/codec/built-in-classes.ts'
+import { limits } from '#actors/limits/limits.ts'
+import { commitOperation } from '#runtime/core/shard/offline-operations.ts'
 import { defineStore, defineWorkflow, NonRetryableError, step } from '#runtime/index.ts'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.ts'
 import { claim } from '#test/support/claims.ts'
+import { Deploys, orderWith } from '#test/support/edited-code.ts'
+import { openForTest } from '#test/support/journal-files.ts'
 
 const logger = { warn() {}, error() {} }
 const day = Temporal.PlainDate.from('2026-01-02')
@@ -85,4 +89,44 @@ test('under a hold, neither an attribute nor the query of a batch has a list', a
     runtime.batch('b', claim, { state: ['review', 'paid'] }, { terminate: 'a test' }),
     /needs format 14/,
   )
+})
+
+/** Holds the format at 13, ends an order, and then deploys an edit that adds a Temporal attribute. */
+async function endedBeforeEdit(t: TestContext) {
+  const site = new Deploys(t)
+  site.format = 13
+  const ending = { on: { CLOSE: 'closed' }, states: { closed: { type: 'final' } } }
+  await site.deploy(orderWith({ ...ending, options: { unhandled: 'record' } }))
+  await site.send('ended', 'CLOSE')
+  await site.send('open')
+  const options = { unhandled: 'record', attributes: () => ({ day }) }
+  const dated = orderWith({ ...ending, context: { note: '' }, options })
+  await site.deploy(dated)
+  return { site, dated }
+}
+
+for (const moment of ['before', 'after'])
+  test(`under a hold, a late event ${moment} the backfill commits no Temporal attribute of an ended actor`, async t => {
+    const { site, dated } = await endedBeforeEdit(t)
+    if (moment === 'after') await site.runtime.advance('1m')
+    const append = t.mock.method(site.runtime.engine.shard.journal, 'append').mock
+    await site.actor('ended').send({ type: 'PAY' }, { id: site.id })
+    const [commit] = append.calls[0]!.arguments
+    assert.deepEqual([commit.format, commit.records[0]!.index.attributes], [13, { day: '2026-01-02' }])
+    assert.equal(await site.runtime.count(dated, { prefix: 'ended', where: { day } } as never), 1)
+  })
+
+test('under a hold, an operation without a runtime commits no Temporal attribute that a backfill has indexed', async t => {
+  const { site } = await endedBeforeEdit(t)
+  await site.runtime.advance('1m')
+  await site.runtime.stop()
+  const journal = openForTest(site.path)
+  const append = t.mock.method(journal, 'append').mock
+  const order = { type: 'quarantine', reason: 'a test' } as const
+  await commitOperation(
+    { kind: 'operator', commandId: 'q', target: 'order/open', order },
+    { journal, clock: site.runtime.clock, limits },
+  )
+  journal.close()
+  assert.deepEqual(append.calls[0]!.arguments[0].records[0]!.index.attributes, { day: '2026-01-02' })
 })
