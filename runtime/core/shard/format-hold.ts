@@ -65,10 +65,13 @@ export function chooseFormat(directory: string, journal: Journal): ChosenFormat 
  * Stores the format and the hold with which a runtime has started. If the format were left to the first commit, a hold
  * that is placed on an idle runtime would seem to be in time.
  */
-export function storeFormat(journal: SqliteJournal, { format, heldSince }: ChosenFormat): void {
+export async function storeFormat(
+  journal: SqliteJournal,
+  { format, heldSince }: ChosenFormat,
+): Promise<void> {
   try {
-    journal.raiseFormat(format)
     storeSetting(journal, HOLD, JSON.stringify({ heldSince }))
+    await journal.raiseFormat(format)
   } catch (error) {
     // A runtime starts on a full disk too. Its first commit then raises the format.
     if (!isJournalFull(error)) throw error

@@ -109,7 +109,7 @@ async function helpDesk(t: TestContext, size: number) {
     startedAt: T0 + Math.floor(n / 2),
     enteredAt: T0 + Math.floor(n / 2) + (n % 20 === 0 ? 15 + (n % 7) : 0),
   }))
-  journal.raiseFormat(CURRENT_FORMAT)
+  await journal.raiseFormat(CURRENT_FORMAT)
   const maker = new CommitMaker()
   const starts = tickets.map(({ address, attributes, startedAt }) => ({
     address,
@@ -222,7 +222,7 @@ test('a held journal sorts booleans as 2.0 does, and its index tells them from n
     ],
   )
 
-  journal.raiseFormat(CURRENT_FORMAT)
+  await journal.raiseFormat(CURRENT_FORMAT)
   assert.deepEqual(
     [first(), first('order/1592,true'), counts()],
     [

@@ -14,6 +14,7 @@ import {
   type Runtime,
 } from '#runtime/index.ts'
 import { createTestRuntime } from '#runtime/tools/testing/index.ts'
+import { Deploys, orderWith } from '#test/support/edited-code.ts'
 import { temporaryDirectory } from '#test/support/journal-files.ts'
 import { createRuntime } from '#test/support/runtime-here.ts'
 import { until } from '#test/support/until.ts'
@@ -304,4 +305,24 @@ test('an actor that does not fit an edit keeps the attributes of its last step',
   await runtime.advance('1m')
   assert.match(JSON.stringify(await runtime.problems()), /does not fit the edited/)
   assert.deepEqual(await keysOfAnn(runtime, renamed), ['x'])
+})
+
+test('the backfill writes no list until the format is raised, and repeats a raise that has failed', async t => {
+  const site = new Deploys(t)
+  await site.deploy(orderWith())
+  await site.send('x')
+  const reviewed = orderWith({ options: { attributes: () => ({ reviewers: ['bob', 'eve'] }) } })
+  await site.deploy(reviewed)
+  const count = () => site.runtime.count(reviewed, { where: { reviewers: 'eve' }, complete: true } as never)
+  const firstRaise = Promise.withResolvers<void>()
+  t.mock.method(site.runtime.engine.shard.journal, 'raiseFormat', () => firstRaise.promise, { times: 1 })
+  await site.runtime.advance('1s')
+  await site.send('y')
+  await assert.rejects(count(), { code: 'Unavailable' })
+  firstRaise.reject(new Error('the disk is full'))
+  await site.runtime.advance('1s')
+  await assert.rejects(count(), { code: 'Unavailable' })
+  assert.match(site.logged.join(), /could not be prepared for attributes that are lists/)
+  await site.runtime.advance('2m')
+  assert.equal(await count(), 2)
 })
