@@ -8,6 +8,7 @@
 import { copyFileSync } from 'node:fs'
 import { ACCOUNT, type Code } from './actors/parts.ts'
 import { isPartOf, type Kind, type Node, nodesOf } from './actors/programs.ts'
+import { addedAttributesRow } from './added-attributes.ts'
 import { answerRow } from './answers.ts'
 import { auctionRow } from './auctions.ts'
 import { awaitedStateRow } from './awaited-states.ts'
@@ -782,6 +783,7 @@ const table = {
   earlyEvents: earlyEventsRow(machine.crash.run),
   equalPayments: equalPaymentsRow(machine.crash.run),
   editedFields: editedFieldsRow(deploys.editedMachine.run, machine.crash.run),
+  addedAttributes: addedAttributesRow(deploys.editedMachine.run, machine.crash.run),
   busyActor: busyActorRow(machine.crash.run),
   keptRecord: keptRecordRow(machine.crash.run),
   orderlyStop: orderlyStopRow(sends),

@@ -34,6 +34,7 @@ import {
   types,
 } from './parts.ts'
 import { payroll } from './payroll.ts'
+import { permitOf } from './permit.ts'
 import { premiumOf } from './premium.ts'
 import type { RootType } from './programs.ts'
 import { leaseOf, renewalOf } from './renewal.ts'
@@ -70,6 +71,7 @@ export type Definitions = Record<
   | 'bill'
   | 'parcel'
   | 'claim'
+  | 'permit'
   | 'renewal'
   | 'lease'
   | 'coupon'
@@ -159,6 +161,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
       voucher: voucherOf({ ...after('voucher'), ...migrate }),
       parcel: defineMachine({ ...after('parcel'), ...migrate, machine: parcelMachine(outside, code) }),
       claim: claimOf({ ...after('claim'), ...migrate }, outside, code),
+      permit: permitOf({ ...after('permit'), ...migrate }, code),
       renewal: renewalOf(after('renewal'), outside),
       coupon: couponOf(after('coupon')),
       lease: leaseOf(after('lease'), outside),

@@ -8,4 +8,4 @@ const all = definitions(new Outside(), code, settings)
 export const { order, job, teller, wallet, shipment, account, tab, thinker, bill, renewal, lease, dossier } =
   all
 export const { errand, charge, tally, voucher, invoice, parcel, payroll, courier, letter, quote, echo } = all
-export const { coupon, helpdesk, invitation, seat, basket } = all
+export const { coupon, helpdesk, invitation, seat, basket, permit } = all
