@@ -1,4 +1,4 @@
-/** A permit has a bug in one transition. The edited code adds a timer, and attributes of which one is a Temporal value. */
+/** A permit has a bug in one transition. The edited code adds a timer, and two attributes, one of them Temporal. */
 
 import { type AnyStateMachine, assign, createMachine } from 'xstate'
 import { defineMachine } from '#runtime/index.ts'

@@ -7,6 +7,7 @@ import type { ActorRecord } from '#actors/model/record.ts'
 import { hasOtherNames } from '#machines/index.ts'
 import type { HostLogger } from '../../util/default-logger.ts'
 import type { ShardOptions } from '../ports/shard-options.ts'
+import type { ActorInstance } from '../step/actor-instance.ts'
 import { unadoptedWorkOf } from '../step/code-changes/added-work.ts'
 import { hasKilledProcess, loadActor, problemOfLoaded } from '../step/code-changes/outdated-actors.ts'
 import { notesOfLoaded } from '../verify/waiting-run.ts'
@@ -33,9 +34,16 @@ export class PassWarnings {
   }
 }
 
+export interface Visit {
+  readonly record: ActorRecord
+  /** The actor as fitted to the present code, unless the visit has not loaded it. */
+  readonly actor?: ActorInstance
+  /** Whether the actor needs the operation `adoptEdit`. */
+  readonly needsAdoption: boolean
+}
+
 /**
- * Returns the actor's record if the actor needs the operation `adoptEdit`. It reads the journal, so that it fills no
- * cache.
+ * Returns undefined if the actor is left alone. It reads the journal, so that it fills no cache.
  * @param isSuspect whether a visit may have killed the process. No code of the actor runs here then.
  */
 export function visit(
@@ -43,22 +51,27 @@ export function visit(
   deps: VisitDeps,
   isSuspect: boolean,
   warnings: PassWarnings,
-): ActorRecord | undefined {
+): Visit | undefined {
   try {
     const stored = deps.journal.read(address)
     if (stored?.record.status !== 'active' || hasKilledProcess(stored.record)) return undefined
     const { record, stale } = stored
     // If the newest record is damaged, only a step can rebuild it from the entries.
-    if (isSuspect || stale !== undefined) return record
-    return needsAdoption(record, deps, warnings) ? record : undefined
+    if (isSuspect || stale !== undefined) return { record, needsAdoption: true }
+    const actor = loadActor(record, deps.journal, deps.bindings)
+    return { record, actor, needsAdoption: needsAdoption(record, actor, deps, warnings) }
   } catch (error) {
     warnings.add(address, `an actor cannot be loaded: ${toErrorValue(error).message}`)
     return undefined
   }
 }
 
-function needsAdoption(record: ActorRecord, deps: VisitDeps, warnings: PassWarnings): boolean {
-  const actor = loadActor(record, deps.journal, deps.bindings)
+function needsAdoption(
+  record: ActorRecord,
+  actor: ActorInstance,
+  deps: VisitDeps,
+  warnings: PassWarnings,
+): boolean {
   const problem = problemOfLoaded(actor)
   // An actor that is suspended or quarantined is listed already.
   if (problem !== undefined && problem.isWarning !== true) return record.quarantine === undefined

@@ -3,6 +3,9 @@
  * would show whether new code fits it. An actor that cannot continue, or to which an edit has added work, gets the
  * operation `adoptEdit` (commit/code-changes.ts). Nothing is committed for any other actor.
  *
+ * To fit an actor to an edit is the costly part of a visit. So the pass hands the fitted actor on to the step of
+ * `adoptEdit`, and to the backfill of the index (attribute-backfill.ts).
+ *
  * Nothing shows whether a helper or a constant has changed, so each start of the shard counts as a deploy. The pass
  * stores how far it has come. After a restart it continues from there, and then visits the actors before that place
  * again, because the restart may have brought other code.
@@ -16,18 +19,26 @@
 
 import { toErrorValue } from '#actors/codec/codec.ts'
 import type { DeployPassView } from '#actors/contract/system.ts'
-import { type Address, parentOf } from '#actors/model/address.ts'
+import { type Address, parentOf, typeOf } from '#actors/model/address.ts'
 import type { Commit } from '#actors/model/commit.ts'
-import type { PassProgress } from '#actors/ports/journal.ts'
+import type { ListedActor, PassProgress } from '#actors/ports/journal.ts'
+import type { ActorCache } from '../commit/actor-cache.ts'
 import { SUSPECT } from '../commit/code-changes.ts'
 import type { Extension, Host } from '../commit/extension.ts'
 import type { ShardOptions } from '../ports/shard-options.ts'
 import type { PoisonDetector } from '../recovery/poison-detector.ts'
 import { operationAfter } from '../step/own-operation.ts'
 import { PassWarnings, visit } from './actor-visit.ts'
+import type { AttributeBackfill } from './attribute-backfill.ts'
 import { PassPace } from './pass-pace.ts'
 
 type PassDeps = Pick<ShardOptions, 'journal' | 'bindings' | 'clock' | 'logger' | 'deploy' | 'hosts'>
+
+/** The parts of the shard that would otherwise load a visited actor again. */
+interface Receivers {
+  readonly cache: Pick<ActorCache, 'offer'>
+  readonly attributeBackfill: Pick<AttributeBackfill, 'noteLoaded'>
+}
 
 /** The active actors of one version whose addresses come after `after`, up to and including `upTo`. */
 interface Stretch extends Omit<PassProgress, 'kills'> {
@@ -45,6 +56,7 @@ export class DeployPass implements Extension {
   readonly #deps: PassDeps
   readonly #host: Host
   readonly #poisonDetector: PoisonDetector | undefined
+  readonly #receivers: Receivers
   readonly #pace: PassPace
   readonly #warnings = new PassWarnings()
   readonly #since: number
@@ -59,11 +71,12 @@ export class DeployPass implements Extension {
   /** Yields after each small piece of work. Undefined once the pass has ended. */
   #work: Generator<void> | undefined
 
-  constructor(deps: PassDeps, host: Host, poisonDetector: PoisonDetector | undefined) {
+  constructor(deps: PassDeps, host: Host, poisonDetector: PoisonDetector | undefined, receivers: Receivers) {
     const { bindings, journal, clock } = deps
     this.#deps = deps
     this.#host = host
     this.#poisonDetector = poisonDetector
+    this.#receivers = receivers
     this.#pace = new PassPace(deps)
     this.#since = clock.now()
     const counts = journal.counts().filter(({ type, count }) => count > 0 && bindings.types.includes(type))
@@ -87,6 +100,14 @@ export class DeployPass implements Extension {
       total: this.#total,
       elsewhere: [...new Set(awaited.map(({ type, version }) => `${type}@${version}`))],
     }
+  }
+
+  /** Whether the pass is at work on the actor's version, and has yet to finish the page with that actor. */
+  isApproaching({ address, version }: ListedActor): boolean {
+    if (this.#work === undefined || this.#host.isPaused) return false
+    const stretch = this.#presentStretch()
+    if (stretch?.type !== typeOf(address) || stretch.version !== version) return false
+    return stretch.after < address && address <= (stretch.upTo ?? address)
   }
 
   get canAdvance(): boolean {
@@ -138,9 +159,13 @@ export class DeployPass implements Extension {
     return !bindings.hasVersion(type, version) && deploy?.isAnnounced(type, version) === true
   }
 
+  #presentStretch(): Stretch | undefined {
+    return this.#stretches.find(stretch => !this.#isElsewhere(stretch))
+  }
+
   *#visitAll(): Generator<void> {
     while (this.#stretches.length > 0) {
-      const next = this.#stretches.find(stretch => !this.#isElsewhere(stretch))
+      const next = this.#presentStretch()
       if (next === undefined) {
         this.#warnings.log(this.#deps.logger)
         this.#rest(ANNOUNCEMENT_CHECK_MS)
@@ -167,16 +192,24 @@ export class DeployPass implements Extension {
     journal.storePassProgress({ type, version, after, kills })
     this.#hasStoredProgress = true
     const isSuspect = kills > 1
-    for (const { address } of page) {
-      if (parentOf(address) === undefined) this.#visited++
-      const record = visit(address, this.#deps, isSuspect, this.#warnings)
-      if (record !== undefined)
-        this.#host.submit(operationAfter(record, isSuspect ? SUSPECT : 'edit', { type: 'adoptEdit' }))
+    for (const row of page) {
+      this.#visitActor(row, isSuspect)
       // The commands of a suspected page are queued together, so that the poison detector marks them all.
       if (!isSuspect) yield
     }
     if (page.length < PAGE_ROWS) return undefined
     return { type, version, after: page.at(-1)!.address, ...(upTo !== undefined && { upTo }) }
+  }
+
+  #visitActor(listed: ListedActor, isSuspect: boolean): void {
+    if (parentOf(listed.address) === undefined) this.#visited++
+    const visited = visit(listed.address, this.#deps, isSuspect, this.#warnings)
+    if (visited === undefined) return
+    const { record, actor, needsAdoption } = visited
+    if (actor !== undefined) this.#receivers.attributeBackfill.noteLoaded(listed, actor)
+    if (!needsAdoption) return
+    if (actor !== undefined) this.#receivers.cache.offer(actor, this.#deps.clock.now())
+    this.#host.submit(operationAfter(record, isSuspect ? SUSPECT : 'edit', { type: 'adoptEdit' }))
   }
 }
 

@@ -49,7 +49,7 @@ export class PassPace {
 
   /**
    * Returns the milliseconds for which the pass must rest.
-   * @param hasSentCommands whether steps will repeat the work of the slice, which then counts twice
+   * @param hasSentCommands whether the slice has caused steps. It then counts twice, for them and their commit.
    */
   endSlice(hasSentCommands = false): number {
     const now = this.#deps.clock.elapsed()

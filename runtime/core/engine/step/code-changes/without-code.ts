@@ -14,7 +14,7 @@ import type { Bindings } from '../bindings.ts'
 /**
  * Makes an instance whose logic leaves the state encoded. It can be read, and can take the commands that do not reach
  * its logic: all that an ended actor gets, and operations that change only the record.
- * @param bindings for the options of the type's newest definition, and the selectors and attributes of the actor's version
+ * @param bindings for the options of the newest definition, and the selectors and attributes of the actor's version
  * @param indexed the value and tags of a record that is not the present one
  */
 export function withoutCode(
