@@ -1,6 +1,20 @@
 /** Pauses, timeouts and repeated work on a `Clock`. */
 import type { Clock } from './clock.ts'
 
+/** A timer may fire this much before its time. */
+const EARLY_MS = 2
+
+/**
+ * Returns the time until the steady clock reaches the next multiple of `intervalMs`. Periodic tasks that wait this long
+ * run together, so an idle process wakes up once for all of them, and sends their requests in one packet. After a late
+ * run the wait is short, so this does not suit a task that needs a full pause between its runs.
+ */
+export function msToNextTick(clock: Pick<Clock, 'elapsed'>, intervalMs: number): number {
+  const leftMs = Math.ceil(intervalMs - (clock.elapsed() % intervalMs))
+  // A task that has run slightly early must not run again for the same tick.
+  return leftMs > EARLY_MS ? leftMs : leftMs + intervalMs
+}
+
 export function sleep(clock: Pick<Clock, 'after'>, ms: number): Promise<void> {
   return new Promise(resolve => clock.after(ms, resolve))
 }

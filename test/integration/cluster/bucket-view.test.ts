@@ -1,17 +1,18 @@
 /** The watch behind a member's copy of a bucket. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import type { Clock } from '#actors/ports/clock.ts'
 import { BucketView } from '#cluster/members/bucket-view.ts'
 import { SystemClock } from '#runtime/core/util/system-clock.ts'
+import { VirtualClock } from '#runtime/tools/testing/virtual-clock.ts'
 import { connectionTo, managerOf, serverFor } from '#test/support/nats/nats-fixture.ts'
 import { NEVER_MS } from '#test/support/timeouts.ts'
 import { until, untilEqual } from '#test/support/until.ts'
 
-async function viewOn(t: TestContext) {
+async function viewOn(t: TestContext, clock: Clock = new SystemClock(), checkMs = NEVER_MS) {
   const nc = await connectionTo(t, (await serverFor(t)).url)
   const listeners = { decode: () => 1, onChange() {}, onWarning() {} }
-  const clock = new SystemClock()
-  const view = new BucketView({ nc, bucket: 'b', replicas: 1, clock, checkMs: NEVER_MS, ...listeners })
+  const view = new BucketView({ nc, bucket: 'b', replicas: 1, clock, checkMs, ...listeners })
   t.after(() => view.close())
   const { consumers } = await managerOf(nc)
   return { nc, view, listConsumers: () => consumers.list('KV_b').next() }
@@ -61,6 +62,26 @@ test('a watch that has missed an entry is replaced without waiting for the next 
   await until(() => view.entries.get('next'))
   assert.ok(!isLosing && view.entries.has('missed'))
   await untilEqual(async () => (await listConsumers()).length, 1)
+})
+
+test('a watch is checked only once it has delivered nothing for longer than the interval', async t => {
+  const clock = new VirtualClock(0)
+  const { nc, view, listConsumers } = await viewOn(t, clock, 1_000)
+  await view.open()
+  for (const ms of [900, 1_800, 2_700]) {
+    assert.ok(!clock.ring(ms), `no check is due by ${ms} ms`)
+    clock.moveTo(ms)
+    await view.kv.put(`at-${ms}`, '')
+    await until(() => view.entries.get(`at-${ms}`))
+  }
+  const [consumer] = await listConsumers()
+  await (await managerOf(nc)).consumers.delete('KV_b', consumer!.name)
+  await view.kv.put('unseen', '')
+  // One check finds the watch behind, and the next replaces it.
+  await until(() => {
+    clock.ring(2_700 + 1_400)
+    return view.entries.get('unseen')
+  })
 })
 
 test('the first watch gives a slow server as much time as other requests to a bucket', async t => {

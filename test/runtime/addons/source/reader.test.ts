@@ -32,10 +32,11 @@ function fixture() {
   return { clock, reader, ask }
 }
 
-test('a working reader answers after a second, and a silent one as soon as its outage is 2 s old', async () => {
+test('a working reader answers at each full second, and a silent one as soon as its outage is 2 s old', async () => {
   const { clock, ask } = fixture()
   clock.moveTo(700)
-  assert.deepEqual(await ask(), ['behind', 1_700])
+  assert.deepEqual(await ask(), ['behind', 1_000])
+  assert.deepEqual(await ask(), ['behind', 2_000])
   assert.deepEqual(await ask(), ['interrupted', OUTAGE_MS + 1])
   assert.deepEqual(await ask(), ['interrupted', OUTAGE_MS + 1])
 })
