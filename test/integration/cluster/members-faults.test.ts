@@ -61,6 +61,24 @@ test('a server outage longer than a lease: leases lapse, then resume with the sa
   tenuresOf(fixture.samples)
 })
 
+test('a timely heartbeat is reported as routine, and the renewal of an overdue lease as news', async t => {
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS })
+  const owner = await fixture.join('a')
+  const { membership } = owner
+  await settled([owner])
+  const reports = new Set<string>()
+  membership.onChange(isRoutine => {
+    if (membership.isValid()) reports.add(isRoutine ? 'routine' : 'news')
+  })
+  await until('a heartbeat is routine', () => reports.has('routine'))
+  await fixture.server.kill()
+  await until('the lease is overdue', () => !membership.isValid())
+  reports.clear()
+  await fixture.server.restart()
+  await until('the renewal is reported', () => reports.size > 0)
+  assert.equal([...reports][0], 'news')
+})
+
 test('the bucket of shards is deleted: members rewrite it and keep their shards', async t => {
   const fixture = await OwnersFixture.open(t, { shards: SHARDS })
   const owners = [await fixture.join('a'), await fixture.join('b')]
