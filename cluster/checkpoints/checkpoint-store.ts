@@ -72,6 +72,13 @@ export class CheckpointStore {
     this.#deps = deps
   }
 
+  /** Returns a text that changes whenever a message is added to the stream of the checkpoints, or removed from it. */
+  async fingerprint(): Promise<string> {
+    const { connection, layout } = this.#deps
+    const { created, state } = await connection.jsm.streams.info(layout.names.checkpointsStream)
+    return `${created} ${state.last_seq} ${state.last_ts} ${state.messages}`
+  }
+
   /** The checkpoints of a shard, newest first, as many as are kept. */
   async kept(shard: number): Promise<readonly StoredCheckpoint[]> {
     const { connection, layout } = this.#deps

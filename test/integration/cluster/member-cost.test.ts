@@ -7,7 +7,7 @@ import { prepareStreams } from '#cluster/index.ts'
 import { activity, defineWorkflow } from '#runtime/index.ts'
 import { temporaryDirectory } from '#test/support/journal-files.ts'
 import { startRuntime } from '#test/support/members.ts'
-import { serverFor } from '#test/support/nats/nats-fixture.ts'
+import { connectionTo, serverFor } from '#test/support/nats/nats-fixture.ts'
 import { NEVER_MS, testLimits } from '#test/support/timeouts.ts'
 import { until } from '#test/support/until.ts'
 
@@ -45,6 +45,29 @@ test('a workflow of four steps takes at most 3.2 messages, with 128 in flight', 
   await Promise.all(Array.from({ length: IN_FLIGHT }, runSome))
   const each = ((await received()) - before) / WORKFLOWS
   assert.ok(each <= 3.2, `${each} messages for a workflow`)
+})
+
+test('an idle member makes at most 14 requests for each heartbeat, and none for its shards', async t => {
+  const server = await serverFor(t)
+  const { path, remove } = temporaryDirectory()
+  // The member looks for due checkpoints ten times as often as usual, so that the test need not wait for that.
+  const limits = { checkpointCheckMs: 1_000 }
+  const runtime = await startRuntime({ actors: [order], path, cluster: { servers: server.url }, limits })
+  t.after(() => runtime.stop().finally(remove))
+  // A shard without a commit needs no checkpoint, so it would cost nothing anyway.
+  await Promise.all(Array.from({ length: 32 }, (_, from) => runtime.actor(order, `o-${from}`).start(from)))
+  const observer = await connectionTo(t, server.url)
+  const subjects: string[] = []
+  for (const subject of ['$JS.API.>', '$KV.perdure_members.>'])
+    observer.subscribe(subject, { callback: (_, message) => void subjects.push(message.subject) })
+  const count = (part: string) => subjects.filter(subject => subject.includes(part)).length
+  // Each round of the checkpoints ends with a look at the stream of events, and the first lists every shard.
+  await until(() => count('STREAM.INFO.PERDURE_EVENTS') >= 4 || undefined)
+  subjects.length = 0
+  await until(() => count('$KV.') >= 4 || undefined)
+  assert.ok(count('$JS.API.') <= 4 * 14, subjects.join('\n'))
+  t.diagnostic(`${count('$JS.API.')} requests during 4 heartbeats`)
+  assert.equal(count('STREAM.MSG.GET.PERDURE_IMAGES'), 0)
 })
 
 test('a member that asks for no number of shards takes that of one which creates the cluster at the same time', async t => {
