@@ -1,6 +1,6 @@
 /** Chooses the commands that go into a commit, and their order. The stepper takes each of them from here. */
 
-import { encodedLength } from '#actors/codec/codec.ts'
+import { knownLength } from '#actors/codec/codec.ts'
 import type { CommandSources, Taken } from '../inbox/command-sources.ts'
 import type { Steps } from './extension.ts'
 import { isOfAction } from './failure-report.ts'
@@ -96,7 +96,7 @@ export function takeNextPending(steps: Steps, max: number): boolean {
 export function forward(open: OpenCommit, { command, delivery }: Taken): boolean {
   if (delivery !== undefined || !isOfAction(command)) return false
   open.size++
-  open.bytes += encodedLength(command)
+  open.bytes += knownLength(command)
   open.changesPending = true
   open.send(command)
   return true

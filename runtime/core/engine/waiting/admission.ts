@@ -7,7 +7,7 @@
  * 3. Not `isAnsweredAtOnce`: its step would not reply by itself.
  */
 
-import { encodedLength } from '#actors/codec/codec.ts'
+import { knownLength } from '#actors/codec/codec.ts'
 import {
   type Command,
   isOfOtherTree,
@@ -67,7 +67,7 @@ export function mustWaitForRoom(
   const { logic, defer } = actor.binding
   const storesAllEvents = !isRunning(actor) || logic.mailbox !== undefined
   if (!storesAllEvents && (defer ?? actor.record.earlyEvents) === undefined) return false
-  if (hasRoom(actor, 1, delivery?.bytes ?? encodedLength(command), open.options.limits)) return false
+  if (hasRoom(actor, 1, delivery?.bytes ?? knownLength(command), open.options.limits)) return false
   if (!storesAllEvents) return mayBeDeferred(command, actor, open.now)
   // No queue is begun for an actor that would never drain it.
   return queue !== undefined || mayMakeRoom(actor.record)

@@ -12,7 +12,7 @@
  * - The commit that steps a command removes it from the journal.
  */
 
-import { encodedLength, toErrorValue } from '#actors/codec/codec.ts'
+import { knownLength, toErrorValue } from '#actors/codec/codec.ts'
 import type { PerdureError } from '#actors/errors/errors.ts'
 import { type Address, rootOf } from '#actors/model/address.ts'
 import type { Command, MessageCommand } from '#actors/model/command.ts'
@@ -145,7 +145,7 @@ export class WaitingCommands implements Extension {
 
   #index({ command, heldFor, at, position }: WaitingCommand): Waiting {
     const { target } = command
-    const common = { key: keyOf(command), bytes: encodedLength(command) }
+    const common = { key: keyOf(command), bytes: knownLength(command) }
     let entry: Waiting
     if ('rank' in heldFor) {
       const { event, ask } = command as MessageCommand
