@@ -10,6 +10,7 @@
 import { createHash } from 'node:crypto'
 import { BlobNotFoundError, UnavailableError } from '../errors/errors.ts'
 import { limits } from '../limits/limits.ts'
+import { asBuffer } from '../util/as-buffer.ts'
 import { required } from '../util/invariant.ts'
 import { isLazy, lazyBlob, range } from './lazy-blob.ts'
 
@@ -237,7 +238,7 @@ const HASH_AT = MARKER.length + 3
  * reference can keep a blob for longer, but never lose one.
  */
 export function blobHashesIn(encoded: Uint8Array): string[] {
-  const bytes = Buffer.from(encoded.buffer, encoded.byteOffset, encoded.length)
+  const bytes = asBuffer(encoded)
   const hashes = new Set<string>()
   for (let at = bytes.indexOf(MARKER); at !== -1; at = bytes.indexOf(MARKER, at + MARKER.length)) {
     // A reference is encoded as `{ '\0': ['blob', [hash, …]] }`, so its key NUL is two bytes before the marker.

@@ -3,6 +3,7 @@
  * `TextDecoder`, which drops one. Such strings get a second one before they are read, so stored bytes are the same with and without the addon.
  */
 import type { Packr } from 'msgpackr'
+import { asBuffer } from '../util/as-buffer.ts'
 
 const BYTE_ORDER_MARK = Buffer.from('\uFEFF')
 
@@ -39,7 +40,7 @@ export function unpackerOf(packr: Packr): (bytes: Uint8Array) => unknown {
   // The probe is long, because only long strings are read with a `TextDecoder`.
   if (!drops(packr.pack('\uFEFF'.padEnd(1_000)))) return bytes => packr.unpack(bytes)
   return given => {
-    const bytes = Buffer.isBuffer(given) ? given : Buffer.from(given.buffer, given.byteOffset, given.length)
+    const bytes = asBuffer(given)
     return packr.unpack(bytes.includes(BYTE_ORDER_MARK) ? withDoubledMarks(bytes, drops) : given)
   }
 }
