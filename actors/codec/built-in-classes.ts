@@ -35,7 +35,10 @@ export function encodeBuiltIn(value: object): [className: string, encoded: unkno
   const type = temporalTypeOf(value)
   if (type !== undefined && prototype !== null && Object.hasOwn(prototype, Symbol.toStringTag)) {
     builtInInstances.count++
-    return [PREFIX + type, type === 'Duration' ? encodeDuration(value as Temporal.Duration) : String(value)]
+    return [
+      PREFIX + type,
+      type === 'Duration' ? encodeDuration(value as Temporal.Duration) : value.toString(),
+    ]
   }
   if (!ArrayBuffer.isView(value) || prototype?.constructor.name !== 'Float16Array') return undefined
   builtInInstances.count++

@@ -228,3 +228,26 @@ test('a large result is omitted with its size, wherever its entry has special va
     { numRuns: runs(800) },
   )
 })
+
+test('a large input or event is omitted with its size, wherever its entry has special values', async () => {
+  await fc.assert(
+    fc.property(anyEntry(anyValue), fc.oneof(anyValue, plainValue), (around, value) => {
+      const fields = { value, change: -1, text: 'x'.repeat(5_000) }
+      const shown = (command: Command): unknown =>
+        JSON.parse(json.page([stored({ ...around, command, edition: 2 })]).toString())[0][5]
+      assert.deepEqual(shown({ kind: 'start', commandId: 'c', target, input: fields }), {
+        type: '$start',
+        input: { $omitted: encodedLength(fields) },
+      })
+      for (const event of [
+        { type: 'SET', ...fields },
+        { ...fields, type: 'SET' },
+      ])
+        assert.deepEqual(shown({ kind: 'message', commandId: 'c', target, event }), {
+          type: 'SET',
+          $omitted: encodedLength(event),
+        })
+    }),
+    { numRuns: runs(400) },
+  )
+})
