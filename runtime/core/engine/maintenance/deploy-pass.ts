@@ -64,6 +64,7 @@ export class DeployPass implements Extension {
   readonly #total: number
   #visited = 0
   #hasStoredProgress = false
+  #isStoringProgress = false
   /** Set while the pass rests. */
   #cancelRest: (() => void) | undefined
   /** What remains to be visited, in order. */
@@ -112,6 +113,8 @@ export class DeployPass implements Extension {
 
   get canAdvance(): boolean {
     if (this.#work === undefined || this.#cancelRest !== undefined || this.#host.isPaused) return false
+    // A visit that killed the process before its place was stored would be repeated at every start.
+    if (this.#isStoringProgress) return false
     // If a visit killed the process now, the poison detector would blame the commands that it has marked.
     if (this.#poisonDetector?.hasMarkedCommands) return false
     return this.#host.waiting.internal < QUEUED_COMMANDS_MAX
@@ -176,8 +179,17 @@ export class DeployPass implements Extension {
       this.#stretches = this.#stretches.flatMap(stretch => (stretch === next ? (remainder ?? []) : stretch))
     }
     this.#warnings.log(this.#deps.logger)
-    const { journal } = this.#deps
-    if (this.#hasStoredProgress || journal.passProgress() !== undefined) journal.storePassProgress(undefined)
+    if (this.#hasStoredProgress || this.#deps.journal.passProgress() !== undefined)
+      void this.#store(undefined)
+  }
+
+  async #store(progress: PassProgress | undefined): Promise<void> {
+    this.#hasStoredProgress = true
+    this.#isStoringProgress = true
+    // The pass goes on without its place, as on a full disk. The next commit reports what is wrong with the journal.
+    await this.#deps.journal.storePassProgress(progress).catch(() => {})
+    this.#isStoringProgress = false
+    this.#host.wake()
   }
 
   /** Visits the first actors of a stretch, and returns what remains of that stretch. */
@@ -189,8 +201,8 @@ export class DeployPass implements Extension {
     if (page.length === 0) return undefined
     // Only the stretch at which the previous process has left the pass has `kills`.
     const kills = this.#poisonDetector !== undefined && stretch.kills !== undefined ? stretch.kills + 1 : 0
-    journal.storePassProgress({ type, version, after, kills })
-    this.#hasStoredProgress = true
+    void this.#store({ type, version, after, kills })
+    yield
     const isSuspect = kills > 1
     for (const row of page) {
       this.#visitActor(row, isSuspect)

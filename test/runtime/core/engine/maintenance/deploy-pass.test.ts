@@ -6,7 +6,12 @@ import { fileURLToPath } from 'node:url'
 import { createMachine } from 'xstate'
 import { openJournal } from '#journal/index.ts'
 import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.ts'
-import { type AnyDefinition, defineMachine, defineWorkflow } from '#runtime/index.ts'
+import {
+  type AnyDefinition,
+  createRuntime as createRuntimeWithThread,
+  defineMachine,
+  defineWorkflow,
+} from '#runtime/index.ts'
 import { Deploys } from '#test/support/edited-code.ts'
 import { temporaryDirectory } from '#test/support/journal-files.ts'
 import { parcelWith } from '#test/support/parcels.ts'
@@ -107,6 +112,21 @@ test('a pass that is interrupted continues at its place, and then visits the ear
   await site.deploy(watchedRuns(key => void visited.add(key)))
   const keys = keysUpTo(200)
   assert.deepEqual([...visited], [...keys.slice(128), ...keys.slice(0, 128)])
+})
+
+test('the pass visits a page only once its place is in the file, where it survives a kill', async t => {
+  const site = await withWaiting(t, watchedRuns(), 200)
+  await site.runtime.stop()
+  const storedPlaces = new Map<string, string | undefined>()
+  using file = openJournal({ path: site.path, readOnly: true })
+  const watched = watchedRuns(key => {
+    if (!['k1000', 'k1064', 'k1128'].includes(key)) return
+    storedPlaces.getOrInsertComputed(key, () => file.passProgress()?.after.split('/').at(-1))
+  })
+  await using runtime = await createRuntimeWithThread({ actors: [watched], path: site.path })
+  const { shard } = runtime as EmbeddedRuntime
+  await until(() => shard.host.deployPass.view() === undefined || undefined)
+  assert.deepEqual([...storedPlaces.values()], ['', 'k1063', 'k1127'])
 })
 
 test('the pass leaves most of the time to commands, and `doctor` shows how far it has come', async t => {
