@@ -1,4 +1,7 @@
-/** Evaluates `until` conditions (`a.b`, `#tag`, `done` or a predicate), and detects waits that can never succeed. */
+/**
+ * Evaluates `until` conditions, and detects waits that can never succeed. A condition is a name (`a.b`, `#tag` or
+ * `done`), a list of names in JSON, of which any may match, or a predicate.
+ */
 
 import { toErrorValue } from '#actors/codec/codec.ts'
 import {
@@ -40,6 +43,26 @@ const NO_STATES: Pick<StateNames, 'paths' | 'tags'> = { paths: new Set(), tags: 
 
 /** @throws InvalidEventError for a malformed condition. */
 export function matchesUntil(actor: Address, until: string): (snapshot: ConditionFields) => boolean {
+  const names = listIn(until)
+  if (names === undefined) return matchesName(actor, until)
+  if (names.length === 0) throw new InvalidEventError(actor, "'until' to list at least one state", until)
+  const matchers = names.map(name => matchesName(actor, name))
+  return snapshot => matchers.some(matches => matches(snapshot))
+}
+
+/** Returns the names of a list, or undefined for a single name. */
+function listIn(until: string): readonly string[] | undefined {
+  if (typeof until !== 'string' || !until.startsWith('[')) return undefined
+  try {
+    const names: readonly unknown[] = JSON.parse(until)
+    return names.every(name => typeof name === 'string') ? names : undefined
+  } catch {
+    // A state's name may begin with a bracket too.
+    return undefined
+  }
+}
+
+function matchesName(actor: Address, until: string): (snapshot: ConditionFields) => boolean {
   if (typeof until !== 'string' || until === '' || until === '#')
     throw new InvalidEventError(
       actor,
@@ -51,11 +74,12 @@ export function matchesUntil(actor: Address, until: string): (snapshot: Conditio
     value === until || (until === 'done' && status !== 'active') || statePaths(value).includes(until)
 }
 
-/** @throws InvalidEventError, listing the valid states, if no version of the actor has this one. */
+/** @throws InvalidEventError, listing the valid states, if `until` names one that no version of the actor has. */
 export function assertKnownState(actor: Address, until: string, of: Versioned): void {
   const versions = [of, ...of.previous]
-  if (versions.some(version => mayHave(version, until))) return
-  throw new InvalidEventError(actor, `'until' as ${listStateNames(until, versions)}`, `'${until}'`)
+  for (const name of listIn(until) ?? [until])
+    if (!versions.some(version => mayHave(version, name)))
+      throw new InvalidEventError(actor, `'until' as ${listStateNames(name, versions)}`, `'${name}'`)
 }
 
 /**
@@ -100,7 +124,8 @@ export function unreachableError(
   if (status !== 'active') return never(`${ENDED[status]}${inState(value)}`)
   if (until === undefined || of === undefined) return undefined
   const own = of.version === version ? of : of.previous.find(older => older.version === version)
-  if (own === undefined || mayHave(own, until)) return undefined
+  const names = listIn(until) ?? [until]
+  if (own === undefined || names.some(name => mayHave(own, name))) return undefined
   return never(`it runs version '${version}', which has ${listStateNames(until, [own])}`)
 }
 

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { createMachine } from 'xstate'
 import { behavior } from '#actors/model/definition.ts'
 import { defineMachine, defineStore } from '#machines/index.ts'
-import { assertKnownState, unreachableError } from '#runtime/core/engine/step/until.ts'
+import { assertKnownState, matchesUntil, unreachableError } from '#runtime/core/engine/step/until.ts'
 
 const lamp = (
   version: string,
@@ -47,4 +47,19 @@ test('a store has no states, and only its end can be waited for', () => {
   const store = defineStore({ type: 'store', version: '1', store: { context: {}, on: {} } })[behavior]
   assertKnownState('store/a', 'done', store)
   assert.throws(() => assertKnownState('store/a', 'open', store), /'done': it has no states/)
+})
+
+test('a list matches any of its names, and is refused if it is empty or has an unknown name', () => {
+  const matches = (until: string, value: string) => matchesUntil('lamp/a', until)({ value, status: 'active' })
+  const list = '["on","dimmed"]'
+  assert.deepEqual(
+    ['off', 'on', 'dimmed'].map(value => matches(list, value)),
+    [false, true, true],
+  )
+  assert.equal(matches('[draft]', '[draft]'), true)
+  assert.throws(() => matches('[]', 'on'), /at least one state/)
+  assert.throws(() => assertKnownState('lamp/a', '["on","dim"]', current), /found 'dim'/)
+  const off = { status: 'active', value: 'off', version: '1', seq: 1 } as const
+  assert.equal(unreachableError('lamp/a', list, off, current), undefined)
+  assert.equal(unreachableError('lamp/a', '["dimmed"]', off, current)?.code, 'NotFound')
 })
