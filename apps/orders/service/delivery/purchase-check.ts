@@ -1,12 +1,14 @@
 /**
- * Sends the check that follows a purchase, and takes the order's snapshot from the reply. In a cluster, that saves a
- * request to the order's owner. If the order and its customer's profile share a shard, the snapshot has the verdict
- * too.
+ * Sends the check that follows a purchase, and takes the order's snapshot from the reply. If the caller waits for the
+ * verdict, the order's owner delays that reply until the order is scored. In a cluster, that saves the requests to read
+ * the order, or to follow and unfollow it.
  */
 import type { Client, DurableSnapshot, PerdureError, Receipt } from 'perdure'
 import type { PurchaseCheck } from '../../actors/order/events.ts'
 import { order } from '../definitions.ts'
 import { checkOptions } from '../intake/purchase.ts'
+
+type PurchaseReceipt = Receipt & { readonly handled: boolean }
 
 /**
  * How long the reply to the check may take after the purchase's receipt. Both usually come from the same commit. A
@@ -14,35 +16,68 @@ import { checkOptions } from '../intake/purchase.ts'
  */
 const replyMsMax = 200
 
+/** How long a caller waits for the verdict, once its message is durable. */
+export const verdictMsMax = 10_000
+
+/**
+ * The states of an order that has its verdict, or is cancelled. A tag would be shorter, but would change the machine's
+ * structure, on which stored orders depend.
+ */
+const scoredStates = [
+  'open.stage.reviewing',
+  'open.stage.awaitingPayment',
+  'open.stage.charging',
+  'open.stage.notifying',
+  'open.stage.booking',
+  'open.stage.awaitingCarrier',
+  'open.stage.partlyShipped',
+  'open.stage.inTransit',
+  'compensating',
+  'done',
+] as const
+
 /** Resolves once the check is durable, or is refused because the order has another check. */
 export async function sendCheck(client: Client, orderId: string, check: PurchaseCheck): Promise<undefined> {
   await client.actor(order, orderId).send(check, checkOptions).catch(unlessConflict)
 }
 
 /**
- * Like `sendCheck`, but also waits briefly for the order's reply.
+ * Like `sendCheck`, but also waits for the order's reply: briefly, or with `waitsForVerdict` until the order is scored.
  * @param purchase the receipt of the purchase, which must have been sent just before this call
- * @returns the order's snapshot after the check, if that snapshot is new and has a purchase
+ * @returns the order's snapshot from the reply, if that snapshot is new and has a purchase
  */
 export async function askCheck(
   client: Client,
   orderId: string,
   check: PurchaseCheck,
-  purchase: Promise<Receipt>,
+  purchase: Promise<PurchaseReceipt>,
+  waitsForVerdict = false,
 ): Promise<DurableSnapshot<typeof order.machine> | undefined> {
   const actor = client.actor(order, orderId)
   const waiting = new AbortController()
-  const asked = actor.ask(check, { ...checkOptions, signal: waiting.signal }).catch(() => undefined)
-  const { held } = await purchase
-  const timer = setTimeout(() => waiting.abort(), held ? 0 : replyMsMax)
+  const until = waitsForVerdict ? scoredStates : undefined
+  const asked = actor.ask(check, { ...checkOptions, until, signal: waiting.signal }).catch(() => undefined)
+  const receipt = await purchase.catch(error => {
+    waiting.abort()
+    throw error
+  })
+  if (!isReplyOfUse(receipt, waitsForVerdict)) waiting.abort()
+  const timer = setTimeout(() => waiting.abort(), waitsForVerdict ? verdictMsMax : replyMsMax)
   const reply = await asked
   clearTimeout(timer)
 
   // Unlike `ask`, `send` resolves as soon as its event is held, and makes a failed order keep the event for its retry.
-  // Both use the same command id, so the order gets the check only once.
+  // Both use the same command id, so the order gets the check only once. `send` also succeeds if the order's owner
+  // has refused `until`, as a member of 2.0 does with a list.
   if (reply === undefined || reply.snapshot.status === 'error') return await sendCheck(client, orderId, check)
   // The reply to a repeated check has the snapshot from the time of the first check.
   return reply.duplicate || reply.snapshot.context.purchase === undefined ? undefined : reply.snapshot
+}
+
+function isReplyOfUse({ held, handled }: PurchaseReceipt, waitsForVerdict: boolean): boolean {
+  if (held) return false
+  // An order ignores a repeated purchase. Its check is repeated too, so `until` would search the order's history.
+  return handled || !waitsForVerdict
 }
 
 /** Ignores an IdConflict, and throws any other error. */
