@@ -458,6 +458,17 @@ function vainWaitsContract(fixture: FixtureMaker): void {
     await assert.rejects(one.ask({ type: 'PAY' }, { until: 'paid', ...patience }), { code: 'NotHandled' })
   })
 
+  test('a wait for a list of states ends with any of them', async () => {
+    await using w = await fixture([errand])
+    const one = w.client.actor(errand, 'one')
+    await one.start(undefined)
+    const until = ['paid', 'dropped'] as const
+    const waiting = one.waitFor(until, patience)
+    const { snapshot } = await one.ask({ type: 'DROP' }, { until, ...patience })
+    assert.deepEqual([snapshot.value, (await waiting).value], ['dropped', 'dropped'])
+    await assert.rejects(one.waitFor([], patience), { code: 'InvalidEvent' })
+  })
+
   test('a wait for an actor that ended in an error fails with that error as cause', async () => {
     await using w = await fixture([payment])
     const one = w.client.actor(payment, 'one')

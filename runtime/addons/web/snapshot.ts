@@ -50,7 +50,24 @@ function pathsOf(value: unknown): string[] {
   ])
 }
 
-export type Condition = string | ((snapshot: Snapshot) => boolean)
+export type Condition = string | readonly string[] | ((snapshot: Snapshot) => boolean)
+
+/** @throws InvalidEventError for a malformed condition */
+function predicateOf(actorId: string, until: Condition): (snapshot: Snapshot) => boolean {
+  if (typeof until === 'function') return until
+  if (Array.isArray(until) && until.length > 0) {
+    const predicates = until.map(name => predicateOf(actorId, name))
+    return snapshot => predicates.some(matches => matches(snapshot))
+  }
+  if (typeof until !== 'string' || /^#?$/.test(until))
+    throw new InvalidEventError(
+      actorId,
+      "'until' to be a state path such as 'a.b', a '#tag' or 'done'",
+      `'${until}'`,
+    )
+  if (until.startsWith('#')) return snapshot => snapshot.hasTag(until.slice(1))
+  return snapshot => snapshot.matches(until) || (until === 'done' && snapshot.status !== 'active')
+}
 
 /**
  * Returns a function that tests a state against `until`. That function throws if the state does not match and the actor
@@ -58,17 +75,7 @@ export type Condition = string | ((snapshot: Snapshot) => boolean)
  * @throws InvalidEventError for a malformed condition
  */
 export function testOf(actorId: string, until: Condition, commandId?: string): (view: ActorView) => boolean {
-  if (typeof until !== 'function' && (typeof until !== 'string' || /^#?$/.test(until)))
-    throw new InvalidEventError(
-      actorId,
-      "'until' to be a state path such as 'a.b', a '#tag' or 'done'",
-      `'${until}'`,
-    )
-  const matches = (snapshot: Snapshot) => {
-    if (typeof until === 'function') return until(snapshot)
-    if (until.startsWith('#')) return snapshot.hasTag(until.slice(1))
-    return snapshot.matches(until) || (until === 'done' && snapshot.status !== 'active')
-  }
+  const matches = predicateOf(actorId, until)
   return view => {
     if (matches(new Snapshot(view))) return true
     const { status, value, seq, failure, error } = view

@@ -137,7 +137,8 @@ export interface WebClient<Actors extends WebDefinitions> {
 /** A `DurableSnapshot` without `can` and `getMeta`, which need the actor's code. */
 export type WebSnapshot<L extends AnyActorLogic | AnyDefinition> = Omit<DurableSnapshot<L>, 'can' | 'getMeta'>
 
-type WebUntil<L extends AnyActorLogic> = Extract<Until<L>, string> | ((snapshot: WebSnapshot<L>) => boolean)
+type WebUntil<L extends AnyActorLogic> =
+  Extract<Until<L>, string | readonly string[]> | ((snapshot: WebSnapshot<L>) => boolean)
 type WebApplied<L extends AnyActorLogic> = Receipt & {
   readonly handled: boolean
   readonly snapshot: WebSnapshot<L>

@@ -68,7 +68,7 @@ export async function askCheck(
 
   // Unlike `ask`, `send` resolves as soon as its event is held, and makes a failed order keep the event for its retry.
   // Both use the same command id, so the order gets the check only once. `send` also succeeds if the order's owner
-  // has refused `until`, as a member of 2.0 does with a list.
+  // has refused `until`, as during an upgrade from 2.0, which knows no lists.
   if (reply === undefined || reply.snapshot.status === 'error') return await sendCheck(client, orderId, check)
   // The reply to a repeated check has the snapshot from the time of the first check.
   return reply.duplicate || reply.snapshot.context.purchase === undefined ? undefined : reply.snapshot
