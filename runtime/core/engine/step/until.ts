@@ -40,26 +40,34 @@ type Last = Pick<ConditionFields, 'status' | 'value'> & {
 const LISTED_NAMES_MAX = 8
 const ENDED = { done: 'it has ended', stopped: 'it was terminated' } as const
 const NO_STATES: Pick<StateNames, 'paths' | 'tags'> = { paths: new Set(), tags: new Set() }
+/** In a cluster, a list travels in a header, whose size NATS limits. */
+const LISTED_NAMES_MAX = 100
 
 /** @throws InvalidEventError for a malformed condition. */
 export function matchesUntil(actor: Address, until: string): (snapshot: ConditionFields) => boolean {
-  const names = listIn(until)
+  const names = listIn(actor, until)
   if (names === undefined) return matchesName(actor, until)
-  if (names.length === 0) throw new InvalidEventError(actor, "'until' to list at least one state", until)
   const matchers = names.map(name => matchesName(actor, name))
   return snapshot => matchers.some(matches => matches(snapshot))
 }
 
-/** Returns the names of a list, or undefined for a single name. */
-function listIn(until: string): readonly string[] | undefined {
+/**
+ * Returns the names of a list, or undefined for a single name.
+ * @throws InvalidEventError for a malformed list
+ */
+function listIn(actor: Address, until: string): readonly string[] | undefined {
   if (typeof until !== 'string' || !until.startsWith('[')) return undefined
+  let names: readonly unknown[]
   try {
-    const names: readonly unknown[] = JSON.parse(until)
-    return names.every(name => typeof name === 'string') ? names : undefined
+    names = JSON.parse(until)
   } catch {
     // A state's name may begin with a bracket too.
     return undefined
   }
+  if (names.length === 0 || names.length > LISTED_NAMES_MAX)
+    throw new InvalidEventError(actor, `'until' to list 1 to ${LISTED_NAMES_MAX} states`, `${names.length}`)
+  if (names.every(name => typeof name === 'string')) return names
+  throw new InvalidEventError(actor, "'until' to list only strings", until)
 }
 
 function matchesName(actor: Address, until: string): (snapshot: ConditionFields) => boolean {
@@ -77,7 +85,7 @@ function matchesName(actor: Address, until: string): (snapshot: ConditionFields)
 /** @throws InvalidEventError, listing the valid states, if `until` names one that no version of the actor has. */
 export function assertKnownState(actor: Address, until: string, of: Versioned): void {
   const versions = [of, ...of.previous]
-  for (const name of listIn(until) ?? [until])
+  for (const name of listIn(actor, until) ?? [until])
     if (!versions.some(version => mayHave(version, name)))
       throw new InvalidEventError(actor, `'until' as ${listStateNames(name, versions)}`, `'${name}'`)
 }
@@ -124,7 +132,7 @@ export function unreachableError(
   if (status !== 'active') return never(`${ENDED[status]}${inState(value)}`)
   if (until === undefined || of === undefined) return undefined
   const own = of.version === version ? of : of.previous.find(older => older.version === version)
-  const names = listIn(until) ?? [until]
+  const names = listIn(actor, until) ?? [until]
   if (own === undefined || names.some(name => mayHave(own, name))) return undefined
   return never(`it runs version '${version}', which has ${listStateNames(until, [own])}`)
 }

@@ -49,7 +49,7 @@ test('a store has no states, and only its end can be waited for', () => {
   assert.throws(() => assertKnownState('store/a', 'open', store), /'done': it has no states/)
 })
 
-test('a list matches any of its names, and is refused if it is empty or has an unknown name', () => {
+test('a list matches any of its names, and is refused if it is empty, too long, or has an unknown name', () => {
   const matches = (until: string, value: string) => matchesUntil('lamp/a', until)({ value, status: 'active' })
   const list = '["on","dimmed"]'
   assert.deepEqual(
@@ -57,7 +57,9 @@ test('a list matches any of its names, and is refused if it is empty or has an u
     [false, true, true],
   )
   assert.equal(matches('[draft]', '[draft]'), true)
-  assert.throws(() => matches('[]', 'on'), /at least one state/)
+  assert.throws(() => matches('[]', 'on'), /1 to 100 states/)
+  assert.throws(() => matches(JSON.stringify(Array(101).fill('on')), 'on'), /1 to 100 states, found 101/)
+  assert.throws(() => matches('["on",5]', 'on'), /to list only strings/)
   assert.throws(() => assertKnownState('lamp/a', '["on","dim"]', current), /found 'dim'/)
   const off = { status: 'active', value: 'off', version: '1', seq: 1 } as const
   assert.equal(unreachableError('lamp/a', list, off, current), undefined)
