@@ -41,20 +41,25 @@ const LISTED_NAMES_MAX = 8
 const ENDED = { done: 'it has ended', stopped: 'it was terminated' } as const
 const NO_STATES: Pick<StateNames, 'paths' | 'tags'> = { paths: new Set(), tags: new Set() }
 /** In a cluster, a list travels in a header, whose size NATS limits. */
-const LISTED_NAMES_MAX = 100
+const AWAITED_NAMES_MAX = 100
 
 /** @throws InvalidEventError for a malformed condition. */
 export function matchesUntil(actor: Address, until: string): (snapshot: ConditionFields) => boolean {
-  const names = listIn(actor, until)
-  if (names === undefined) return matchesName(actor, until)
-  const matchers = names.map(name => matchesName(actor, name))
+  const matchers = namesIn(actor, until).map(matchesName)
   return snapshot => matchers.some(matches => matches(snapshot))
 }
 
 /**
- * Returns the names of a list, or undefined for a single name.
- * @throws InvalidEventError for a malformed list
+ * Returns the names of a list, or the single name.
+ * @throws InvalidEventError for a malformed condition
  */
+export function namesIn(actor: Address, until: string): readonly string[] {
+  const names = listIn(actor, until) ?? [until]
+  for (const name of names) assertName(actor, name)
+  return names
+}
+
+/** Returns the names of a list, or undefined for a single name. */
 function listIn(actor: Address, until: string): readonly string[] | undefined {
   if (typeof until !== 'string' || !until.startsWith('[')) return undefined
   let names: readonly unknown[]
@@ -64,19 +69,22 @@ function listIn(actor: Address, until: string): readonly string[] | undefined {
     // A state's name may begin with a bracket too.
     return undefined
   }
-  if (names.length === 0 || names.length > LISTED_NAMES_MAX)
-    throw new InvalidEventError(actor, `'until' to list 1 to ${LISTED_NAMES_MAX} states`, `${names.length}`)
+  if (names.length === 0 || names.length > AWAITED_NAMES_MAX)
+    throw new InvalidEventError(actor, `'until' to list 1 to ${AWAITED_NAMES_MAX} states`, `${names.length}`)
   if (names.every(name => typeof name === 'string')) return names
   throw new InvalidEventError(actor, "'until' to list only strings", until)
 }
 
-function matchesName(actor: Address, until: string): (snapshot: ConditionFields) => boolean {
+function assertName(actor: Address, until: string): void {
   if (typeof until !== 'string' || until === '' || until === '#')
     throw new InvalidEventError(
       actor,
       "'until' to be a state path such as 'a.b', a '#tag' or 'done'",
       `'${until}'`,
     )
+}
+
+function matchesName(until: string): (snapshot: ConditionFields) => boolean {
   if (until.startsWith('#')) return ({ tags }) => tags?.has(until.slice(1)) === true
   return ({ value, status }) =>
     value === until || (until === 'done' && status !== 'active') || statePaths(value).includes(until)
@@ -85,7 +93,7 @@ function matchesName(actor: Address, until: string): (snapshot: ConditionFields)
 /** @throws InvalidEventError, listing the valid states, if `until` names one that no version of the actor has. */
 export function assertKnownState(actor: Address, until: string, of: Versioned): void {
   const versions = [of, ...of.previous]
-  for (const name of listIn(actor, until) ?? [until])
+  for (const name of namesIn(actor, until))
     if (!versions.some(version => mayHave(version, name)))
       throw new InvalidEventError(actor, `'until' as ${listStateNames(name, versions)}`, `'${name}'`)
 }
@@ -132,8 +140,7 @@ export function unreachableError(
   if (status !== 'active') return never(`${ENDED[status]}${inState(value)}`)
   if (until === undefined || of === undefined) return undefined
   const own = of.version === version ? of : of.previous.find(older => older.version === version)
-  const names = listIn(actor, until) ?? [until]
-  if (own === undefined || names.some(name => mayHave(own, name))) return undefined
+  if (own === undefined || namesIn(actor, until).some(name => mayHave(own, name))) return undefined
   return never(`it runs version '${version}', which has ${listStateNames(until, [own])}`)
 }
 
