@@ -4,8 +4,9 @@ import { test } from 'node:test'
 import { connect as connectNats, headers } from '@nats-io/transport-node'
 import { createMachine } from 'xstate'
 import { defineMachine } from '#runtime/index.ts'
-import { deployments } from '#test/support/deployments.ts'
+import { deployments, keyOn, owningAll } from '#test/support/deployments.ts'
 import { NEVER_MS } from '#test/support/timeouts.ts'
+import { until } from '#test/support/until.ts'
 
 const door = defineMachine({
   machine: createMachine({
@@ -32,4 +33,19 @@ test('a command with an empty list of states is refused, and its shard goes on',
   const { snapshot } = await handle.ask({ type: 'OPEN' })
   assert.deepEqual(errors, [])
   assert.equal(snapshot.value, 'locked')
+})
+
+test('an owner that stops sends its waiting replies, so their senders follow the next owner', async t => {
+  const deploy = await deployments(t, { waitingRepliesMs: NEVER_MS, clusterAnswerMs: NEVER_MS })
+  const [sender, owner] = [await deploy('a', [door]), await deploy('b', [door])]
+  await owningAll(sender, owner)
+  const handle = sender.actor(door, keyOn(owner, 'door'))
+  await handle.start(undefined)
+
+  const opened = handle.ask({ type: 'UNLOCK' }, { until: 'open' })
+  await until(async () => (await handle.getSnapshot())?.value === 'closed')
+  await owner.stop()
+  await handle.send({ type: 'OPEN' })
+  const { snapshot, duplicate } = await opened
+  assert.deepEqual([snapshot.value, duplicate], ['open', false])
 })
