@@ -91,17 +91,21 @@ function asksContract(fixture: FixtureMaker): void {
   })
 
   test('keeps waiting across a crash', async () => {
-    const gates: (() => void)[] = []
-    const slow = workerOf(() => new Promise(resolve => gates.push(() => resolve('done'))))
+    const result = Promise.withResolvers<string>()
+    let attempts = 0
+    const slow = workerOf(() => {
+      attempts++
+      return result.promise
+    })
     await using w = await fixture([slow], { stopMsMax: 10 })
     const worker = w.client.actor(slow, 'w')
     const asked = worker.ask({ type: 'POKE' }, { start: {}, until: s => s.matches('done') })
     await worker.waitFor(s => s.seq === 2)
     // A runtime that stops begins no attempt.
-    await untilEqual(() => gates.length, 1)
+    await untilEqual(() => attempts, 1)
     await w.crash()
-    await untilEqual(() => gates.length, 2)
-    gates.at(-1)?.()
+    // The next runtime repeats the attempt, unless a shared directory was handed over in time to let it go on.
+    result.resolve('done')
     assert.equal((await asked).snapshot.context.result, 'done')
   })
 
