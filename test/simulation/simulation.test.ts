@@ -15,8 +15,8 @@ import type { SimulationResult } from './simulation.ts'
  * usually no other runs. `npm run soak` runs thousands.
  */
 const FIRST_SEEDS = {
-  embedded: [1, 3, 25, 36, 49, 51, 70, 71, 75, 139, 1292, 18052, 114],
-  cluster: [1, 3, 11, 23, 39, 488, 14010, 15226, 2, 45, 49, 6, 95, 184],
+  embedded: [1, 3, 25, 36, 49, 51, 70, 71, 75, 139, 1292, 18052, 114, 8],
+  cluster: [1, 3, 11, 23, 39, 488, 14010, 15226, 2, 45, 49, 6, 95, 184, 7, 26, 29, 149, 186],
 }
 const LATER_SEEDS = seedRange(3, 240)
 /** A run has stalled if it takes this many times the tasks that its seed takes without sabotage. */

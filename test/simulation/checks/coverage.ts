@@ -34,7 +34,7 @@ const EVERYWHERE = [
   'excursion error',
   'order cancel',
   'page OutcomeUnknown',
-  'letter redriven for nothing',
+  'letter refused: NotHandled',
   'letter dropped',
   'letter gone',
   'order quarantine',
