@@ -5,6 +5,7 @@ import { type AnyStateMachine, assign, createMachine } from 'xstate'
 import type { ClusterMember } from '#runtime/hosts/member/cluster-member.ts'
 import { activity, defineMachine } from '#runtime/index.ts'
 import { deployments, owningAll } from '#test/support/deployments.ts'
+import { untilEqual } from '#test/support/until.ts'
 
 const BEGIN = { upgrade: { begin: true } } as const
 const isCharged = ({ context }: { context: { isCharged?: true } }) => context.isCharged === true
@@ -33,10 +34,6 @@ function orderWith({ hasFee = false, hasWork = false }, fees: number[] = []) {
 test('an edit is rolled out on three members, back and out again: no event is lost, and each call runs once', async t => {
   const deploy = await deployments(t)
   const fees: number[] = []
-  const warnings: string[] = []
-  const options = {
-    logger: { warn: (_: object, message: string) => void warnings.push(message), error() {} },
-  }
   const [before, after] = [orderWith({}), orderWith({ hasFee: true, hasWork: true }, fees)]
   const members: ClusterMember[] = []
   for (const index of [0, 1, 2]) members.push(await deploy(`m${index}`, [before]))
@@ -50,14 +47,16 @@ test('an edit is rolled out on three members, back and out again: no event is lo
     running = definition
     for (const index of [0, 1, 2]) {
       await members[index]!.stop()
-      members[index] = await deploy(`m${index}`, [definition], { options })
+      members[index] = await deploy(`m${index}`, [definition])
       await owningAll(...members)
       await Promise.all(all.map(number => order(number).ask({ type: 'NOTE' })))
     }
   }
 
   await roll(after)
-  assert.match(warnings.join('\n'), /an 'invoke' of the state 'open' has not begun/)
+  const unbegun = async () =>
+    (await members[0]!.problems()).filter(({ activity }) => activity === '(unbegun)')
+  await untilEqual(async () => (await unbegun()).map(({ count }) => count), [all.length])
   assert.equal(fees.length, 0)
   for (const number of [1, 2, 3]) await order(number).upgrade({ begin: true })
   await charged([1, 2, 3])
