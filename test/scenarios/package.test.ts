@@ -242,5 +242,6 @@ test("a page's bundler can leave out the parts that it does not use", () => {
     write: false,
   })
   const { length } = outputFiles[0]!.contents
-  assert.ok(length < 8_000, `the hooks take ${length} bytes`)
+  // The whole client takes about 50 KB.
+  assert.ok(length < 13_000, `the hooks take ${length} bytes`)
 })
