@@ -5,14 +5,19 @@
  */
 import type { NatsConnection } from '@nats-io/transport-node'
 
+interface Pingable {
+  readonly nc: NatsConnection
+  ping(): Promise<void>
+}
+
 export class Backlog {
-  readonly #nc: NatsConnection
+  readonly #connection: Pingable
   #isPingOpen = false
   #bytesAtLastCheck = 0
   #hasReceivedBytes = false
 
-  constructor(nc: NatsConnection) {
-    this.#nc = nc
+  constructor(connection: Pingable) {
+    this.#connection = connection
   }
 
   /** Whether the last check has found that queued messages are still arriving. */
@@ -22,7 +27,7 @@ export class Backlog {
 
   /** Call this regularly while replies are late. The first call sends the ping, and later ones can find a backlog. */
   check(): void {
-    const { inBytes } = this.#nc.stats()
+    const { inBytes } = this.#connection.nc.stats()
     this.#hasReceivedBytes = this.#isPingOpen && inBytes > this.#bytesAtLastCheck
     this.#bytesAtLastCheck = inBytes
     if (!this.#isPingOpen) void this.#ping()
@@ -30,8 +35,7 @@ export class Backlog {
 
   async #ping(): Promise<void> {
     this.#isPingOpen = true
-    // A ping fails only if the connection is lost, and the server then drops what it had queued.
-    await this.#nc.flush().catch(() => {})
+    await this.#connection.ping()
     this.#isPingOpen = false
   }
 }

@@ -8,6 +8,7 @@ import { cp } from 'node:fs/promises'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { pipeline } from 'node:stream'
 import { type TestContext, test } from 'node:test'
+import { between } from '#test/support/faults/link.ts'
 import { strict } from '#test/support/http-fixture.ts'
 import { owningAll } from '#test/support/members.ts'
 import { connectionTo, managerOf, serverFor } from '#test/support/nats/nats-fixture.ts'
@@ -96,6 +97,22 @@ test('a stopped standby whose last commit is purged meanwhile continues from a c
     () => isAdvised() || (!standby.broken.has(0) && standby.shards[0]?.readTo !== undefined) || undefined,
   )
   assert.doesNotMatch(logOf(fixture), ADVICE)
+})
+
+test('an erasure leaves out a member that is removed while a request to it is on its way', async t => {
+  const fixture = await RepairFixture.open(t)
+  const slowLink = await between(fixture.server.url)
+  const owner = await fixture.start('m1', { servers: slowLink.url })
+  t.after(() => slowLink.close())
+  await add(owner, 's-1', 1)
+  const link = await switchableLink(t, fixture.server.port)
+  await owningAll(owner, await fixture.start('m2', { servers: link.url }))
+  link.switchTo(undefined)
+  // The erasure repeats its request to m2 until that is removed. Over this link, one is nearly always on its way.
+  await slowLink.slow(100)
+  const removed = until(() => owner.membership.members().length === 1 || undefined)
+  await Promise.all([owner.actor(strict, 's-1').erase({ wait: true }), removed.then(() => slowLink.slow(0))])
+  assert.equal(await owner.actor(strict, 's-1').getSnapshot(), undefined)
 })
 
 /** A link whose target can change. A change closes its connections, and without a target it refuses new ones. */
