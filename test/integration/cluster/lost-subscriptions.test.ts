@@ -216,7 +216,7 @@ test('a member whose max_subscriptions was lowered still sees a new member, and 
   const first = await cluster.member('a')
   await owningAll(first)
   // This is enough for four shards, but not for eight.
-  await cluster.configure({}, 'max_subscriptions: 46')
+  await cluster.configure({}, 'max_subscriptions: 42')
   await untilProbed(first, /^503.*max_subscriptions/)
   const members = [first, await cluster.member('b')]
   await untilEqual(() => members.map(member => member.owned.length), [4, 4])
