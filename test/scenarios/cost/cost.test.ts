@@ -14,10 +14,10 @@ import { temporaryDirectory } from '#test/support/journal-files.ts'
 
 /** `bytes` are those of unoptimized code. `warmBytes` need a long warm-up, so only the soak measures them. */
 const BOUNDS = {
-  workflow: { calls: 9_250, bytes: 114_000, warmBytes: 77_500 },
+  workflow: { calls: 9_250, bytes: 112_000, warmBytes: 77_500 },
   report: { calls: 53_500, bytes: 540_000, warmBytes: 570_000 },
   event: { calls: 1_410, bytes: 24_800, warmBytes: 13_900 },
-  order: { calls: 28_500, bytes: 335_000, warmBytes: 255_000 },
+  order: { calls: 28_500, bytes: 328_000, warmBytes: 255_000 },
 }
 
 const program = fileURLToPath(new URL('program.ts', import.meta.url))
