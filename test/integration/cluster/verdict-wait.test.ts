@@ -12,6 +12,7 @@ import { readMessage } from '#apps/orders/service/intake/intake.ts'
 import { type Client, connect, defineMachine, type Services } from '#runtime/index.ts'
 import { deployments, keyOn, owningAll } from '#test/support/deployments.ts'
 import { NEVER_MS } from '#test/support/timeouts.ts'
+import { untilEqual } from '#test/support/until.ts'
 
 /** A busy machine must not end an owner's wait, or cause repetitions. */
 const PATIENT = { waitingRepliesMs: NEVER_MS, clusterAnswerMs: NEVER_MS }
@@ -52,15 +53,18 @@ test('a verdict takes no request to the owner besides the purchase and its check
     nats.subscribe(subject, { callback: (_, request) => void requests.push(request.subject) })
   await nats.flush()
 
-  for (const decision of decisions)
-    assert.equal(decisionIn(await purchase(receiver, keyOn(owner, 'order', decision))), decision)
-  // This read shows that the subscriptions see requests, and that all earlier ones have arrived.
-  await receiver.actor(order, keyOn(owner, 'order', 'accept')).getSnapshot()
-  await nats.flush()
-  assert.deepEqual(
-    requests.map(subject => subject.split('.').at(-1)),
-    ['get'],
-  )
+  let orders = 0
+  async function requestsFor(decision: string) {
+    const orderId = keyOn(owner, 'order', `${decision}-${orders++}`)
+    requests.length = 0
+    assert.equal(decisionIn(await purchase(receiver, orderId)), decision)
+    // This read shows that the subscriptions see requests, and that all earlier ones have arrived.
+    await receiver.actor(order, orderId).getSnapshot()
+    await nats.flush()
+    return requests.map(subject => subject.split('.').at(-1))
+  }
+  // On a busy machine a verdict may be so late that the service follows its order. Another order is tried then.
+  for (const decision of decisions) await untilEqual(() => requestsFor(decision), ['get'])
 })
 
 test('a purchase counts as stored before its verdict, which then comes from the next owner', async t => {

@@ -16,8 +16,11 @@ type PurchaseReceipt = Receipt & { readonly handled: boolean }
  */
 const replyMsMax = 200
 
-/** How long a caller waits for the verdict, once its message is durable. */
-export const verdictMsMax = 10_000
+/**
+ * The same for a reply that waits for the verdict. After 2 s the owner ends such a wait, and `ask` then replays the
+ * order's history, which an overloaded cluster can least afford. So the caller follows the order before that.
+ */
+const scoredReplyMsMax = 1_500
 
 /**
  * The states of an order that has its verdict, or is cancelled. A tag would be shorter, but would change the machine's
@@ -62,7 +65,7 @@ export async function askCheck(
     throw error
   })
   if (!isReplyOfUse(receipt, waitsForVerdict)) waiting.abort()
-  const timer = setTimeout(() => waiting.abort(), waitsForVerdict ? verdictMsMax : replyMsMax)
+  const timer = setTimeout(() => waiting.abort(), waitsForVerdict ? scoredReplyMsMax : replyMsMax)
   const reply = await asked
   clearTimeout(timer)
 
