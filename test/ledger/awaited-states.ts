@@ -18,7 +18,7 @@ async function awaitRedemption(scene: Scene, meanwhile: (scene: Scene) => Promis
   const handle = host.client.actor(host.definitions.voucher as Voucher, key)
   await host.awaited(handle.start(undefined))
   const sold = handle.send({ type: 'SELL' })
-  const redeemed = handle.ask({ type: 'BLOCK' }, { until: ['redeemed', 'done'], timeoutMs: '1h' })
+  const redeemed = handle.ask({ type: 'BLOCK' }, { until: ['redeemed', 'done'] })
   await host.awaited(sold)
   await meanwhile(scene)
   await host.awaited(handle.send({ type: 'UNBLOCK' }))
