@@ -17,8 +17,9 @@ type PurchaseReceipt = Receipt & { readonly handled: boolean }
 const replyMsMax = 200
 
 /**
- * The same for a reply that waits for the verdict. After 2 s the owner ends such a wait, and `ask` then replays the
- * order's history, which an overloaded cluster can least afford. So the caller follows the order before that.
+ * How long the reply to the check may take if it waits for the verdict. After 2 s the owner ends such a wait, and `ask`
+ * then replays the order's history, which would add to an overload. So the caller gives up the reply before that, and
+ * follows the order instead.
  */
 const scoredReplyMsMax = 1_500
 
