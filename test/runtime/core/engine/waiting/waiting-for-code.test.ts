@@ -74,7 +74,17 @@ async function heldStart(t: TestContext) {
     takeOver(owner, true)
     return offer({ ...start('ended'), commandId: 'again', callerVersion: '2' })
   }
-  return { clock, versionUnder, startTwice }
+  /** Repeats the held start with `until`. Returns its reply, if that has come before the reply to a later command. */
+  const repeatStart = async (awaited: string) => {
+    let reply: CommandOutcome | undefined
+    const respond = (outcome: CommandOutcome) => {
+      reply = outcome
+    }
+    inbox.offer({ command: start('held'), until: awaited, bytes: 1, isOfOutbox: true, respond })
+    await new Promise(respond => inbox.offer({ command: start('later'), bytes: 1, respond }))
+    return reply
+  }
+  return { clock, versionUnder, startTwice, repeatStart }
 }
 
 test('a held start goes on waiting under another old owner, until its version comes', async t => {
@@ -95,6 +105,14 @@ test('a held start does not wait for a version that a later deploy has replaced'
   const { versionUnder } = await heldStart(t)
   assert.equal(await versionUnder(third), '3')
 })
+
+for (const awaited of ['delivered', '[]'])
+  test(`the repeat of a released start gets its reply at once (until: ${awaited})`, async t => {
+    const { versionUnder, repeatStart } = await heldStart(t)
+    assert.equal(await versionUnder(second), '2')
+    const reply = await repeatStart(awaited)
+    assert.equal(reply?.ok && 'applied' in reply && reply.applied.duplicate, true)
+  })
 
 const ending = createMachine({ id: 'parcel', initial: 'delivered', states: { delivered: { type: 'final' } } })
 
