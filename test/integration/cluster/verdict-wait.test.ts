@@ -54,10 +54,12 @@ test('a verdict takes no request to the owner besides the purchase and its check
   await nats.flush()
 
   let orders = 0
+  const wrongAnswers: unknown[] = []
   async function requestsFor(decision: string) {
     const orderId = keyOn(owner, 'order', `${decision}-${orders++}`)
     requests.length = 0
-    assert.equal(decisionIn(await purchase(receiver, orderId)), decision)
+    const answer = await purchase(receiver, orderId).then(decisionIn, String)
+    if (answer !== decision) wrongAnswers.push({ orderId, answer })
     // This read shows that the subscriptions see requests, and that all earlier ones have arrived.
     await receiver.actor(order, orderId).getSnapshot()
     await nats.flush()
@@ -65,6 +67,7 @@ test('a verdict takes no request to the owner besides the purchase and its check
   }
   // On a busy machine a verdict may be so late that the service follows its order. Another order is tried then.
   for (const decision of decisions) await untilEqual(() => requestsFor(decision), ['get'])
+  assert.deepEqual(wrongAnswers, [])
 })
 
 test('a purchase counts as stored before its verdict, which then comes from the next owner', async t => {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connect as connectNats, headers } from '@nats-io/transport-node'
 import { createMachine } from 'xstate'
-import { defineMachine } from '#runtime/index.ts'
+import { defineMachine, defineWorkflow } from '#runtime/index.ts'
 import { deployments, keyOn, owningAll } from '#test/support/deployments.ts'
 import { NEVER_MS } from '#test/support/timeouts.ts'
 import { until } from '#test/support/until.ts'
@@ -17,22 +17,34 @@ const door = defineMachine({
   version: '1',
 })
 
-test('a command with an empty list of states is refused, and its shard goes on', async t => {
+/** A workflow accepts any tag in `until`, since the events that it waits for are not known statically. */
+const approval = defineWorkflow({
+  type: 'approval',
+  version: '1',
+  types: { events: {} as { type: 'ANSWER'; isGranted: boolean } },
+  *run({ receive }) {
+    const { isGranted } = yield* receive('ANSWER')
+    return isGranted
+  },
+})
+
+test('a command whose list of states has a malformed name is refused, and its shard goes on', async t => {
   const deploy = await deployments(t)
   const errors: string[] = []
   const logger = { warn() {}, error: (_: object, message: string) => void errors.push(message) }
-  const member = await deploy('a', [door], { options: { logger } })
-  const handle = member.actor(door, 'd')
+  const member = await deploy('a', [approval], { options: { logger } })
+  const handle = member.actor(approval, 'a')
   await handle.start(undefined)
   await using nats = await connectNats({ servers: deploy.url })
 
   const fields = headers()
-  fields.set('Perdure-Until', '[]')
+  fields.set('Perdure-Until', '["#"]')
   fields.set('Perdure-Reply', 'perdure.r.foreign.1')
-  await nats.request('perdure.cmd.door.d', '{"type":"UNLOCK"}', { headers: fields, timeout: NEVER_MS })
-  const { snapshot } = await handle.ask({ type: 'OPEN' })
+  const event = JSON.stringify({ type: 'ANSWER', isGranted: true })
+  await nats.request('perdure.cmd.approval.a', event, { headers: fields, timeout: NEVER_MS })
+  const { snapshot } = await handle.ask({ type: 'ANSWER', isGranted: false })
   assert.deepEqual(errors, [])
-  assert.equal(snapshot.value, 'locked')
+  assert.equal(snapshot.output, false)
 })
 
 test('an owner that stops sends its waiting replies, so their senders follow the next owner', async t => {
