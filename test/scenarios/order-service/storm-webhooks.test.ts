@@ -1,7 +1,7 @@
 /**
  * The storm's long outage of the shop's webhook, on three members with default options. More entries fail than a
- * consumer group has room for. Meanwhile an operator pauses the cluster, and makes a rolling deploy. When the shop is
- * back, its firewall still refuses one member. The shop must get every entry, in order for each order.
+ * consumer group has room for. Meanwhile an operator pauses the cluster, and makes a rolling deploy. After the shop is
+ * back, its firewall refuses one member. The shop must get every entry, in order for each order.
  */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
@@ -82,33 +82,40 @@ test('webhooks outlast a long outage with a pause and a deploy, and a member tha
 
   providers.isShopClosedTo = () => true
   const unpaid = await purchase(PENDING_MAX + 100)
-  await untilGrownTo(
-    PENDING_MAX,
-    async () => (await group()).pending.filter(({ failures }) => failures).length,
+  await t.test('the decisions that cannot be delivered fill the group', () =>
+    untilGrownTo(PENDING_MAX, async () => (await group()).pending.filter(({ failures }) => failures).length),
   )
-  t.diagnostic(`${unpaid.length} decisions cannot be delivered, and ${PENDING_MAX} of them fill the group`)
 
-  assert.equal(await a.post({ reason: 'the shop is down' }, a.env.STAFF_TOKEN, '/pause'), 200)
-  assert.equal(await a.post({}, a.env.STAFF_TOKEN, '/resume'), 200)
-  for (const member of members) {
-    assert.equal(await member.stop('SIGTERM'), 0)
-    await member.start()
-    await untilReady(members)
-    await pay(unpaid.splice(0, 50))
-  }
+  await t.test('the cluster is paused and deployed while the group is full', async () => {
+    assert.equal(await a.post({ reason: 'the shop is down' }, a.env.STAFF_TOKEN, '/pause'), 200)
+    assert.equal(await a.post({}, a.env.STAFF_TOKEN, '/resume'), 200)
+    for (const member of members) {
+      assert.equal(await member.stop('SIGTERM'), 0)
+      await member.start()
+      await untilReady(members)
+      await pay(unpaid.splice(0, 50))
+    }
+  })
 
-  providers.isShopClosedTo = member => member === 'b'
-  await untilAllDelivered()
-  t.diagnostic(`after the outage: ${providers.webhooks.size} webhooks, and ${repeats()} repeats`)
-  const refusedBefore = providers.refusedWebhooks
-  await pay(unpaid.splice(0, 100))
-  await untilAllDelivered()
-  assert.ok(providers.refusedWebhooks > refusedBefore, 'the refused member has tried no webhook')
+  // An entry's backoff is now about as long as the outage was. Each further refusal would double that backoff, up to
+  // five minutes, so the shop refuses a member only once the backlog has been delivered.
+  await t.test('the backlog is delivered when the shop is back', async () => {
+    providers.isShopClosedTo = () => false
+    await untilAllDelivered()
+  })
+
+  await t.test('the other members deliver the entries of a member that the shop refuses', async () => {
+    providers.isShopClosedTo = member => member === 'b'
+    const refusedBefore = providers.refusedWebhooks
+    await pay(unpaid.splice(0, 100))
+    await untilAllDelivered()
+    assert.ok(providers.refusedWebhooks > refusedBefore, 'the refused member has tried no webhook')
+  })
 
   providers.isShopClosedTo = () => false
   await untilAllShardsClaimed()
   await untilAllDelivered()
-  t.diagnostic(`in all: ${providers.webhooks.size} webhooks, and ${repeats()} repeats`)
+  t.diagnostic(`${providers.webhooks.size} webhooks, and ${repeats()} repeats`)
   assertInOrder(providers.answered.shop!, expected)
   assert.deepEqual([(await group()).deadLettered, providers.badSignatures], [0, []])
 })
