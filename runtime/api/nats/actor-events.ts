@@ -42,7 +42,7 @@ export async function* actorEvents(request: Input<'events'>, deps: Deps): AsyncG
   queue.onClose(() => ending.abort())
   try {
     // `EVENTS` lags behind the commits, so it may still bring events from before this call. A new reader skips those. A
-    // reader that resumes needs them, since the owner's history may not have the last commit in the log yet.
+    // reader that resumes skips only those that it has read from the owner's history.
     await new EventFollower(address, queue, ending.signal, deps).open(request.after === undefined)
     // A stream that begins in the history is established once the owner has responded.
     if (request.after === undefined) onOpen?.()

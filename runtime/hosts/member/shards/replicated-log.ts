@@ -9,6 +9,7 @@
 
 import { isJournalFull, LogMismatchError } from '#actors/errors/errors.ts'
 import type { Limits } from '#actors/limits/limits.ts'
+import type { Address } from '#actors/model/address.ts'
 import type { Commit, InboxPosition, StatesBefore } from '#actors/model/commit.ts'
 import type { Clock } from '#actors/ports/clock.ts'
 import type { CommitLog, Journal, LogPosition } from '#actors/ports/journal.ts'
@@ -42,6 +43,8 @@ export class ReplicatedLog implements CommitLog {
   readonly #shard: number
   readonly #deps: CopyDeps
   #inFlight: Promise<unknown> = Promise.resolve()
+  /** The events of the commit that the log may have, while the journal does not. */
+  #eventsInFlight: Commit['published'] = []
 
   constructor(shard: number, log: SharedLog, journal: Copy, deps: CopyDeps) {
     this.#shard = shard
@@ -61,9 +64,22 @@ export class ReplicatedLog implements CommitLog {
     await this.#inFlight.catch(() => {})
   }
 
+  /**
+   * Resolves once the journal has all events of the actor that the log had at this call.
+   * @throws the error of a commit with such events
+   */
+  async untilJournalHasEvents(address: Address): Promise<void> {
+    if (this.#eventsInFlight.some(event => event.address === address)) await this.#inFlight
+  }
+
   async #append(commit: Commit): Promise<void> {
-    const at = await this.#log.append(commit, address => this.#journal.stateOf(address))
-    await appendToReplica(this.#shard, this.#journal, { commit, at }, this.#deps)
+    this.#eventsInFlight = commit.published
+    try {
+      const at = await this.#log.append(commit, address => this.#journal.stateOf(address))
+      await appendToReplica(this.#shard, this.#journal, { commit, at }, this.#deps)
+    } finally {
+      this.#eventsInFlight = []
+    }
   }
 }
 
