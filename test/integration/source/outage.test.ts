@@ -148,8 +148,9 @@ test('idle members ask about their source once a second, and at once when their 
   const questions = t.mock.method(SourceReader.prototype, 'stateSince').mock
   const isIdle = (call: { arguments: [number] }) => call.arguments[0] === 0
   const began = performance.now()
-  await until(() => questions.calls.filter(isIdle).length >= 6 || undefined)
-  assert.ok(performance.now() - began > 1_500, 'each member has asked three times')
+  await until(() => questions.calls.filter(isIdle).length >= 10 || undefined)
+  // A member's first question may come just before a tick, so its five questions span at least three seconds.
+  assert.ok(performance.now() - began > 2_500, 'a member has asked five times')
 
   // From now on, the reader never answers an idle member.
   questions.resetCalls()
