@@ -1,11 +1,11 @@
 /** The method `events` of a handle: follows the published events of one actor, each with its id. */
 
 import { ownCopy } from '#actors/codec/codec.ts'
-import { InvalidEventError, LaterEntryError, PerdureError } from '#actors/errors/errors.ts'
+import { InvalidEventError, PerdureError } from '#actors/errors/errors.ts'
 import type { Address } from '#actors/model/address.ts'
 import type { ActorEvent } from '#actors/model/command.ts'
 import { onAbort } from '#actors/util/listeners.ts'
-import { parseEventId } from './events.ts'
+import { parseEventId, stateAtResume } from './events.ts'
 import { type EventWithId, eventsUntilEnd } from './events-until-end.ts'
 import { assertSameActor, hasPosition, ifReadable, type SeenState } from './same-actor.ts'
 import type { ActorService } from './service.ts'
@@ -35,9 +35,8 @@ export function eventsOf(
     )
   const { seq } = parseEventId(address, after ?? '0')
   // The starting point is the state at the call, even if the first item is requested later.
-  const start = service.getState(address).then(committed => {
+  const start = stateAtResume(address, seq, () => service.getState(address), service.api).then(committed => {
     const lastSeq = committed?.seq ?? 0
-    if (seq > lastSeq) throw new LaterEntryError(address, seq, lastSeq)
     // A reader after `0` has seen nothing yet, so it accepts whichever actor has the address when the stream opens.
     const isFromOldest = after !== undefined && seq === 0
     const seen = committed === undefined || isFromOldest ? undefined : { seq: lastSeq, at: committed.at }
