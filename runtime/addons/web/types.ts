@@ -160,6 +160,12 @@ export interface Live<Data> {
 /**
  * A handle that uses the HTTP API. It has those methods of `ActorHandle` that applications need, and also `watch`. A
  * request is retried until its `timeoutMs` has passed.
+ *
+ * The web client does not have the actor's code, so the client cannot refuse a misspelled state or tag in `until`. The
+ * command is applied, and the wait lasts until the timeout or the actor's end.
+ *
+ * Without `after`, `events()` begins when its first request reaches the server. To get the events of a command that
+ * another client sends before then, read the snapshot first, and pass `after: String(snapshot.seq)`.
  */
 export interface WebHandle<L extends AnyActorLogic, S>
   extends Pick<ActorHandle<L, S>, 'id' | 'call' | 'select' | 'events'> {

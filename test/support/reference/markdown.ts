@@ -32,7 +32,7 @@ export function commentParagraphs(comment: string): string {
 export function sentence(text = ''): string {
   const escaped = text.replace(/(`[^`]*`)|</g, (_, code?: string) => code ?? '&lt;')
   const capital = escaped.replace(/^[a-z](?=[a-z]*\b)(?![a-z]*[A-Z/])/, first => first.toUpperCase())
-  return capital.replace(/(?<=[^.])$/, '.')
+  return capital.replace(/(?<=[^.:])$/, '.')
 }
 
 export function code(text: string): string {
