@@ -91,7 +91,13 @@ test('a source routes no more large messages ahead of their commits than fit int
   const { url: servers } = await serverFor(t)
   await (await rawStream(t, servers)).publish(Array(8).fill(JSON.stringify(reading)))
   let [routed, applied, aheadMax] = [0, 0, 0]
-  const on = { READ: () => ({ readings: ++applied }) }
+  const on = {
+    READ({ readings }: { readings: number }) {
+      // The runtime replays entries in the background to verify them, and such a replay must not count as progress.
+      applied = Math.max(applied, readings + 1)
+      return { readings: readings + 1 }
+    },
+  }
   const counter = defineStore({
     type: 'counter',
     version: '1',
